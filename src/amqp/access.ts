@@ -2,7 +2,7 @@ import { type DoorAccess, identify } from "../auth/identity.ts";
 import type { PasswordChecker } from "../auth/password_checker.ts";
 import type { Access, Credentials, LoginOutcome } from "./login.ts";
 
-/** Logins of one door: its password file, and whether the name may come in by AMQP at all (A11). */
+/** Logins of one door: its password file, and whether the name may come in by AMQP at all. */
 export class DoorLogins implements Access {
   /**
    * @param door what is in force at the door, replaced by a reload

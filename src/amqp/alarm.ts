@@ -16,7 +16,7 @@ export interface AlarmListener {
 }
 
 /**
- * Whether the provider of AMQP refuses publishes (A17). Raised by the publish that finds out, cleared
+ * Whether the provider of AMQP refuses publishes. Raised by the publish that finds out, cleared
  * by a probe.
  */
 export class Alarm {

@@ -47,7 +47,7 @@ export class Amqp {
   }
 
   /**
-   * Brings back what is stored (A59), and joins what MQTT publishes and works on. @throws StorageFailure
+   * Brings back what is stored, and joins what MQTT publishes and works on. @throws StorageFailure
    */
   static async open(
     configuration: AmqpConfiguration,

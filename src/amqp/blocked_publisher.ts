@@ -1,6 +1,6 @@
 import type { Alarm, AlarmListener } from "./alarm.ts";
 
-/** One client under the alarm (A17): told once that it is blocked, and once that it is not, if it asked. */
+/** One client under the alarm: told once that it is blocked, and once that it is not, if it asked. */
 export class BlockedPublisher implements AlarmListener {
   #asked = false;
   #told = false;

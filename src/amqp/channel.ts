@@ -37,13 +37,13 @@ export interface ChannelLink {
   readonly user: string;
   /** The client understands a basic.cancel of ours. */
   readonly cancelNotify: boolean;
-  /** The socket has enough to take, or nothing is delivered any more (A18). */
+  /** The socket has enough to take, or nothing is delivered any more. */
   readonly congested: boolean;
   /** False once the connection is closing, in whatever way. */
   readonly open: boolean;
   /** Publishes and methods that were read and are not done, and their bytes. */
   waits(steps: number, bytes: number): void;
-  /** Ends the connection with an exception (A21). */
+  /** Ends the connection with an exception. */
   raise(refusal: Refusal, method: MethodName | undefined): void;
   /** Its number is free again. */
   channelClosed(channel: Channel): void;
@@ -65,7 +65,7 @@ type State = "open" | "failing" | "closing" | "leaving" | "closed";
  */
 export class Channel implements DeliveryLink {
   #state: State = "open";
-  /** False once something was refused: what arrives is discarded (A20). */
+  /** False once something was refused: what arrives is discarded. */
   #accepting = true;
   /** The client closed it before it heard of an exception. */
   #left = false;
@@ -112,7 +112,7 @@ export class Channel implements DeliveryLink {
       run: () => {
         if (waits) this.link.waits(-1, -bytes);
         if (this.#state !== "open") return;
-        // What was published before is confirmed before this is answered (A45).
+        // What was published before is confirmed before this is answered.
         this.flushConfirms();
         return this.#methods.run(method);
       },
@@ -122,7 +122,7 @@ export class Channel implements DeliveryLink {
   #discarded(method: Method): void {
     if (method.method === "channel.close-ok" && this.#state === "closing") this.#free();
     else if (method.method === "channel.close") {
-      // Both sides close at once (A20): answered now, or instead of the exception that waits.
+      // Both sides close at once: answered now, or instead of the exception that waits.
       if (this.#state === "closing") this.#closeOk();
       else this.#left = true;
     }
@@ -172,7 +172,7 @@ export class Channel implements DeliveryLink {
 
   // -------------------------------------------------------------------------------------- publishing
 
-  /** From now on completed publishes are counted and confirmed; idempotent (A44). */
+  /** From now on completed publishes are counted and confirmed; idempotent. */
   selectConfirms(): void {
     this.#confirms ??= new Confirms(
       (stored, deliveryTag, multiple) => {
@@ -205,7 +205,7 @@ export class Channel implements DeliveryLink {
 
   /** Routes a publish in its turn, or says why not; undefined when one before it was refused. */
   startPublish(content: Content, decided: () => void): Publication | Refusal | undefined {
-    // A connection that is lost has published what it sent whole (A46); a failed channel has not.
+    // A connection that is lost has published what it sent whole; a failed channel has not.
     if (this.#state === "failing" || this.#state === "closing") return undefined;
     const { publishing, user } = this.link;
     const started = publishing.start(content.message, content.persistent, user, decided);
@@ -224,7 +224,7 @@ export class Channel implements DeliveryLink {
     this.#steps.proceed();
   }
 
-  /** In publish order: into the queues, then the return, then the confirm (A45, A46). */
+  /** In publish order: into the queues, then the return, then the confirm. */
   finishPublish(
     publication: Publication,
     { publish, message, persistent }: Content,
@@ -336,7 +336,7 @@ export class Channel implements DeliveryLink {
     });
   }
 
-  /** channel.close of the client, in its turn: answered once what is settled is stored (T6). */
+  /** channel.close of the client, in its turn: answered once what is settled is stored. */
   async leave(): Promise<void> {
     this.#state = "leaving";
     this.#accepting = false;
@@ -354,7 +354,7 @@ export class Channel implements DeliveryLink {
 
   /**
    * The connection ends: consumers leave and what is out goes back; publishes that were read whole go
-   * on (A46).
+   * on.
    */
   end(): void {
     this.deliveries.end();
@@ -382,7 +382,7 @@ export class Channel implements DeliveryLink {
     this.#settled = this.link.host.removals.added;
   }
 
-  /** What its synchronous replies wait for (T6); undefined when that is stored. */
+  /** What its synchronous replies wait for; undefined when that is stored. */
   get settledStored(): Promise<void> | undefined {
     return this.link.host.settledUpTo(this.#settled);
   }

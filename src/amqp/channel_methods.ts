@@ -9,10 +9,10 @@ const GENERATED_TAG_BYTES = 16;
 
 /**
  * Methods of a channel other than basic.publish, each in its turn. A reply leaves only after what the
- * channel settled before is stored (T6); an exception replaces it, also where none was asked for (A23).
+ * channel settled before is stored; an exception replaces it, also where none was asked for.
  */
 export class ChannelMethods {
-  /** The queue an empty name means (A25). */
+  /** The queue an empty name means. */
   #lastQueue = "";
 
   constructor(private readonly channel: Channel) {}
@@ -88,7 +88,7 @@ export class ChannelMethods {
     this.#fail(method, refuse(Reply.NotImplemented, detail));
   }
 
-  /** Writes a reply, or the exception in its place, once what was settled before is stored (T6). */
+  /** Writes a reply, or the exception in its place, once what was settled before is stored. */
   #reply(method: { method: MethodName }, write: () => void): void | Promise<void> {
     const settled = this.channel.settledStored;
     if (settled === undefined) return this.#write(write);
@@ -113,7 +113,7 @@ export class ChannelMethods {
     else await this.#reply(method, () => write(result));
   }
 
-  /** The queue a method means, or that there is none (A25). */
+  /** The queue a method means, or that there is none. */
   #queueName(queue: string): string | Refusal {
     if (queue !== "") return queue;
     if (this.#lastQueue !== "") return this.#lastQueue;
@@ -193,7 +193,7 @@ export class ChannelMethods {
     });
   }
 
-  /** Why a consumer of it would not be alone, or leave another alone (A48). */
+  /** Why a consumer of it would not be alone, or leave another alone. */
   #exclusion(source: Source, exclusive: boolean): Refusal | undefined {
     if (!source.heldExclusively && !(exclusive && source.consumerCount > 0)) return undefined;
     return refuse(
@@ -206,7 +206,7 @@ export class ChannelMethods {
   #get(method: MethodOf<"basic.get">): void | Promise<void> {
     const { canDeliver, link: { outbound } } = this.channel;
     if (!canDeliver) return;
-    // Who asks for more than it reads waits, as its consumers would (A18).
+    // Who asks for more than it reads waits, as its consumers would.
     const room = outbound.untilRoom();
     if (room !== undefined) return room.then(() => this.#get(method));
     const source = this.#source(method.queue);

@@ -2,7 +2,7 @@ import { Channel, type ChannelLink } from "./channel.ts";
 import { Reply } from "./reply.ts";
 import { WireFault } from "./wire/fault.ts";
 
-/** The open channels of one connection, by number (A19). */
+/** The open channels of one connection, by number. */
 export class Channels {
   readonly #open = new Map<number, Channel>();
   /** The highest number; known after tuning. */
@@ -57,7 +57,7 @@ export class Channels {
     for (const channel of this.#open.values()) channel.deliveries.wakeAll();
   }
 
-  /** The connection ends: what is out on any channel goes back (A47). */
+  /** The connection ends: what is out on any channel goes back. */
   end(): void {
     for (const channel of this.#open.values()) channel.end();
   }

@@ -2,7 +2,7 @@
 export type WriteConfirm = (stored: boolean, deliveryTag: number, multiple: boolean) => void;
 
 /**
- * Publisher confirms of one channel (A44, A45): tags come in order and leave in order; neighbours that
+ * Publisher confirms of one channel: tags come in order and leave in order; neighbours that
  * are acknowledged leave as one.
  */
 export class Confirms {

@@ -31,7 +31,7 @@ import { Reader } from "./wire/reader.ts";
 const LARGEST_CONTENTS_AT_ONCE = 4;
 const LEAST_PARTIAL_BYTES = 16 * 1024 * 1024;
 
-/** How long a peer has for its close-ok (A15, A16). */
+/** How long a peer has for its close-ok. */
 const CLOSE_OK_MS = 5_000;
 
 /** `closing` sent our close or is about to, `ended` is over (section 4.1). */
@@ -67,7 +67,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
   readonly #reader = new Reader();
   readonly #channels: Channels;
   readonly #intake: Intake;
-  /** The method that an exception of the frame at hand names (A21). */
+  /** The method that an exception of the frame at hand names. */
   #offender: MethodName | undefined;
   /** What runs before the next frame is decoded: a login, a close. */
   #busy: Promise<void> | undefined;
@@ -255,7 +255,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
     if (method.method === "channel.open") return this.#channels.open(number);
     const channel = this.#channels.get(number, method.method);
     if (method.method === "basic.publish" && this.host.alarm.reason !== undefined) {
-      // Read up to here and no further until publishes are taken again (A17).
+      // Read up to here and no further until publishes are taken again.
       this.#held = { channel, method, bytes };
     } else channel.method(method, bytes);
   }
@@ -334,7 +334,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
 
   // ------------------------------------------------------------------------------------------ closing
 
-  /** What arrives once our close was sent: nothing but the end (A20, A21). */
+  /** What arrives once our close was sent: nothing but the end. */
   #whileClosing(reader: Reader): void {
     let method: Method;
     try {
@@ -349,14 +349,14 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
     } else if (method.method === "connection.close-ok") this.#end();
   }
 
-  /** Commits what was published and settled, then answers (A15). */
+  /** Commits what was published and settled, then answers. */
   async #closedByClient(): Promise<void> {
     await this.#settleAll();
     if (this.ended) return;
     try {
       await this.host.everythingSettled();
     } catch (error) {
-      // A close-ok would say that they are gone (T6).
+      // A close-ok would say that they are gone.
       this.host.log.warn("closed an AMQP connection whose settled messages could not be stored", {
         user: this.user,
         error: errorText(error),
@@ -381,7 +381,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
   }
 
   /**
-   * An exception of the connection (A21): nothing more is read, what was published is settled and
+   * An exception of the connection: nothing more is read, what was published is settled and
    * confirmed, then connection.close leaves.
    */
   raise(refusal: Refusal, method: MethodName | undefined): void {
@@ -430,7 +430,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
     this.raise(refuse(Reply.InternalError, "internal error"), undefined);
   }
 
-  /** The broker stops: the client is told, and has a moment to answer (A16). */
+  /** The broker stops: the client is told, and has a moment to answer. */
   stop(): void {
     if (this.#state === "running") {
       this.raise(refuse(Reply.ConnectionForced, "the broker is stopping"), undefined);

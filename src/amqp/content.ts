@@ -25,7 +25,7 @@ export interface PartialBytes {
 }
 
 /**
- * The content that one channel is being sent (A3):
+ * The content that one channel is being sent:
  *
  * ```
  * idle --basic.publish--> header --header frame--> body --all bytes--> idle

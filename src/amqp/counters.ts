@@ -1,10 +1,10 @@
 import { LabelledCounter } from "../broker/counters.ts";
 import type { ReplyCode } from "./reply.ts";
 
-/** Why a message that the other protocol could have had did not cross (B5). */
+/** Why a message that the other protocol could have had did not cross. */
 export type SkipCause = "reserved_topic" | "key_too_long" | "no_topic" | "refused";
 
-/** Plain counters of the AMQP door, rendered when somebody asks (C6). */
+/** Plain counters of the AMQP door, rendered when somebody asks. */
 export class AmqpCounters {
   connections = 0;
   channels = 0;

@@ -13,10 +13,10 @@ import type { AmqpQueue } from "./queues/queue.ts";
 import { type Refusal, refuse, Reply } from "./reply.ts";
 import { CROSSING_EXCHANGE, type VirtualHost } from "./virtual_host.ts";
 
-/** A routing key is a short string (B5). */
+/** A routing key is a short string. */
 const LONGEST_KEY_BYTES = 255;
 
-/** Property flags and list of what comes from MQTT: delivery-mode 2 for QoS 1 and 2, else nothing (B2). */
+/** Property flags and list of what comes from MQTT: delivery-mode 2 for QoS 1 and 2, else nothing. */
 const PERSISTENT = Uint8Array.of(0x10, 0x00, 0x02);
 const TRANSIENT = Uint8Array.of(0x00, 0x00);
 
@@ -31,8 +31,8 @@ export interface CrossingSurroundings {
 }
 
 /**
- * `amq.topic` and MQTT topics see each other's publishes (07 section 10): `/` in a topic is `.` in a key.
- * A message crosses once at most, since what comes over is never asked about again (B4).
+ * `amq.topic` and MQTT topics see each other's publishes: `/` in a topic is `.` in a key.
+ * A message crosses once at most, since what comes over is never asked about again.
  */
 export class Crossing implements Copying, Elsewhere {
   readonly #topics: Exchange<AmqpQueue>;
@@ -49,7 +49,7 @@ export class Crossing implements Copying, Elsewhere {
     this.#topics = host.exchanges.get(CROSSING_EXCHANGE)!;
   }
 
-  // ------------------------------------------------------------------------------ from MQTT (B1, B2)
+  // ------------------------------------------------------------------------------ from MQTT
 
   copies(message: Message, origin: Origin): Copies | undefined {
     if (origin === "amqp" || !this.crosses || this.#topics.bindingCount === 0) return undefined;
@@ -92,7 +92,7 @@ export class Crossing implements Copying, Elsewhere {
     if (underWay?.length === 0) this.#underWay.delete(topic);
   }
 
-  // -------------------------------------------------------------------------------- to MQTT (B3, B5)
+  // -------------------------------------------------------------------------------- to MQTT
 
   cross(publication: Publication, persistent: boolean, user: string): boolean {
     if (!this.crosses) return false;

@@ -13,7 +13,7 @@ import type { MethodOf } from "./wire/methods.ts";
 import { DIRECT_REPLY } from "./wire/properties.ts";
 import { canonicalTable, encodeTable, type FieldTable, fieldText } from "./wire/table.ts";
 
-/** Random bytes of a name we make: 32 characters of base64url (A34). */
+/** Random bytes of a name we make: 32 characters of base64url. */
 const GENERATED_NAME_BYTES = 24;
 
 const RESERVED_PREFIX = "amq.";
@@ -26,7 +26,7 @@ export interface DeclaredQueue {
 }
 
 /**
- * What clients declare, bind, purge and delete (sections 7 and 8 of the specification), and why they
+ * What clients declare, bind, purge and delete, and why they
  * may not. `owner` is the connection that asks. Durable changes are stored before they are answered.
  */
 export class Declarations {
@@ -199,7 +199,7 @@ export class Declarations {
     });
   }
 
-  /** Its rows are gone once `removals` has written them, for which the caller waits (T6). */
+  /** Its rows are gone once `removals` has written them, for which the caller waits. */
   purge(name: string, owner: object): Promise<number | Refusal> {
     return this.host.inTurn(() => {
       if (this.host.jobQueues.has(name)) return channelQueue(name, "purged");
@@ -278,7 +278,7 @@ export class Declarations {
 
   // ------------------------------------------------------------------------------------------- common
 
-  /** An exclusive queue of another connection (A37). */
+  /** An exclusive queue of another connection. */
   #locked(name: string, owner: object): Refusal | undefined {
     const queue = this.host.queues.get(name);
     if (queue?.owner === undefined || queue.owner === owner) return undefined;
@@ -324,7 +324,7 @@ function declared({ name, messageCount, consumerCount }: DeclaredQueue): Declare
 
 /**
  * The arguments of a queue as they are kept: what names a feature we lack is refused by name, and
- * `x-queue-type: classic`, which is what every queue is, counts as absent (A22).
+ * `x-queue-type: classic`, which is what every queue is, counts as absent.
  */
 function queueArguments(args: FieldTable): FieldTable | Refusal {
   const refusal = unsupportedArgument("queue.declare", args);
@@ -334,7 +334,7 @@ function queueArguments(args: FieldTable): FieldTable | Refusal {
   return canonicalTable(kept);
 }
 
-/** Why an argument of queue.declare or basic.consume is refused (A22). */
+/** Why an argument of queue.declare or basic.consume is refused. */
 export function unsupportedArgument(method: string, args: FieldTable): Refusal | undefined {
   for (const [name, value] of args) {
     if (!name.startsWith("x-")) continue;

@@ -11,7 +11,7 @@ export interface DeliveryLink {
   readonly consumers: { count: number };
   /** The login; empty for none. */
   readonly user: string;
-  /** The socket has more to take than it should (A18), or nothing is delivered any more. */
+  /** The socket has more to take than it should, or nothing is delivered any more. */
   readonly congested: boolean;
   deliver(
     consumerTag: string,
@@ -19,9 +19,9 @@ export interface DeliveryLink {
     redelivered: boolean,
     message: AmqpMessage,
   ): void;
-  /** A delivery that needs no acknowledgement: settled once it is written (A57). */
+  /** A delivery that needs no acknowledgement: settled once it is written. */
   settleWhenWritten(item: QueueItem): void;
-  /** A source of a consumer is gone (A41). */
+  /** A source of a consumer is gone. */
   cancelled(consumerTag: string): void;
 }
 
@@ -31,7 +31,7 @@ interface Unacked {
   readonly consumer: Consumer | undefined;
 }
 
-/** A consumer on its channel (A47). */
+/** A consumer on its channel. */
 export class Consumer implements Taker {
   unacked = 0;
   active = true;
@@ -67,7 +67,7 @@ export class Consumer implements Taker {
 
 /** Everything one channel was given and has not settled, and its consumers (sections 9.2 and 9.3). */
 export class Deliveries {
-  /** Delivery tags: per channel, from 1, never reused (A52). */
+  /** Delivery tags: per channel, from 1, never reused. */
   #tag = 0;
   readonly #unacked = new Map<number, Unacked>();
   /** Of those, how many went to consumers. */
@@ -119,7 +119,7 @@ export class Deliveries {
     return consumer;
   }
 
-  /** Its deliveries stay out (A47). */
+  /** Its deliveries stay out. */
   cancel(tag: string): void {
     const consumer = this.#consumers.get(tag);
     if (consumer === undefined) return;
@@ -171,7 +171,7 @@ export class Deliveries {
     else item.source.acknowledged(item);
   }
 
-  /** Why a basic.get may not be answered (A50). */
+  /** Why a basic.get may not be answered. */
   getRefusal(noAck: boolean): Refusal | undefined {
     if (noAck || this.#unacked.size < this.maxUnacked) return undefined;
     return refuse(
@@ -211,7 +211,7 @@ export class Deliveries {
     return undefined;
   }
 
-  /** nack and reject (A54). */
+  /** nack and reject. */
   refuse(tag: number, multiple: boolean, requeue: boolean): Refusal | undefined {
     const tags = multiple ? this.#upTo(tag) : this.#unacked.has(tag) ? [tag] : undefined;
     if (tags === undefined) return unknownTag(tag);
@@ -221,7 +221,7 @@ export class Deliveries {
     return undefined;
   }
 
-  /** Everything unacknowledged goes back (A54). */
+  /** Everything unacknowledged goes back. */
   recover(): void {
     const wasFull = !this.consumersHaveRoom;
     this.#giveBack([...this.#unacked.keys()], true);
@@ -264,7 +264,7 @@ export class Deliveries {
     for (const [source, items] of bySource) source.requeue(items);
   }
 
-  /** The channel ends, in whatever way: consumers leave, what is out goes back (A47). */
+  /** The channel ends, in whatever way: consumers leave, what is out goes back. */
   end(): void {
     const consumers = [...this.#consumers.values()];
     for (const consumer of consumers) this.#gone(consumer);

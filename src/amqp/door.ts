@@ -36,7 +36,7 @@ export class AmqpDoor {
     return this.#listener.renew();
   }
 
-  /** Accepts connections from now on; they count with all others against `max_connections` (C4). */
+  /** Accepts connections from now on; they count with all others against `max_connections`. */
   serve(amqp: Amqp, context: Context, admission: Admission): void {
     const { limits, clock, log, timers, counters } = context;
     // The TLS handshake counts against the time the AMQP handshake has.
@@ -94,7 +94,7 @@ export class AmqpDoor {
     this.#handshakes?.cut();
   }
 
-  /** Tells every client, waits for its answer a moment, then cuts (A16). */
+  /** Tells every client, waits for its answer a moment, then cuts. */
   async drain(deadlineMs: number): Promise<void> {
     await this.#listener.ended();
     const connections = [...this.#connections];

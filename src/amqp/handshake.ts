@@ -15,7 +15,7 @@ import { WireFault } from "./wire/fault.ts";
 import type { Arguments, Method, MethodName, MethodOf } from "./wire/methods.ts";
 import { encodeText } from "./wire/text.ts";
 
-/** How long a wrong password waits for its end where the client cannot be told (A11). */
+/** How long a wrong password waits for its end where the client cannot be told. */
 const WRONG_PASSWORD_MS = 1_000;
 
 /** What a connection does for its handshake. */
@@ -42,7 +42,7 @@ export interface HandshakeOptions {
 }
 
 /**
- * The start of a connection (4.1); a step out of order is 504 (A9).
+ * The start of a connection (4.1); a step out of order is 504.
  *
  * ```
  * header --8 bytes--> starting --start-ok--> (login) --> tuning --tune-ok--> opening --open--> over

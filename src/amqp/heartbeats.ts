@@ -9,7 +9,7 @@ export interface HeartbeatEvents {
   silent(): void;
 }
 
-/** Heartbeats of one connection (A14): ours when we were silent, theirs when they were. */
+/** Heartbeats of one connection: ours when we were silent, theirs when they were. */
 export class Heartbeats {
   readonly #intervalMs: number;
   #heardAt: number;
@@ -34,7 +34,7 @@ export class Heartbeats {
     this.#paused = false;
   }
 
-  /** The connection is not read: its silence says nothing (A17). */
+  /** The connection is not read: its silence says nothing. */
   pause(): void {
     this.#paused = true;
   }

@@ -3,7 +3,7 @@ import type { MethodOf } from "./wire/methods.ts";
 import type { FieldTable } from "./wire/table.ts";
 import { decodeText } from "./wire/text.ts";
 
-/** The one SASL mechanism (A11). */
+/** The one SASL mechanism. */
 export const MECHANISM = "PLAIN";
 
 export interface Credentials {
@@ -47,7 +47,7 @@ export function credentialsOf(
   return { user, password: response.slice(second + 1) };
 }
 
-/** What a client says it understands (A10, A11, A17, A41). */
+/** What a client says it understands. */
 export interface Capabilities {
   readonly authenticationFailureClose: boolean;
   readonly consumerCancelNotify: boolean;

@@ -1,6 +1,6 @@
 /**
  * A message as it was published: address, properties and body, none of which changes on the way to a
- * consumer (A5). One object for all the queues it is in.
+ * consumer. One object for all the queues it is in.
  */
 export interface AmqpMessage {
   /** As the publisher named it; at most 255 bytes of UTF-8, like the routing key. */

@@ -24,7 +24,7 @@ const FULL_AT = 2;
 
 /**
  * What leaves on one connection, and what waits for its leaving: confirms that are merged until then
- * (A45), deliveries that need no acknowledgement (A57), and consumers of a socket that has enough (A18).
+ * , deliveries that need no acknowledgement, and consumers of a socket that has enough.
  */
 export class Outbound implements WriteEvents {
   readonly #socket: SocketWriter;

@@ -11,12 +11,12 @@ const ROW_BYTES = 64;
 
 const NO_ROWS: readonly AmqpRow[] = [];
 
-/** What became of a publish: kept, not kept, or turned away by the rules of MQTT (B3). */
+/** What became of a publish: kept, not kept, or turned away by the rules of MQTT. */
 export type Outcome = "stored" | StorageFailure | MqttRefusal;
 
 /**
  * One message on its way into the queues it was routed to: stored first where it has to be, then ready
- * in memory, or nothing of it at all (T4, T5).
+ * in memory, or nothing of it at all.
  */
 export class Publication implements PublishEntry, Copies, Answerer {
   /** Empty when nothing has to be stored. */
@@ -24,7 +24,7 @@ export class Publication implements PublishEntry, Copies, Answerer {
   bytes = 0;
   /** Undefined until it is known. */
   outcome: Outcome | undefined;
-  /** Somebody takes it who is no AMQP queue: a subscriber, a channel (B7). */
+  /** Somebody takes it who is no AMQP queue: a subscriber, a channel. */
   takenElsewhere = false;
   readonly #entries: QueueEntry[] = [];
   readonly #pushedOut: QueueEntry[] = [];
@@ -86,7 +86,7 @@ export class Publication implements PublishEntry, Copies, Answerer {
     this.decided();
   }
 
-  // --------------------------------------------------- where it crosses over into MQTT (B3, B8)
+  // --------------------------------------------------- where it crosses over into MQTT
 
   accepted(): void {}
 
@@ -100,7 +100,7 @@ export class Publication implements PublishEntry, Copies, Answerer {
 
   // ------------------------------------------------------------------------------ the outcome
 
-  /** Makes the copies ready; the caller keeps the order of publishes (A46). */
+  /** Makes the copies ready; the caller keeps the order of publishes. */
   enqueue(): void {
     for (const entry of this.#entries) entry.source.enqueue(entry);
     for (const entry of this.#pushedOut) entry.source.left(entry);

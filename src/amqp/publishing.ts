@@ -9,7 +9,7 @@ import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE, type VirtualHost } from "./virtual
 export interface Elsewhere {
   /**
    * Takes a publish to `amq.topic` into MQTT, its AMQP copies with it: the publication is decided by
-   * what becomes of both (B3, B8). False: this one does not cross.
+   * what becomes of both. False: this one does not cross.
    */
   cross(publication: Publication, persistent: boolean, user: string): boolean;
   /** Takes a publish to the queue channel of this name; why it cannot is the refusal. */
@@ -18,7 +18,7 @@ export interface Elsewhere {
 
 const NO_QUEUES: readonly AmqpQueue[] = [];
 
-/** The way of a message into the virtual host: routed, given places, stored (A31, A33, A43). */
+/** The way of a message into the virtual host: routed, given places, stored. */
 export class Publishing {
   /** The provider stopped accepting at the last publish: connections that publish are read no further. */
   saturated = false;

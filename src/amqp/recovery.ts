@@ -9,7 +9,7 @@ import { type FieldTable, readTable } from "./wire/table.ts";
 /** Stored messages looked at in one read. */
 const INDEX_PAGE = 20_000;
 
-/** What a start found (C5): what is there once the bounds were applied. */
+/** What a start found: what is there once the bounds were applied. */
 export interface Recovered {
   readonly queues: number;
   readonly messages: number;
@@ -47,7 +47,7 @@ export async function recover(host: VirtualHost): Promise<Recovered> {
   for (const { exchange: name, queue: id, routingKey, args } of stored.bindings) {
     const exchange: Exchange<AmqpQueue> | undefined = host.exchanges.get(name);
     const queue = byId.get(id);
-    // A binding never outlives either end (A30).
+    // A binding never outlives either end.
     if (exchange === undefined || queue === undefined) continue;
     host.addBinding({ exchange, queue, routingKey, args: tableOf(args), stored: true });
   }
@@ -71,7 +71,7 @@ async function recoverMessages(host: VirtualHost, byId: Map<number, AmqpQueue>):
   }
 }
 
-/** The bounds hold on disk too: a restart brings nothing back that they had cost (P4, A42). */
+/** The bounds hold on disk too: a restart brings nothing back that they had cost. */
 async function trim(
   host: VirtualHost,
   byId: Map<number, AmqpQueue>,

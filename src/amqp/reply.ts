@@ -45,7 +45,7 @@ const NAMES: Readonly<Record<ReplyCode, string>> = {
 
 /**
  * What an exception of this code ends where it is raised on an open channel. 540 is a connection error
- * in the standard; on the channel the client's other channels live on (A22).
+ * in the standard; on the channel the client's other channels live on.
  */
 export function endsChannelOnly(code: ReplyCode): boolean {
   return code >= 403 && code <= 406 || code === Reply.NotImplemented;
@@ -73,10 +73,10 @@ export function isRefusal(outcome: unknown): outcome is Refusal {
     "detail" in outcome;
 }
 
-/** A short string holds no more (A1). */
+/** A short string holds no more. */
 const LONGEST_TEXT_BYTES = 255;
 
-/** The reply-text of an exception: `NAME - detail`, cut between two characters (A21). */
+/** The reply-text of an exception: `NAME - detail`, cut between two characters. */
 export function replyText({ code, detail }: Refusal): string {
   return cutToShortString(`${NAMES[code]} - ${detail}`);
 }

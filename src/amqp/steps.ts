@@ -16,7 +16,7 @@ export interface MethodStep {
 }
 
 /**
- * The work of one channel in its order (A24, A45): a publish waits for its store while the next one is
+ * The work of one channel in its order: a publish waits for its store while the next one is
  * read and begun, and a method waits for the publishes before it.
  *
  * ```

@@ -12,7 +12,7 @@ export interface TuneOffer {
   readonly heartbeat: number;
 }
 
-/** What client and server agree on, or why they do not (A12). */
+/** What client and server agree on, or why they do not. */
 export function agree(
   offer: TuneOffer,
   { channelMax, frameMax, heartbeat }: MethodOf<"connection.tune-ok">,
@@ -39,7 +39,7 @@ export function agree(
   };
 }
 
-/** What we tell of ourselves; only what works (A10). */
+/** What we tell of ourselves; only what works. */
 export function serverProperties(version: string): FieldTable {
   const on: FieldValue = { type: "t", value: true };
   const capabilities = [

@@ -1,7 +1,7 @@
 import { Fifo } from "../platform/fifo.ts";
 import type { QueueItem } from "./queues/source.ts";
 
-/** Deliveries that need no acknowledgement, until the socket has taken them (A57). */
+/** Deliveries that need no acknowledgement, until the socket has taken them. */
 export class Unwritten {
   readonly #items = new Fifo<{ readonly item: QueueItem; readonly position: number }>();
 

@@ -15,7 +15,7 @@ import { EMPTY_TABLE } from "./wire/table.ts";
 export const DEFAULT_EXCHANGE = "";
 export const CROSSING_EXCHANGE = "amq.topic";
 
-/** Pre-declared, durable, not stored (A26); the default exchange is none of them. */
+/** Pre-declared, durable, not stored; the default exchange is none of them. */
 const PREDECLARED = [
   ["amq.direct", "direct"],
   ["amq.fanout", "fanout"],
@@ -108,7 +108,7 @@ export class VirtualHost implements QueueHost {
     return this.jobQueues.get(name) ?? this.queues.get(name);
   }
 
-  /** The position of the next message in whatever queue (T8). */
+  /** The position of the next message in whatever queue. */
   nextSeq(): number {
     return ++this.#seq;
   }
@@ -136,7 +136,7 @@ export class VirtualHost implements QueueHost {
   }
 
   /**
-   * Runs changes of objects one after another, since some of them wait for the store (T3). One that
+   * Runs changes of objects one after another, since some of them wait for the store. One that
    * needs no waiting runs at once when nobody waits.
    */
   inTurn<T>(change: () => T | Promise<T>): Promise<T> {
@@ -177,7 +177,7 @@ export class VirtualHost implements QueueHost {
     bound.add(exchange);
   }
 
-  /** Removes a binding, and with it an auto-delete exchange that has no other (A29). */
+  /** Removes a binding, and with it an auto-delete exchange that has no other. */
   removeBinding(binding: Binding<AmqpQueue>, stored: StoredPart[]): void {
     const { exchange, queue } = binding;
     exchange.unbind(binding);
@@ -203,7 +203,7 @@ export class VirtualHost implements QueueHost {
     stored.push(() => this.change({ change: "delete-exchange", name }));
   }
 
-  /** Removes a queue with its bindings and messages (A39); answers how many were ready. */
+  /** Removes a queue with its bindings and messages; answers how many were ready. */
   removeQueue(queue: AmqpQueue, stored: StoredPart[]): number {
     if (this.queues.get(queue.name) !== queue) return 0;
     this.queues.delete(queue.name);
@@ -240,7 +240,7 @@ export class VirtualHost implements QueueHost {
     }
   }
 
-  /** The exclusive queues of a connection that ended (A37). */
+  /** The exclusive queues of a connection that ended. */
   removeQueuesOf(owner: object): void {
     const stored: StoredPart[] = [];
     for (const queue of this.#owned.get(owner) ?? []) this.removeQueue(queue, stored);

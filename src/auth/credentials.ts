@@ -88,7 +88,7 @@ function readPermissions(
 
 /**
  * Doors at which, beside an ACL file, a client that nobody knows is served as what the pattern `*`
- * grants (02b 7.1): each is worth a warning at the start and from `--check-config`.
+ * grants: each is worth a warning at the start and from `--check-config`.
  */
 export function doorsWithoutIdentity({ mqtt }: Configuration): readonly MqttDoor[] {
   if (mqtt.aclFile === undefined) return [];

@@ -1,5 +1,5 @@
 /**
- * One hash of a password file, in mosquitto's notation (02b section 6):
+ * One hash of a password file, in mosquitto's notation:
  *
  *     $6$<salt>$<digest>               SHA-512 of the password followed by the salt, once
  *     $7$<iterations>$<salt>$<digest>  PBKDF2 with HMAC-SHA-512

@@ -1,4 +1,4 @@
-/** Who a client is, decided once, at its CONNECT (02b sections 5 and 6). */
+/** Who a client is, decided once, at its CONNECT. */
 import type { PasswordChecker } from "./password_checker.ts";
 import type { PasswordFile } from "./password_file.ts";
 import { hasControlCharacter } from "./password_lines.ts";

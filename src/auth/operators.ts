@@ -1,4 +1,4 @@
-/** The operators' password files: read at the start and on a reload, all or none (05 section 4.1). */
+/** The operators' password files: read at the start and on a reload, all or none. */
 import type { OperationsConfiguration } from "../config/configuration.ts";
 import type { Findings } from "../config/finding.ts";
 import type { NamedFiles, ReadFile } from "../config/named_files.ts";

@@ -43,7 +43,7 @@ function trim(text: string): string {
 // deno-lint-ignore no-control-regex
 const CONTROL_CHARACTER = /[\x00-\x1f\x7f-\x9f]/;
 
-/** A name with one of these is never an identity, whatever vouches for it (02b 4.4). */
+/** A name with one of these is never an identity, whatever vouches for it. */
 export function hasControlCharacter(name: string): boolean {
   return CONTROL_CHARACTER.test(name);
 }

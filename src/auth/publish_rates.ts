@@ -1,5 +1,5 @@
 /**
- * `publish_rate` and `publish_bytes` (02a 13.5): what each client id has used of its second's worth. The
+ * `publish_rate` and `publish_bytes`: what each client id has used of its second's worth. The
  * figures follow the user, the budget the id; it outlives connections and is forgotten once it is whole
  * again.
  */

@@ -1,7 +1,7 @@
-/** What an operator may read: the third field of a line in an operations password file (05 section 4.1). */
+/** What an operator may read: the third field of a line in an operations password file. */
 import { quoted } from "../config/finding.ts";
 
-/** The routes that a scope can be about (05 section 3); `/health` asks nobody who they are. */
+/** The routes that a scope can be about; `/health` asks nobody who they are. */
 export const SCOPED_ROUTES: readonly string[] = [
   "/metrics",
   "/v1/operations/acl",

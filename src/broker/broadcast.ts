@@ -12,7 +12,7 @@ const NOBODY: readonly Session[] = [];
 const NO_DEBTS: readonly Debt[] = [];
 
 /**
- * Who gets one broadcast, and how; decided when it is published (D8.1, D8.5). All messages of a topic share
+ * Who gets one broadcast, and how; decided when it is published. All messages of a topic share
  * it as long as nobody's subscriptions change: there may be thousands in it.
  */
 export interface Audience {
@@ -46,7 +46,7 @@ function divide(
 }
 
 /**
- * Live fan-out of what no channel claims (D8.1): who is subscribed when it is published. Durable
+ * Live fan-out of what no channel claims: who is subscribed when it is published. Durable
  * sessions are owed it through the log, everybody else gets it from memory.
  */
 export class Broadcast {

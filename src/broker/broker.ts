@@ -194,7 +194,7 @@ export class Broker {
     await this.#sweeps.start();
   }
 
-  /** Holds come back with their sessions; the others are dropped and counted (D5.16 to D5.20). */
+  /** Holds come back with their sessions; the others are dropped and counted. */
   async #restoreHolds(): Promise<void> {
     for (const provider of this.#providers.values()) {
       const { kept, abandoned } = await provider.recoverHolds((_channel, { clientId }) =>
@@ -265,7 +265,7 @@ export class Broker {
     );
   }
 
-  /** While a packet of the client waits for the store, its writes are answering ones (S132). */
+  /** While a packet of the client waits for the store, its writes are answering ones. */
   async #answering<T>(session: Session, work: () => Promise<T>): Promise<T> {
     const store = this.#sessionProvider.sessions();
     store.mark(session.clientId);
@@ -358,7 +358,7 @@ export class Broker {
   }
 }
 
-/** Endings that refuse nothing that the client did (05 section 16). */
+/** Endings that refuse nothing that the client did. */
 const NO_REFUSALS: ReadonlySet<ReasonCode> = new Set([
   Reason.ServerShuttingDown,
   Reason.KeepAliveTimeout,
@@ -434,7 +434,7 @@ function storesOf(configuration: Configuration, name: string): StoreSpec[] {
   return stores;
 }
 
-/** Names of the providers that something is kept in; the others are inert (S4). */
+/** Names of the providers that something is kept in; the others are inert. */
 export function providersInUse(configuration: Configuration): Set<string> {
   return new Set([
     ...configuration.channels.map(({ storage }) => storage),

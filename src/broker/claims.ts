@@ -1,5 +1,5 @@
 /**
- * What other filters than those of the last run leave to be done at the start (02b sections 11 and 12):
+ * What other filters than those of the last run leave to be done at the start:
  * retained values of topics that a channel claims now, and values of `latest` channels out of reach.
  */
 import { type LatestStore, type PublishRow, StorageFailure } from "../storage/contract.ts";

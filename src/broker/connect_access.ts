@@ -13,8 +13,8 @@ export const BAD_CREDENTIALS = {
 } as const satisfies Refusal;
 
 /**
- * What an ACL file makes of a CONNECT whose user is known: refused for its client id (02b 7.4), or with
- * what the client may do, and without a session that is kept where that is denied (02b 8.2).
+ * What an ACL file makes of a CONNECT whose user is known: refused for its client id, or with
+ * what the client may do, and without a session that is kept where that is denied.
  */
 export function permit(
   request: ConnectRequest,

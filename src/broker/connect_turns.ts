@@ -1,7 +1,7 @@
 /** One CONNECT, from being read to being served or passed over. */
 export interface Turn {
   readonly clientId: string;
-  /** It would resume: a newer one may pass it. Others always keep their turn (D6.7). */
+  /** It would resume: a newer one may pass it. Others always keep their turn. */
   readonly passable: boolean;
 }
 
@@ -22,7 +22,7 @@ interface Queue {
 }
 
 /**
- * The CONNECTs of each client id, in the order they were read (D6.7). A lock serves them one after
+ * The CONNECTs of each client id, in the order they were read. A lock serves them one after
  * another; this knows which of them a newer one makes pointless.
  */
 export class ConnectTurns {

@@ -13,7 +13,7 @@ import type { ControlTopic, Routes } from "./routes.ts";
 import type { Session } from "./session.ts";
 
 /**
- * The five request topics under `$saguin/` (06 sections 1 to 6, 12). Each verb is a file of `control/`;
+ * The five request topics under `$saguin/`. Each verb is a file of `control/`;
  * which topic is which request is decided by `Routes`.
  */
 export class ControlTopics {

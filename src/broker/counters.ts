@@ -79,7 +79,7 @@ export class Counters {
   readonly sharesDropped = new LabelledCounter<ShareDropCause>();
   /**
    * A delivery that was handed out comes back to a group's list, or one finds no room on it, and is
-   * dropped at once: in and out, so that what groups hold stays what the counters leave (05 section 11).
+   * dropped at once: in and out, so that what groups hold stays what the counters leave.
    */
   shareDropped(cause: ShareDropCause): void {
     this.sharesHeld++;

@@ -6,7 +6,7 @@ interface Declared {
 }
 
 /**
- * Who declared how many partitions on which filter (D15.9). Members of a partitioned stream know nothing
+ * Who declared how many partitions on which filter. Members of a partitioned stream know nothing
  * of each other, so two that count differently are only seen here.
  */
 export class DeclaredSlices {

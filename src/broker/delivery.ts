@@ -20,13 +20,13 @@ export function isExpired(message: Message, now: Nanoseconds): boolean {
   return message.properties.messageExpiry !== undefined && remainingExpiry(message, now) === 0;
 }
 
-/** The interval to send with a channel record: once run out it is omitted, the record goes (D4.10). */
+/** The interval to send with a channel record: once run out it is omitted, the record goes. */
 export function channelExpiry(message: Message, now: Nanoseconds): number | undefined {
   return remainingExpiry(message, now) || undefined;
 }
 
 /**
- * The broker's User Properties on a channel delivery (spec 03 section 4): id, offset, receipt time,
+ * The broker's User Properties on a channel delivery: id, offset, receipt time,
  * expiry moment, and the channel where the consumer's filter reaches several.
  */
 export function channelLabels(
@@ -51,7 +51,7 @@ export function channelLabels(
   return labels;
 }
 
-/** What a publish carries once its reserved names are taken out (D3.3, D3.4). */
+/** What a publish carries once its reserved names are taken out. */
 export interface PublishedHeaders {
   /** Without any `saguin-*` name. */
   readonly headers: Headers;
@@ -85,7 +85,7 @@ export function publishedHeaders(userProperties: Headers | undefined): Published
 
 const NOTHING_PUBLISHED: PublishedHeaders = { headers: NO_HEADERS, messageId: undefined };
 
-/** The first User Property in the reserved space that `known` does not list (D3.10 to D3.12). */
+/** The first User Property in the reserved space that `known` does not list. */
 export function unreadProperty(
   userProperties: Headers | undefined,
   known: readonly string[],

@@ -1,4 +1,4 @@
-/** Features that roles withhold, as MQTT says it (02b 8.2). They are denied broker-wide, never per topic. */
+/** Features that roles withhold, as MQTT says it. They are denied broker-wide, never per topic. */
 import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { StoredWill } from "../storage/contract.ts";
 import type { PublishRequest } from "./publish.ts";

@@ -33,8 +33,8 @@ export class Departures {
   ) {}
 
   /**
-   * The connection `link` ended. Resolves when what that changes is stored (D6.16); a connection that
-   * no longer owns the session changes nothing (D6.1).
+   * The connection `link` ended. Resolves when what that changes is stored; a connection that
+   * no longer owns the session changes nothing.
    */
   async disconnected(session: Session, link: ClientLink, how: Departure): Promise<void> {
     if (session.link !== link) return;
@@ -51,7 +51,7 @@ export class Departures {
       // Not with the end, which a CONNECT that is being served may take the cause from.
       if (session.will?.delay === 0) void wills.publish(session, "immediate");
       // In turn: a successor's record may be on its way to the store under the same client id. A CONNECT that
-      // found the session before its DISCONNECT let it end has resumed it by then (D6.1).
+      // found the session before its DISCONNECT let it end has resumed it by then.
       await this.registry.inTurn(session.clientId, async () => {
         if (session.ended || session.link !== undefined) return;
         await this.endings.end(session, "immediate");
@@ -62,7 +62,7 @@ export class Departures {
     this.armExpiry(session, session.expiry * 1_000);
     const delay = session.will?.delay ?? 0;
     if (delay > 0) this.waitWill(session, Math.min(delay, session.expiry) * 1_000);
-    // Published before the record forgets it (D19.10).
+    // Published before the record forgets it.
     else await wills.publish(session, "immediate");
     await this.#storeDeparture(session);
   }
@@ -79,7 +79,7 @@ export class Departures {
     );
   }
 
-  /** The session has no connection any more; what its queues had handed it goes back (D14.19). */
+  /** The session has no connection any more; what its queues had handed it goes back. */
   detach(session: Session): void {
     session.detach();
     session.live.clear();
@@ -91,7 +91,7 @@ export class Departures {
     this.parts.wills.wait(session, delayMs, () => void this.fireWill(session, "delayed"));
   }
 
-  /** Publishes a Will that was waiting; then its removal from the record is stored (D19.10). */
+  /** Publishes a Will that was waiting; then its removal from the record is stored. */
   async fireWill(session: Session, cause: WillCause): Promise<void> {
     if (session.link !== undefined || session.ended) return;
     await this.parts.wills.publish(session, cause);
@@ -119,7 +119,7 @@ export class Departures {
 
   // --------------------------------------------------------------------------------------- storing
 
-  /** Stores that the client went, and tries again every second where that is refused (D6.16). */
+  /** Stores that the client went, and tries again every second where that is refused. */
   async #storeDeparture(session: Session): Promise<void> {
     const release = await this.registry.acquire(session.clientId);
     try {
@@ -166,7 +166,7 @@ export class Departures {
 
   /**
    * Every connection is told, every session that is kept is stored, a disconnect that is still owed
-   * included. Sessions that end with their connection are ended at the next start (D19.15).
+   * included. Sessions that end with their connection are ended at the next start.
    */
   async stop(): Promise<void> {
     this.#stopping = true;

@@ -14,7 +14,7 @@ export interface Flushable {
 
 /**
  * Writes acknowledgements `broker.session.ack_commit_interval` after the first of them arrived, off
- * the read path (D8.8, D11.14). Armed only while something is dirty: an idle broker writes nothing.
+ * the read path. Armed only while something is dirty: an idle broker writes nothing.
  */
 export class AckDrain {
   #dirty = new Set<Flushable>();

@@ -21,7 +21,7 @@ interface Retired {
   readonly handed: HandedAtEnd;
 }
 
-/** The one way a session ends (D6.10): its Will first, then everything kept for it. */
+/** The one way a session ends: its Will first, then everything kept for it. */
 export class Endings {
   readonly remains: Remains;
 
@@ -112,11 +112,11 @@ export class Endings {
 
   // --------------------------------------------------------------------------------- shared groups
 
-  /** The record, the window, the cursors of groups it was the last of, what it gives back (S101). */
+  /** The record, the window, the cursors of groups it was the last of, what it gives back. */
   async #endRecord(retired: Retired): Promise<void> {
     const { session, will, groups, handed } = retired;
     const { shares } = this.parts;
-    // Published before the record goes (D19.10).
+    // Published before the record goes.
     await will;
     const release = await shares.lock(groups);
     try {

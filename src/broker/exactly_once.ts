@@ -21,7 +21,7 @@ import { Reason, type ReasonCode, type Refusal } from "./reason.ts";
 import type { Channel, Route } from "./routes.ts";
 import { InboundExchanges, type Session } from "./session.ts";
 
-/** Where a held publish goes when it is released: where its PUBLISH placed it (D5.7). */
+/** Where a held publish goes when it is released: where its PUBLISH placed it. */
 export interface HoldPlace {
   readonly store: HoldStore & { readonly channel: string };
   readonly provider: Provider;
@@ -30,7 +30,7 @@ export interface HoldPlace {
 }
 
 /**
- * One inbound QoS 2 exchange (spec 03 section 5):
+ * One inbound QoS 2 exchange:
  * ```
  * holding --stored--> held --PUBREL--> releasing --stored--> gone
  *                       +--session ends, expires_after--> abandoned
@@ -47,11 +47,11 @@ export interface Exchange {
   repeats: number[];
   /** The release under way: a PUBREL of the next connection hears the same outcome. */
   releasing: Promise<Release> | undefined;
-  /** Its value is in the retained store already, its release is not (D5.14). */
+  /** Its value is in the retained store already, its release is not. */
   retained: boolean;
   /** Its publisher asked for that, or may have: of a hold found at the start it is not known unread. */
   mayRetain: boolean;
-  /** Shared groups over its channel have their copy already (D9.5). */
+  /** Shared groups over its channel have their copy already. */
   copied: boolean;
 }
 
@@ -81,20 +81,20 @@ export interface ExactlyOncePolicy {
   readonly expiresAfterMs: number;
 }
 
-/** What a PUBREL is answered: PUBCOMP with `code`, or the connection ends with `refusal` (D5.5). */
+/** What a PUBREL is answered: PUBCOMP with `code`, or the connection ends with `refusal`. */
 export type Release =
   | { readonly code: typeof Reason.Success | typeof Reason.PacketIdentifierNotFound }
   | { readonly refusal: Refusal };
 
-/** QoS 2 publishes of clients: held from PUBREC to PUBREL in the store of their topic (D5.1, D5.2). */
+/** QoS 2 publishes of clients: held from PUBREC to PUBREL in the store of their topic. */
 export class ExactlyOnce {
   constructor(
     private readonly context: Context,
     private readonly publisher: Publisher,
     private readonly policy: ExactlyOncePolicy,
-    /** The broadcast log, where broadcast publishes are held (D5.13). */
+    /** The broadcast log, where broadcast publishes are held. */
     private readonly logPlace: HoldPlace,
-    /** Carries out what an ended exchange still owes a store, until it is done (D6.13). */
+    /** Carries out what an ended exchange still owes a store, until it is done. */
     private readonly leave: (clientId: string, writes: (() => Promise<void>)[]) => void,
   ) {}
 
@@ -108,7 +108,7 @@ export class ExactlyOnce {
   ): void {
     const repeated = session.exchanges?.held.get(packetId);
     if (repeated !== undefined) {
-      // A repeat is answered again, and held once (D5.9).
+      // A repeat is answered again, and held once.
       if (repeated.state === "holding") repeated.repeats.push(token);
       else answerer.answered(token, undefined);
       return;
@@ -197,7 +197,7 @@ export class ExactlyOnce {
     });
   }
 
-  /** A hold found at the start, with the session it belongs to (D5.16). */
+  /** A hold found at the start, with the session it belongs to. */
   restore(session: Session, packetId: number, place: HoldPlace, heldAt: Nanoseconds): void {
     const exchange = newExchange(packetId, place, "held");
     exchangesOf(session).held.set(packetId, exchange);
@@ -234,7 +234,7 @@ export class ExactlyOnce {
 
   // ------------------------------------------------------------------------------------- releases
 
-  /** A PUBREL: the record is written, and only then is PUBCOMP due (D5.3, D5.6). */
+  /** A PUBREL: the record is written, and only then is PUBCOMP due. */
   release(session: Session, packetId: number): Promise<Release> {
     const exchange = session.exchanges?.held.get(packetId);
     if (exchange === undefined || exchange.state === "holding") {
@@ -273,7 +273,7 @@ export class ExactlyOnce {
 
   /**
    * Releases of a session reach their stores in the order of its PUBRELs, whatever each has to read
-   * before: a subscriber gets what one client published in that client's order (D20.4).
+   * before: a subscriber gets what one client published in that client's order.
    */
   async #write(
     session: Session,
@@ -335,8 +335,8 @@ export class ExactlyOnce {
   }
 
   /**
-   * What is stored just before the release: a retained broadcast's value (D5.14), the copy that shared
-   * groups over a channel are owed (D9.5).
+   * What is stored just before the release: a retained broadcast's value, the copy that shared
+   * groups over a channel are owed.
    */
   async #ahead(session: Session, exchange: Exchange): Promise<void> {
     const { place, packetId } = exchange;
@@ -357,7 +357,7 @@ export class ExactlyOnce {
 
   // --------------------------------------------------------------------------------------- ending
 
-  /** The session ends: the writes by which everything it holds goes with it, counted (D6.19). */
+  /** The session ends: the writes by which everything it holds goes with it, counted. */
   sessionEnded(session: Session): (() => Promise<void>)[] {
     const { exchanges } = session;
     if (exchanges === undefined) return [];

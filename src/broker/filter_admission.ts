@@ -17,24 +17,24 @@ export interface FilterRequest {
   readonly retainHandling: 0 | 1 | 2;
 }
 
-/** User Properties of SUBSCRIBE that the broker reads (D3.14). */
+/** User Properties of SUBSCRIBE that the broker reads. */
 const READ_PROPERTIES = ["saguin-filter", "saguin-deletions"];
 
 export const QUEUE_FORM = "$saguin/queue/";
 const SEEK_REPLY = /^\$saguin\/consumer\/[^/+#]+\/seek\/reply$/;
 
-/** The SUBSCRIBE as a whole cannot be served: the connection ends (02a section 6). */
+/** The SUBSCRIBE as a whole cannot be served: the connection ends. */
 export class SubscribeProtocolError extends Error {
   constructor(readonly refusal: Refusal) {
     super(refusal.reason);
   }
 }
 
-/** Which filters a client may hold (02a sections 2, 4, 5, 6), whatever it holds already. */
+/** Which filters a client may hold, whatever it holds already. */
 export class FilterAdmission {
   constructor(private readonly routes: Routes, private readonly limits: Limits) {}
 
-  /** What the User Properties of the packet say for all of its filters (D3.11, D15.3). */
+  /** What the User Properties of the packet say for all of its filters. */
   packet(
     userProperties: Headers | undefined,
   ): Refusal | { readonly partitions: Partitions | undefined } {
@@ -68,7 +68,7 @@ export class FilterAdmission {
     return session.access?.rules.denies("qos2") ? { qos: 1 } : decided;
   }
 
-  /** `inside`: the filter stands in a shared subscription, where queues are no matter (02a 5). */
+  /** `inside`: the filter stands in a shared subscription, where queues are no matter. */
   #plain(
     session: Session,
     asked: FilterRequest,
@@ -164,8 +164,8 @@ export class FilterAdmission {
   }
 
   /**
-   * Why a stored filter would be refused now, and its session ends at the start (D6.14); undefined when
-   * it may stay. Counts of levels and of filters are not asked again (02a 13.6, 13.7).
+   * Why a stored filter would be refused now, and its session ends at the start; undefined when
+   * it may stay. Counts of levels and of filters are not asked again.
    */
   refusalNow(session: Session, { filter, qos, noLocal }: StoredSubscription): Refusal | undefined {
     const inner = sharedInner(filter);

@@ -13,7 +13,7 @@ export interface Delivery {
   readonly identifiers: readonly number[];
   /** The broker's own `saguin-*` User Properties, sent ahead of the publisher's. */
   readonly labels: Headers;
-  /** Replaces the publisher's Response Topic and Correlation Data on a queue offer (D14.8). */
+  /** Replaces the publisher's Response Topic and Correlation Data on a queue offer. */
   readonly reply?: { readonly responseTopic: string; readonly correlationData: Uint8Array };
   /** Remaining Message Expiry Interval in seconds; undefined sends none. */
   readonly expiry: number | undefined;

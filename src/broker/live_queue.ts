@@ -16,8 +16,8 @@ interface Waiting {
 }
 
 /**
- * Broadcast deliveries that live in memory only (D8.1): QoS 0 to anybody, and everything to a session
- * that ends with its connection. Bounded by `limits.session_queue_bytes` (D8.2, D8.14).
+ * Broadcast deliveries that live in memory only: QoS 0 to anybody, and everything to a session
+ * that ends with its connection. Bounded by `limits.session_queue_bytes`.
  */
 export class LiveQueue implements Source {
   #waiting: Waiting[] = [];
@@ -107,7 +107,7 @@ export class LiveQueue implements Source {
     if (this.length > 0) this.session.wait(this);
   }
 
-  /** Nothing is delivered that was unsubscribed from, or withdrawn, meanwhile (06 section 9, 02b 7.5). */
+  /** Nothing is delivered that was unsubscribed from, or withdrawn, meanwhile. */
   #sendWaiting({ message, grant, qos, filterVersion, bytes }: Waiting): void {
     if (filterVersion === this.session.filterVersion) return this.#send(message, grant, qos, bytes);
     const now = this.session.grant(message);

@@ -1,4 +1,4 @@
-/** One first-in-first-out lock per key (S26). A key costs nothing while nobody holds it. */
+/** One first-in-first-out lock per key. A key costs nothing while nobody holds it. */
 export class KeyedLocks {
   readonly #tails = new Map<string, Promise<void>>();
 

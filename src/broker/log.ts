@@ -6,10 +6,10 @@ import type { Context } from "./context.ts";
 import type { Owed } from "./owed.ts";
 import { Watermark } from "./watermark.ts";
 
-/** A full log is said this often at most (02b section 15). */
+/** A full log is said this often at most. */
 const NO_ROOM_SAID_MS = 10_000;
 
-/** Log messages released in one removal at the latest when so many wait (S108). */
+/** Log messages released in one removal at the latest when so many wait. */
 const RELEASE_BATCH = 500;
 
 const RETRY_MS = 1_000;
@@ -24,7 +24,7 @@ export interface Debt {
 
 /**
  * The broadcast log: one record for each message that durable sessions are owed, however many they are
- * (D8.5). Keeps count of who still owes what, and removes what nobody does (D8.13).
+ * . Keeps count of who still owes what, and removes what nobody does.
  */
 export class BroadcastLog {
   readonly tail = new Tail();
@@ -65,7 +65,7 @@ export class BroadcastLog {
     for (const debt of debts) debt.owe(owed);
   }
 
-  /** A message found no room, and the log nothing to give: it is kept for nobody (02b section 15). */
+  /** A message found no room, and the log nothing to give: it is kept for nobody. */
   noRoom(debts: readonly Debt[]): void {
     for (const debt of debts) debt.lost();
     const said = this.#noRoom;
@@ -84,7 +84,7 @@ export class BroadcastLog {
     );
   }
 
-  /** At the start: `offset` is owed by `owers` sessions and groups (D5.19). */
+  /** At the start: `offset` is owed by `owers` sessions and groups. */
   restore(offset: Offset, owers: number): void {
     if (owers === 0) this.#release(offset);
     else this.#owers.set(offset, owers);

@@ -16,7 +16,7 @@ import type { WindowEntry } from "./window.ts";
 type Outcome = "handed" | "blocked" | "later";
 
 /**
- * What a durable session is owed of the broadcast log beyond its window, in order (D8.5). Lives with
+ * What a durable session is owed of the broadcast log beyond its window, in order. Lives with
  * the session, connected or away. What shared groups hand to the session goes through its `window` too.
  */
 export class LogReader implements Source, Debt {
@@ -55,7 +55,7 @@ export class LogReader implements Source, Debt {
   }
 
   /**
-   * One more message is owed. Past the session's bound the oldest ones go (D8.14). Nothing is owed to a
+   * One more message is owed. Past the session's bound the oldest ones go. Nothing is owed to a
    * session that ended while the message was being stored.
    */
   owe(owed: Owed): void {

@@ -9,7 +9,7 @@ import { Reason } from "./reason.ts";
 import type { Session } from "./session.ts";
 import type { WindowEntry, WindowSource } from "./window.ts";
 
-/** Charged for a log message on the wire beside `ENTRY_BYTES` and its size (02a 13.1). */
+/** Charged for a log message on the wire beside `ENTRY_BYTES` and its size. */
 export const LOG_ENTRY_BYTES = OWED_BYTES + 192;
 
 /** How long a refused store of identifiers waits before it is tried again. */
@@ -49,7 +49,7 @@ export interface Handing {
   readonly dup: boolean;
   /** Undefined for what the session's own subscriptions are owed. */
   readonly group: HandingGroup | undefined;
-  /** It was returned to the group, whose store row goes with the hand-over (S101). */
+  /** It was returned to the group, whose store row goes with the hand-over. */
   readonly returned: boolean;
 }
 
@@ -72,7 +72,7 @@ interface HandOver {
 
 /**
  * What of the log is on one durable session's wire, and the changes of it that wait to be stored
- * (D8.7 to D8.10). Lives with the session, connected or away.
+ * . Lives with the session, connected or away.
  *
  * A QoS 1 message leaves at once under the identifier its offset gives: a broker that was killed before
  * the identifier was stored uses it again. A QoS 2 message, and one whose identifier is taken, is stored
@@ -121,7 +121,7 @@ export class LogWindow implements WindowSource, Flushable {
     return this.session.durable && this.session.stored;
   }
 
-  /** No more is sent before acknowledgements are written, so that a crash re-sends no more (D8.9). */
+  /** No more is sent before acknowledgements are written, so that a crash re-sends no more. */
   get full(): boolean {
     return this.#unwritten >= this.session.window.receiveMaximum;
   }
@@ -243,7 +243,7 @@ export class LogWindow implements WindowSource, Flushable {
     else out.group.finished(offset);
   }
 
-  /** PUBREL leaves once the PUBREC is stored (D8.10); a refusal ends the connection. */
+  /** PUBREL leaves once the PUBREC is stored; a refusal ends the connection. */
   received(entry: WindowEntry, proceed: () => void): void {
     if (!this.#kept) return proceed();
     const group = this.#out.get(entry.packetId)?.group;
@@ -263,7 +263,7 @@ export class LogWindow implements WindowSource, Flushable {
     });
   }
 
-  /** Options are those of the moment of sending (D8.11); what may not be read any more is let go. */
+  /** Options are those of the moment of sending; what may not be read any more is let go. */
   resend(entry: WindowEntry): boolean {
     const { message } = entry.delivery;
     if (entry.state === "sent" && this.session.access?.mayReceive(message.topic) === false) {
@@ -316,7 +316,7 @@ export class LogWindow implements WindowSource, Flushable {
     return Math.max(cursor, this.cursor);
   }
 
-  /** Writes what changed, in one transaction (S101). Concurrent calls follow one another. */
+  /** Writes what changed, in one transaction. Concurrent calls follow one another. */
   async flush(urgency: Urgency = "connected"): Promise<void> {
     while (this.#writing !== undefined) await this.#writing.catch(() => {});
     if (this.#closed || this.session.frozen) return;
@@ -415,7 +415,7 @@ export class LogWindow implements WindowSource, Flushable {
     this.#unwritten++;
   }
 
-  /** What groups handed over and is not finished, for the end of the session (D9.12). */
+  /** What groups handed over and is not finished, for the end of the session. */
   handed(): { readonly entry: WindowEntry; readonly group: HandingGroup }[] {
     const handed: { entry: WindowEntry; group: HandingGroup }[] = [];
     for (const { entry, group } of this.#out.values()) {

@@ -2,7 +2,7 @@ import type { Nanoseconds } from "../platform/clock.ts";
 import type { Offset } from "../storage/record.ts";
 import { cutToBytes } from "./refusals.ts";
 
-/** Readers that are remembered; the log is the durable record (05 section 7.4). */
+/** Readers that are remembered; the log is the durable record. */
 export const MOST_LOSSES = 1_000;
 
 /** One time that retention passed a reader's position. */

@@ -7,7 +7,7 @@ export interface Owed {
   readonly bytes: number;
 }
 
-/** Charged for an owed message beside its size (02a 13.1). */
+/** Charged for an owed message beside its size. */
 export const OWED_BYTES = 80;
 
 /** Messages of one piece of a list. */

@@ -30,12 +30,12 @@ export function channelRow(channel: Channel, message: Message): Row {
   }
 }
 
-/** The log's copy of a channel record, owed to shared groups alone (D9.5). */
+/** The log's copy of a channel record, owed to shared groups alone. */
 export function copyRow(log: BroadcastLog, message: Message): LogRow {
   return { kind: "append", store: log.store, message: { ...message, groupCopy: true }, offset: 0 };
 }
 
-/** Tells the channel of a stored record; offset 0 is a deletion that found no value (D13.4). */
+/** Tells the channel of a stored record; offset 0 is a deletion that found no value. */
 export function reportRecord(channel: Channel, offset: Offset, message: Message): void {
   if (offset > 0) channel.recorded(offset, message);
   else if (channel.kind === "latest") channel.deletedNothing(message);
@@ -91,7 +91,7 @@ interface Part {
 
 /**
  * A row that the publisher is answered for, and a log row that yields: a log without room loses the
- * message for those it was owed to and refuses nobody (D8.15, 02b section 15). One transaction where
+ * message for those it was owed to and refuses nobody. One transaction where
  * one provider keeps both.
  */
 abstract class LoggedPublication {
@@ -303,7 +303,7 @@ export class BroadcastPublication extends LoggedPublication {
 }
 
 /**
- * A channel record that others get too: shared groups, through the log where they hold messages (D9.5),
+ * A channel record that others get too: shared groups, through the log where they hold messages,
  * and whoever takes copies.
  */
 export class GroupedPublication extends LoggedPublication {

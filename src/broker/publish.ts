@@ -37,7 +37,7 @@ import type { Channel, Route, Routes } from "./routes.ts";
 import type { ShareGroup } from "./share/group.ts";
 import type { Shares } from "./share/shares.ts";
 
-/** Of a topic that is what it should be: the client may not write there (02b 7.5.3). */
+/** Of a topic that is what it should be: the client may not write there. */
 export const NO_GRANT: Refusal = {
   code: Reason.NotAuthorized,
   reason: "no grant to publish to this topic",
@@ -77,7 +77,7 @@ export interface Destinations {
 }
 
 /**
- * The one pipeline of a publish (DESIGN section 3): admit, route, store, acknowledge, deliver. Nothing
+ * The one pipeline of a publish: admit, route, store, acknowledge, deliver. Nothing
  * is answered before it is stored, and nobody else's socket is on the way to an answer.
  */
 export class Publisher {
@@ -85,7 +85,7 @@ export class Publisher {
   saturated: Provider | undefined;
   /** Subscribers that broadcasts had since a door last set it to 0, which looks at its clock then. */
   reached = 0;
-  /** Whoever takes copies of what is published; where nobody does, that is all it costs (P2). */
+  /** Whoever takes copies of what is published; where nobody does, that is all it costs. */
   readonly copying: Copying[] = [];
   readonly liveOrder = new LiveOrder();
   readonly #utf8 = new TextDecoder("utf-8", { fatal: true });
@@ -129,7 +129,7 @@ export class Publisher {
     };
   }
 
-  /** The message of a channel record: every reserved name out, the id lifted or made (D3.1). */
+  /** The message of a channel record: every reserved name out, the id lifted or made. */
   channelMessage(request: PublishRequest, clientId: string, retain: boolean): Message {
     const { headers, messageId } = publishedHeaders(request.properties.userProperties);
     return this.#message(
@@ -141,7 +141,7 @@ export class Publisher {
     );
   }
 
-  /** The message of a broadcast: forwarded as it arrived, less reserved names but its id (D3.5). */
+  /** The message of a broadcast: forwarded as it arrived, less reserved names but its id. */
   broadcastMessage(request: PublishRequest, clientId: string): Message {
     const { userProperties } = request.properties;
     if (userProperties === undefined) {
@@ -185,7 +185,7 @@ export class Publisher {
   }
 
   /**
-   * Stores and delivers a publish at QoS 0 or 1, or an in-process one at any QoS (D5.11). `rules`: what
+   * Stores and delivers a publish at QoS 0 or 1, or an in-process one at any QoS. `rules`: what
    * an ACL file lets the publisher do; undefined asks nothing. `copies`: those that come with it, where
    * it crosses over from AMQP (07 B4).
    */
@@ -233,7 +233,7 @@ export class Publisher {
     publication.submit();
   }
 
-  /** Shared groups that get records of `channel`; none get jobs (I11). */
+  /** Shared groups that get records of `channel`; none get jobs. */
   #groupsOver(channel: Channel, topic: string): readonly ShareGroup[] {
     const { shares } = this.destinations;
     return shares.isEmpty || channel.kind === "queue" ? NO_GROUPS : shares.matching(topic);
@@ -264,7 +264,7 @@ export class Publisher {
   copies(message: Message, channel: Channel | undefined, given?: Copies): readonly Copies[] {
     if (this.copying.length === 0 && given === undefined) return NO_COPIES;
     const all = given === undefined ? [] : [given];
-    // A job is for one worker and nobody else (B1).
+    // A job is for one worker and nobody else.
     if (channel?.kind === "queue") return all;
     const origin = given === undefined ? "mqtt" : "amqp";
     for (const each of this.copying) {
@@ -281,7 +281,7 @@ export class Publisher {
     return !this.destinations.shares.isEmpty;
   }
 
-  /** A released broadcast is a record of the log already: it is owed and delivered (D5.13). */
+  /** A released broadcast is a record of the log already: it is owed and delivered. */
   releasedBroadcast(offset: Offset, message: Message): void {
     const { broadcast, log, shares } = this.destinations;
     const subscribers = broadcast.subscribers(message.topic);
@@ -295,7 +295,7 @@ export class Publisher {
     for (const group of groups) if (!group.holds(message)) group.offer(message, false);
   }
 
-  /** A released channel record; its groups that hold messages have their copy (D5.10). */
+  /** A released channel record; its groups that hold messages have their copy. */
   releasedRecord(channel: Channel, offset: Offset, message: Message): void {
     this.countStored(channel);
     reportRecord(channel, offset, message);
@@ -304,7 +304,7 @@ export class Publisher {
     }
   }
 
-  /** Writes the copy of a channel record that shared groups are owed (D9.5). @throws StorageFailure */
+  /** Writes the copy of a channel record that shared groups are owed. @throws StorageFailure */
   async copyToGroups(message: Message): Promise<void> {
     const { log, shares } = this.destinations;
     const holding = shares.matching(message.topic).filter((group) => group.holds(message));
@@ -369,7 +369,7 @@ export class Publisher {
   }
 
   countRefusal(topic: string, clientId: string, refusal: Refusal): void {
-    // There is nothing to be seen in what can never be published (05 section 13).
+    // There is nothing to be seen in what can never be published.
     const system = topic === "$SYS" || topic.startsWith("$SYS/");
     if (system && refusal.code === Reason.NotAuthorized) return;
     this.context.counters.publishRefused.add(refusalName(refusal));
@@ -420,7 +420,7 @@ export function mayPublish(
   return rules.mayPublish(topic, channel, payload.byteLength === 0);
 }
 
-/** What a publisher is told of a storage failure (S6). */
+/** What a publisher is told of a storage failure. */
 export function storageRefusal(failure: StorageFailure): Refusal {
   return {
     code: failure.kind === "full" ? Reason.QuotaExceeded : Reason.ImplementationSpecificError,

@@ -1,7 +1,7 @@
 /**
  * How long sessions deliver before the loop looks at sockets, timers and the storage's answers again: no
  * other client waits longer than this and the longest single quantum, however many sessions have how much
- * to be sent (invariant 16).
+ * to be sent.
  */
 const BUDGET_MS = 10;
 

@@ -1,6 +1,6 @@
 /**
  * MQTT 5 reason codes (MQTT 5 2.4), the vocabulary in which the core refuses. The MQTT 3.1.1 door
- * translates them (02a section 20); other doors do likewise.
+ * translates them; other doors do likewise.
  */
 export const Reason = {
   Success: 0x00,
@@ -44,7 +44,7 @@ export type ReasonCode = typeof Reason[keyof typeof Reason];
 export interface Refusal {
   readonly code: ReasonCode;
   readonly reason: string;
-  /** What it is counted as, where the name of its code says too little (05 section 10.3). */
+  /** What it is counted as, where the name of its code says too little. */
   readonly counted?: string;
   /** What the log says in place of `reason`, where the client must not be told. */
   readonly cause?: string;

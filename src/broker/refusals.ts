@@ -1,6 +1,6 @@
 import type { Nanoseconds } from "../platform/clock.ts";
 
-/** Clients that are remembered to have been refused (05 section 7.6). */
+/** Clients that are remembered to have been refused. */
 export const MOST_REFUSED = 1_000;
 
 /** A client and how often it was refused. */

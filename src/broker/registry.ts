@@ -41,12 +41,12 @@ export class SessionRegistry {
     if (this.#held.get(session.clientId) === session) this.#held.delete(session.clientId);
   }
 
-  /** Resolves, in order of calls, to the function that lets the next one of the client id in (S26). */
+  /** Resolves, in order of calls, to the function that lets the next one of the client id in. */
   acquire(clientId: string): Promise<() => void> {
     return this.#locks.acquire(clientId);
   }
 
-  /** Runs `work` in turn with every other change of the client's session (S26). */
+  /** Runs `work` in turn with every other change of the client's session. */
   async inTurn<T>(clientId: string, work: () => Promise<T>): Promise<T> {
     const release = await this.#locks.acquire(clientId);
     try {

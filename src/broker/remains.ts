@@ -1,7 +1,7 @@
 import { errorText } from "../platform/log.ts";
 import type { Context } from "./context.ts";
 
-/** How long a refused write waits before it is tried again (D6.13, D6.16). */
+/** How long a refused write waits before it is tried again. */
 export const RETRY_MS = 1_000;
 
 /** One write that an ended session still owes: a position, a hold, its record. */
@@ -25,8 +25,8 @@ type Refused = (error: unknown) => void;
 
 /**
  * What ended sessions left behind in stores: dropped as they end, and again every second where a store
- * refuses. A CONNECT for the client id has it dropped first, or is refused (D6.12, D6.13), so that no
- * new session inherits anything (D6.11).
+ * refuses. A CONNECT for the client id has it dropped first, or is refused, so that no
+ * new session inherits anything.
  */
 export class Remains {
   readonly #left = new Map<string, Set<Drop>>();

@@ -8,14 +8,14 @@ const NO_SESSION = "";
 
 /**
  * A session whose successor is being stored and has no CONNACK yet: nothing of it is written, and
- * everything that the store forgets with it is known here, to be written back (D6.3, D6.4).
+ * everything that the store forgets with it is known here, to be written back.
  */
 export class Replacing {
   private constructor(
     private readonly old: Session,
     private readonly store: SessionStore,
     private readonly parts: Parts,
-    /** Deliveries of shared groups that were stored as returned before the record goes (D9.12). */
+    /** Deliveries of shared groups that were stored as returned before the record goes. */
     readonly rows: readonly Returning[],
     /** Groups that end with it, as they are. */
     private readonly groups: readonly GroupImage[],
@@ -39,7 +39,7 @@ export class Replacing {
     }
   }
 
-  /** Groups whose last member that outlives its connection it is: they end with its record (D9.6). */
+  /** Groups whose last member that outlives its connection it is: they end with its record. */
   get ends(): readonly string[] {
     return this.groups.map(({ name }) => name);
   }

@@ -48,7 +48,7 @@ export class Restoration {
     const before = this.context.clock.wall();
     const { sessions, groups } = await this.store.load();
     this.parts.shares.restore(groups);
-    // Whoever was connected when the broker was killed is away from this load on (S97).
+    // Whoever was connected when the broker was killed is away from this load on.
     for (const image of sessions) this.#restoreSession(image, image.record.awaySince >= before);
     for (const image of groups) {
       const group = this.parts.shares.get(image.name);
@@ -87,7 +87,7 @@ export class Restoration {
   // ------------------------------------------------------------------------------------------- log
 
   /**
-   * Counts who is owed what of the broadcast log (D5.19): every session that came back, and every
+   * Counts who is owed what of the broadcast log: every session that came back, and every
    * group, is owed what its filters matched when it was published, beyond its cursor; what was on a
    * wire goes again under its packet identifiers.
    */
@@ -150,7 +150,7 @@ export class Restoration {
         qos: row.qos,
         retain: false,
         identifiers: [],
-        // A channel's record keeps its identity through the log (invariant 8).
+        // A channel's record keeps its identity through the log.
         labels: message.groupCopy
           ? channelLabels({ offset: 0, message }, undefined, undefined)
           : [],
@@ -189,7 +189,7 @@ export class Restoration {
       const leftMs = session.expiry * 1_000 - awayMs;
       const cause = this.#endCause(session, leftMs);
       if (cause !== undefined) {
-        // A Will without a due moment is dropped unannounced (D19.16).
+        // A Will without a due moment is dropped unannounced.
         if (session.willDue === 0n) this.parts.wills.discard(session);
         this.context.counters.sessionsDropped.add(cause);
         await this.sessions.endings.end(session, "start");
@@ -220,7 +220,7 @@ export class Restoration {
     return undefined;
   }
 
-  /** Groups that no session holds any more (D6.22). */
+  /** Groups that no session holds any more. */
   async #endGroups(): Promise<void> {
     const { shares } = this.parts;
     const end = shares.memberless();

@@ -21,9 +21,9 @@ export interface RetainedParts {
 }
 
 /**
- * The stored values of broadcast topics on their way to one session, after a SUBSCRIBE (D17.5): read
+ * The stored values of broadcast topics on their way to one session, after a SUBSCRIBE: read
  * page by page as its window takes them, never the whole store at once. What a durable session is owed
- * at QoS 1 and 2 goes through the log, as copies for it alone (D17.9).
+ * at QoS 1 and 2 goes through the log, as copies for it alone.
  */
 export class RetainedPass implements Source {
   #scans: Scan[];

@@ -13,7 +13,7 @@ export type Channel = AppendChannel | LatestChannel | QueueChannel;
 export type Route =
   | { readonly kind: "channel"; readonly channel: Channel }
   | { readonly kind: "broadcast" }
-  /** One of the five request topics under `$saguin/` (06 section 1). */
+  /** One of the five request topics under `$saguin/`. */
   | { readonly kind: "control"; readonly request: ControlTopic }
   | { readonly kind: "refused"; readonly refusal: Refusal };
 
@@ -75,7 +75,7 @@ export class Routes {
     return this.#holders.touched(filter).map((placement) => placement.channel);
   }
 
-  /** The queue that `filter` lies wholly inside of, unless a more exact channel holds it (02a 4). */
+  /** The queue that `filter` lies wholly inside of, unless a more exact channel holds it. */
   insideQueue(filter: string): QueueChannel | undefined {
     const channel = this.#holders.inside(filter)?.value.channel;
     return channel?.kind === "queue" ? channel : undefined;

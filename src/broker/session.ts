@@ -35,11 +35,11 @@ export const QUANTUM = 64;
 
 /**
  * Bytes buffered towards a socket above which nothing but control packets is added; half of
- * `limits.session_queue_bytes` where that is less (D8.2).
+ * `limits.session_queue_bytes` where that is less.
  */
 const CONGESTED_BYTES = 256 * 1024;
 
-/** What is told of a connection after it is gone; for operators alone (05 section 7.7). */
+/** What is told of a connection after it is gone; for operators alone. */
 export interface LastConnection {
   /** The door's name. */
   readonly listener: string;
@@ -105,7 +105,7 @@ export class Session {
   stored = false;
   /**
    * A CONNECT is replacing it and has not been answered: nothing of it is written, since the store
-   * may already hold its successor (D6.3).
+   * may already hold its successor.
    */
   frozen = false;
   /** Set once by the one path that ends sessions. */
@@ -118,16 +118,16 @@ export class Session {
   joined = true;
   /**
    * What the session it replaced left behind is dropped: nothing the client sends is looked at before.
-   * False: a store refused, and the connection ends (D6.12).
+   * False: a store refused, and the connection ends.
    */
   ready: Promise<boolean> = NOTHING_LEFT;
-  /** Positions that the session it replaced held and that retention had not passed (D11.18). */
+  /** Positions that the session it replaced held and that retention had not passed. */
   inherited: ReadonlyMap<AppendChannel, Offset> | undefined;
   /** Of the client's own QoS 2 publishes; most sessions never send one. */
   exchanges: InboundExchanges | undefined;
   readonly queueBytes: number;
   readonly window: Window;
-  /** Charged for deliveries that wait outside the window, over all of their paths (D8.14). */
+  /** Charged for deliveries that wait outside the window, over all of their paths. */
   waitingBytes = 0;
   readonly #filters = new SessionFilters(() => this.access?.rules.denies("qos2") === true);
   readonly #sources = new Set<Source>();
@@ -178,7 +178,7 @@ export class Session {
     return this.#filters.slices;
   }
 
-  /** Moves with every change of `subscriptions`: a read begun before it is read again (S19). */
+  /** Moves with every change of `subscriptions`: a read begun before it is read again. */
   get filterVersion(): number {
     return this.#filters.version;
   }
@@ -212,7 +212,7 @@ export class Session {
     return this.access === undefined || this.access.rules.mayRead(topic, channel);
   }
 
-  /** The ACL file was read again: whoever was held at a record asks once more (02b 7.5.6). */
+  /** The ACL file was read again: whoever was held at a record asks once more. */
   permissionsChanged(): void {
     this.#filters.changed();
     if (this.link === undefined) return;
@@ -301,7 +301,7 @@ export class Session {
 
   /**
    * What an earlier connection left unacknowledged has gone again. Until then a channel's deliveries wait
-   * at QoS 0 too, which asks for no room: a reader is not shown the later before the earlier (D20.1).
+   * at QoS 0 too, which asks for no room: a reader is not shown the later before the earlier.
    */
   resent(): boolean {
     const resent = this.#resends.length === 0;
@@ -400,7 +400,7 @@ export class Session {
 
   // ------------------------------------------------------------------------------ acknowledgements
 
-  /** An identifier the connection has not issued is ignored (06 section 9, 12). */
+  /** An identifier the connection has not issued is ignored. */
   onPuback(packetId: number): void {
     const entry = this.window.get(packetId);
     if (entry === undefined || !entry.onWire || entry.qos !== 1) return;
@@ -488,7 +488,7 @@ export class Session {
 
   /**
    * What `source` sent on an earlier connection, and this one has had no room for yet, is given up: the
-   * reader moved away from it (D12.13).
+   * reader moved away from it.
    */
   dropUnsent(source: WindowSource): void {
     for (const entry of [...this.window.entries()]) {

@@ -4,7 +4,7 @@ import type { PublishRates } from "../auth/publish_rates.ts";
 import type { Routes } from "./routes.ts";
 
 /**
- * What an ACL file lets one session do, as it is whenever it is asked (02b 7.5). Made for brokers that have
+ * What an ACL file lets one session do, as it is whenever it is asked. Made for brokers that have
  * an ACL file; without one a session has none, and nothing is asked.
  */
 export class SessionAccess {

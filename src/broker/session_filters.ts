@@ -4,12 +4,12 @@ import { matches } from "../topics/filter.ts";
 import { inSlices } from "../topics/partition.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 
-/** What a session's subscriptions say of one topic: one copy, whatever number of them match (D4.6). */
+/** What a session's subscriptions say of one topic: one copy, whatever number of them match. */
 export interface Grant {
   readonly qos: QoS;
   readonly retainAsPublished: boolean;
   readonly identifiers: readonly number[];
-  /** A matching filter reaches more than one channel, so offsets need their channel's name (D4.4). */
+  /** A matching filter reaches more than one channel, so offsets need their channel's name. */
   readonly several: boolean;
 }
 
@@ -17,7 +17,7 @@ export interface Grant {
 export interface TopicGrants {
   /** For messages of other clients. */
   readonly others: Grant | undefined;
-  /** For the session's own: only what lacks No Local (D10.5). */
+  /** For the session's own: only what lacks No Local. */
   readonly own: Grant | undefined;
 }
 
@@ -43,7 +43,7 @@ export class SessionFilters {
   partitioned = 0;
   /** The slices that they declare, over all of them. */
   slices = 0;
-  /** Moves with every change: a read begun before it is read again (S19). */
+  /** Moves with every change: a read begun before it is read again. */
   version = 0;
   /** Made when there is something to keep: many sessions only publish. */
   #several: Set<string> | undefined;

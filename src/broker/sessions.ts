@@ -44,7 +44,7 @@ export interface ConnectRequest {
   readonly will: StoredWill | undefined;
 }
 
-/** A CONNECT that may go on: CONNACK is written between the claim and its completion (D6.3). */
+/** A CONNECT that may go on: CONNACK is written between the claim and its completion. */
 export interface Claim {
   readonly session: Session;
   readonly sessionPresent: boolean;
@@ -52,11 +52,11 @@ export interface Claim {
   readonly expiry: number;
   /** CONNACK is written: the claim becomes ownership. */
   complete(link: ClientLink): void;
-  /** CONNACK could not be written: everything is as it was (D6.4). */
+  /** CONNACK could not be written: everything is as it was. */
   abandon(): void;
 }
 
-/** A CONNECT that a newer one passed: CONNACK, then `0x8E` (D6.7). */
+/** A CONNECT that a newer one passed: CONNACK, then `0x8E`. */
 export interface PassedOver {
   readonly passedOver: true;
   readonly sessionPresent: boolean;
@@ -99,7 +99,7 @@ export class Sessions {
     return this.registry.size;
   }
 
-  /** Runs `work` in turn with every other change of the client's session (S26). */
+  /** Runs `work` in turn with every other change of the client's session. */
   inTurn<T>(clientId: string, work: () => Promise<T>): Promise<T> {
     return this.registry.inTurn(clientId, work);
   }
@@ -110,7 +110,7 @@ export class Sessions {
 
   // ------------------------------------------------------------------------------------ beginning
 
-  /** Serves CONNECTs of one client id in turn (D6.7). The lock is held until the claim is settled. */
+  /** Serves CONNECTs of one client id in turn. The lock is held until the claim is settled. */
   async claim(request: ConnectRequest): Promise<Claim | PassedOver | Refusal> {
     const { clientId } = request;
     const expiry = this.#grantedExpiry(request.expiry);
@@ -175,7 +175,7 @@ export class Sessions {
       await this.endings.end(held);
       held = undefined;
     }
-    // What an ended session of this id left goes first, or nothing is begun (D6.12, D6.13).
+    // What an ended session of this id left goes first, or nothing is begun.
     if (!await this.endings.remains.settle(clientId)) return REMAINS;
     await held?.willFiring;
     if (held !== undefined && held.durable && !request.cleanStart) {
@@ -312,7 +312,7 @@ export class Sessions {
     };
   }
 
-  /** Ends the session that `session` replaced; false when a store refused some of it (D6.12). */
+  /** Ends the session that `session` replaced; false when a store refused some of it. */
   #retire(
     session: Session,
     old: Session,
@@ -326,7 +326,7 @@ export class Sessions {
         channel.passed(old, "session", channel.consumer(old)!.position, channel.store.floor());
       }
     }
-    // One that ends with its connection keeps what it inherits in memory: nothing stored outlives it (D11.20).
+    // One that ends with its connection keeps what it inherits in memory: nothing stored outlives it.
     const channels = passed === undefined || !session.stored
       ? appendChannels
       : appendChannels.filter((channel) => passed.has(channel));
@@ -337,7 +337,7 @@ export class Sessions {
     return ended;
   }
 
-  /** CONNACK could not be written: the store is told what it was told before (D6.4). */
+  /** CONNACK could not be written: the store is told what it was told before. */
   async #giveBack(
     session: Session,
     old: Session | undefined,
@@ -355,7 +355,7 @@ export class Sessions {
   }
 
   /**
-   * Stores a new session, and with it the end of the one it replaces, in one write (D6.5). `ends`: groups
+   * Stores a new session, and with it the end of the one it replaces, in one write. `ends`: groups
    * that end with that one; undefined where none is stored.
    */
   async #store(session: Session, ends: readonly string[] | undefined): Promise<void> {
@@ -367,7 +367,7 @@ export class Sessions {
       } catch (error) {
         const full = error instanceof StorageFailure && error.kind === "full";
         if (!full || session.will !== undefined) throw error;
-        // No room for the record: the session is granted for the connection only (02b 15).
+        // No room for the record: the session is granted for the connection only.
         session.expiry = 0;
         this.context.counters.sessionsDropped.add("storage_full");
       }
@@ -376,7 +376,7 @@ export class Sessions {
     await this.store.end(session.clientId, "answering", { end: ends, returned: [] });
   }
 
-  /** Writes what must be written, every second until it is (D6.4). */
+  /** Writes what must be written, every second until it is. */
   async #untilStored(client: string, write: () => Promise<void>): Promise<void> {
     for (let failed = false;; failed = true) {
       try {
@@ -465,7 +465,7 @@ export function sharedFilters(session: Session): string[] {
   return [...session.subscriptions.keys()].filter((filter) => filter.startsWith("$share/"));
 }
 
-/** What a CONNECT hears when the session store refused (02a section 10). */
+/** What a CONNECT hears when the session store refused. */
 function storeRefusal(failure: StorageFailure, hasWill: boolean): Refusal {
   if (failure.kind === "full" && hasWill) {
     return {

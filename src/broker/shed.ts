@@ -8,7 +8,7 @@ const SAID_EVERY_MS = 60_000;
 /** Monotonic ms of what was said of a session last; most sessions are never full. */
 const saidAt = new WeakMap<Session, number>();
 
-/** The session's bound cost it a delivery at QoS 1 or 2 (D8.14, 05 12.2). */
+/** The session's bound cost it a delivery at QoS 1 or 2. */
 export function shedForRoom(session: Session, { counters, clock, log }: Context): void {
   counters.sessionDeliveriesDropped.add("session_queue_full");
   const now = clock.monotonic();
@@ -19,7 +19,7 @@ export function shedForRoom(session: Session, { counters, clock, log }: Context)
   });
 }
 
-/** A delivery at QoS 0 found the outbound queue full (D8.2): may happen for each, so only on request. */
+/** A delivery at QoS 0 found the outbound queue full: may happen for each, so only on request. */
 export function shedAtOnce(session: Session, topic: string, { counters, log }: Context): void {
   counters.deliveriesDropped++;
   if (!log.enabled("debug")) return;

@@ -67,12 +67,12 @@ interface Grantable {
   readonly fresh: boolean;
 }
 
-/** Which filters are granted (02a sections 2, 4, 6), and what each of them begins. */
+/** Which filters are granted, and what each of them begins. */
 export class Subscriptions {
   readonly #admission: FilterAdmission;
   readonly #slices = new DeclaredSlices();
   readonly #tooMany: Refusal;
-  /** Whose last word from here was `#tooMany`, and who has added no filter since (02a 13.6). */
+  /** Whose last word from here was `#tooMany`, and who has added no filter since. */
   readonly #full = new WeakSet<Session>();
 
   constructor(
@@ -94,7 +94,7 @@ export class Subscriptions {
   // ------------------------------------------------------------------------------------ subscribe
 
   /**
-   * Decides, stores, then in one turn: `answer` writes SUBACK, and what was granted begins (D4.9).
+   * Decides, stores, then in one turn: `answer` writes SUBACK, and what was granted begins.
    * @throws SubscribeProtocolError
    */
   async subscribe(
@@ -218,7 +218,7 @@ export class Subscriptions {
 
   /**
    * From which message of the log on a subscription counts. One that replaces its like is owed what that
-   * was owed: else a restart would forget what is still to come (D8.5).
+   * was owed: else a restart would forget what is still to come.
    */
   #owedFrom(replaced: StoredSubscription | undefined): Offset {
     return replaced !== undefined && replaced.qos > 0 ? replaced.logOffset : this.log.store.next();
@@ -287,7 +287,7 @@ export class Subscriptions {
     };
   }
 
-  /** The record with what is granted, and the cursors of groups it founds: one write (D9.8). */
+  /** The record with what is granted, and the cursors of groups it founds: one write. */
   async #save(
     session: Session,
     granted: readonly Grantable[],
@@ -309,7 +309,7 @@ export class Subscriptions {
     }
   }
 
-  /** In the turn of the SUBACK: every filter is recorded before any of them replays (D11.4). */
+  /** In the turn of the SUBACK: every filter is recorded before any of them replays. */
   #begin(
     session: Session,
     request: SubscribeRequest,
@@ -469,7 +469,7 @@ export class Subscriptions {
     this.#record(session, subscription);
   }
 
-  /** Why a stored filter would be refused now (D6.14). */
+  /** Why a stored filter would be refused now. */
   refusalNow(session: Session, subscription: StoredSubscription): Refusal | undefined {
     return this.#admission.refusalNow(session, subscription);
   }
@@ -491,7 +491,7 @@ export class Subscriptions {
   /** The session ended. */
   leaveAll(session: Session): void {
     for (const filter of session.subscriptions.keys()) {
-      // Its groups hear of it from whoever ends it, with what they get back (D9.12).
+      // Its groups hear of it from whoever ends it, with what they get back.
       if (isShared(filter)) continue;
       this.#withdraw(session, filter);
       if (!isPlain(filter)) continue;

@@ -8,10 +8,10 @@ import type { Context } from "./context.ts";
 import { isExpired } from "./delivery.ts";
 import type { Channel } from "./routes.ts";
 
-/** How often channels over `retention_bytes` are trimmed (S194). */
+/** How often channels over `retention_bytes` are trimmed. */
 const SIZE_SWEEP_MS = 1_000;
 
-/** The shortest period of the age sweep (D16.2). */
+/** The shortest period of the age sweep. */
 const SHORTEST_AGE_SWEEP_MS = 1_000;
 
 /**
@@ -28,7 +28,7 @@ interface AppendRetention {
   readonly bytes: number | undefined;
 }
 
-/** Removes what retention lets go of: never on the publish path, on two clocks of its own (D16.1). */
+/** Removes what retention lets go of: never on the publish path, on two clocks of its own. */
 export class Sweeps {
   readonly #appends: AppendRetention[] = [];
   readonly #ageSweepMs: number;
@@ -125,7 +125,7 @@ export class Sweeps {
     );
   }
 
-  /** Removes retained values that their publisher let expire (D17.7). */
+  /** Removes retained values that their publisher let expire. */
   async retainedExpirySweep(): Promise<void> {
     const now = this.context.clock.wall();
     await this.#guard(this.retained.channel, () => this.#removeExpired(now));
@@ -163,7 +163,7 @@ export class Sweeps {
     });
   }
 
-  /** A sweep that fails is said, and runs again at its next turn (S193). */
+  /** A sweep that fails is said, and runs again at its next turn. */
   async #guard(channel: string, work: () => Promise<void>): Promise<void> {
     if (this.#stopped) return;
     try {

@@ -10,7 +10,7 @@ import { Reason, type Refusal } from "./reason.ts";
 import type { Session } from "./session.ts";
 
 /**
- * Publishes Wills through the ordinary pipeline (D19.1) and says when one failed.
+ * Publishes Wills through the ordinary pipeline and says when one failed.
  *
  * ```
  * armed --connection ends, delay > 0--> waiting --due | session ends--> published
@@ -29,7 +29,7 @@ export class Wills {
   ) {}
 
   /**
-   * Why a CONNECT with this Will is refused; undefined when it may be armed (D19.2). `rules`: what an ACL
+   * Why a CONNECT with this Will is refused; undefined when it may be armed. `rules`: what an ACL
    * file lets the client do.
    */
   refusal(will: StoredWill, rules: ClientRules | undefined): Refusal | undefined {
@@ -78,7 +78,7 @@ export class Wills {
     return firing;
   }
 
-  /** Publishes a Will that no session holds, if its client may publish there still (02b 7.5.5). */
+  /** Publishes a Will that no session holds, if its client may publish there still. */
   fire(clientId: string, will: StoredWill, cause: WillCause): Promise<void> {
     const { access } = this;
     const rules = access.acl === undefined ? undefined : access.rules(will.user, clientId);
@@ -108,7 +108,7 @@ export class Wills {
   /**
    * The session is resumed. `takenOver`: from a connection, whose Will is published with delay 0 and
    * dropped with any other. A Will that waits is cancelled; one that was armed when the broker stopped
-   * gives way to the new CONNECT's (D19.14).
+   * gives way to the new CONNECT's.
    */
   resumed(session: Session, takenOver: boolean): void {
     if (session.will === undefined) return;

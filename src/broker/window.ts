@@ -4,19 +4,19 @@ import type { Delivery } from "./link.ts";
 /** Where a QoS 1 or 2 delivery came from; hears of its end. All calls return within the turn. */
 export interface WindowSource {
   /**
-   * A delivery that a resumed connection cannot take ends that connection (D7.1); otherwise it is
-   * dropped (D7.2).
+   * A delivery that a resumed connection cannot take ends that connection; otherwise it is
+   * dropped.
    */
   readonly neverSkips?: boolean;
   /** PUBACK, PUBCOMP, or a PUBREC that refused: the packet identifier is free again. */
   acknowledged(entry: WindowEntry): void;
   /**
    * PUBREC arrived. Calls `proceed` once PUBREL may leave: at once, or when the state is stored
-   * (D8.10).
+   * .
    */
   received(entry: WindowEntry, proceed: () => void): void;
   /**
-   * The session was resumed: true re-sends the entry under its identifier, false drops it (D13.17).
+   * The session was resumed: true re-sends the entry under its identifier, false drops it.
    */
   resend(entry: WindowEntry): boolean;
 }
@@ -36,7 +36,7 @@ export interface WindowEntry {
   dup: boolean;
   readonly source: WindowSource;
   readonly offset: Offset;
-  /** The source's era when it was sent (D12.13); an acknowledgement from a closed one moves nothing. */
+  /** The source's era when it was sent; an acknowledgement from a closed one moves nothing. */
   readonly era: number;
   delivery: Delivery;
   /** Charged against `limits.session_queue_bytes`. */
@@ -48,7 +48,7 @@ export interface WindowEntry {
   newer: WindowEntry | undefined;
 }
 
-/** Charged for an entry beside the size of its message (02a 13.1). */
+/** Charged for an entry beside the size of its message. */
 export const ENTRY_BYTES = 600;
 
 const LARGEST_PACKET_ID = 65_535;
@@ -64,7 +64,7 @@ const NOWHERE: Places = [undefined];
 
 /**
  * The window of one session: what is on the wire to it at QoS 1 and 2, bounded by the client's Receive
- * Maximum (D21.1) and by half of `limits.session_queue_bytes` (02a 13.1). Outlives connections.
+ * Maximum and by half of `limits.session_queue_bytes`. Outlives connections.
  *
  * Each entry has the place of its identifier's low bits. Identifiers are given in order and come back
  * nearly so: a profile of a fan-out showed what a Map of them costs in garbage.

@@ -1,4 +1,4 @@
-/** `--acl`: what a user may do, and which line of the ACL file says so (02b section 16). */
+/** `--acl`: what a user may do, and which line of the ACL file says so. */
 import { Acl } from "../auth/acl/acl.ts";
 import type { UserEntry } from "../auth/acl/document.ts";
 import {

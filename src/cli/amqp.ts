@@ -16,7 +16,7 @@ import { amqpOverview } from "./amqp_overview.ts";
 import type { Identities } from "./identities.ts";
 import type { Change } from "./reload.ts";
 
-/** How long clients have to answer our close when the broker stops (A16). */
+/** How long clients have to answer our close when the broker stops. */
 const GOODBYE_MS = 5_000;
 
 export class AmqpService {
@@ -100,7 +100,7 @@ export class AmqpService {
     }
   }
 
-  /** What a confirm is worth (T2). */
+  /** What a confirm is worth. */
   get #acknowledge(): string {
     const provider = this.all.storage.providers.get(this.configuration.storage);
     return provider?.type === "sqlite" ? provider.acknowledge : "";

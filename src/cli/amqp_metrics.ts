@@ -9,7 +9,7 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
   const figure = (name: string, type: Type, help: string, value: () => number) =>
     single(`saguin_amqp_${name}`, type, help, value);
   // A queue that is stored has its own series; those that come and go with clients share one, whose
-  // label is empty (05 10.2).
+  // label is empty.
   const perQueue = (
     name: string,
     type: Type,

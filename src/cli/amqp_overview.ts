@@ -4,7 +4,7 @@ import type { AmqpQueue } from "../amqp/queues/queue.ts";
 import { MOST_ROWS } from "../operations/v1/rows.ts";
 import { FirstFew } from "../storage/first_few.ts";
 
-/** Connections, and the queues in which most messages are, a hundred at most (05 section 6). */
+/** Connections, and the queues in which most messages are, a hundred at most. */
 export function amqpOverview({ host }: Amqp) {
   const { counters, queues } = host;
   const fullest = new FirstFew<AmqpQueue>(MOST_ROWS, (a, b) => held(b) - held(a));

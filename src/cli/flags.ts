@@ -1,4 +1,4 @@
-/** Every flag of the command line (02b section 16). */
+/** Every flag of the command line. */
 
 export interface Flag {
   readonly name: string;

@@ -33,7 +33,7 @@ export class Identities {
     return this.#credentials;
   }
 
-  /** Says at which doors an ACL file meets clients that nobody asks who they are (02b 7.1). */
+  /** Says at which doors an ACL file meets clients that nobody asks who they are. */
   warn(log: Log): void {
     for (const { name } of doorsWithoutIdentity(this.configuration)) {
       log.warn(
@@ -46,7 +46,7 @@ export class Identities {
   }
 
   /**
-   * Reads every file again, by its path at the start (02b section 17). Passwords are asked for at the next
+   * Reads every file again, by its path at the start. Passwords are asked for at the next
    * CONNECT, permissions at the next publish or delivery.
    * @throws Error with every finding in one sentence each
    */

@@ -1,6 +1,6 @@
 /**
  * `--snapshots-to-sqlite` and `--sqlite-to-snapshots`: move what a stopped broker kept from one kind of
- * provider to the other. They read no configuration (S161).
+ * provider to the other. They read no configuration.
  */
 import { plain } from "../config/finding.ts";
 import { systemClock } from "../platform/clock.ts";

@@ -16,11 +16,11 @@ export interface ProviderSurroundings {
   readonly revision: string;
   /** A storage worker under this name. */
   readonly spawn: (name: string) => Worker;
-  /** A provider cannot go on: the broker stops with an error (S119). */
+  /** A provider cannot go on: the broker stops with an error. */
   readonly onFatal: (error: Error) => void;
 }
 
-/** The providers that something is kept in, not yet opened. The others are inert, and mentioned (S4). */
+/** The providers that something is kept in, not yet opened. The others are inert, and mentioned. */
 export function makeProviders(
   configuration: Configuration,
   surroundings: ProviderSurroundings,
@@ -46,7 +46,7 @@ export function makeProviders(
   return providers;
 }
 
-/** A configuration that keeps nothing anywhere is never silent about it (S3). */
+/** A configuration that keeps nothing anywhere is never silent about it. */
 function sayWhatIsLost(inUse: readonly ProviderConfiguration[], log: Log): void {
   if (inUse.every((each) => each.type === "memory" && each.snapshotDir === undefined)) {
     log.warn("nothing outlives this process: every provider in use is memory without a snapshot");

@@ -1,4 +1,4 @@
-/** `--route`: where a topic lands, and what a filter is served from (02b section 16, 02a section 2). */
+/** `--route`: where a topic lands, and what a filter is served from. */
 import { plain } from "../config/finding.ts";
 import type { Channel, Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
@@ -116,7 +116,7 @@ export async function routeCommand(command: RouteCommand, on: RouteStreams): Pro
   return DONE;
 }
 
-/** What no channel could hold and is not broadcast either has no route (02a 1.1). */
+/** What no channel could hold and is not broadcast either has no route. */
 function subjectFault(subject: string): string | undefined {
   switch (subject.split("/", 1)[0]) {
     case "$SYS":

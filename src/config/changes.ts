@@ -1,7 +1,7 @@
 /** What a configuration says otherwise than another, key by key. */
 import type { Block, Settings } from "./settings.ts";
 
-/** Keys that a reload takes over, by the last part of their path (02b section 17). */
+/** Keys that a reload takes over, by the last part of their path. */
 const RELOADED = new Set(["log_level", "same_origin", "allowed_origins"]);
 
 /**

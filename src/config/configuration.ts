@@ -211,7 +211,7 @@ export interface SqliteProviderConfiguration extends ProviderBase {
   readonly type: "sqlite";
   /** Absolute, cleaned of `.`, `..` and doubled slashes. */
   readonly filePath: string;
-  /** `synced`: a publish is answered after the fsync of its group (T2). */
+  /** `synced`: a publish is answered after the fsync of its group. */
   readonly acknowledge: "committed" | "synced";
   readonly publishCommit: PublishCommit;
   /** 0 to 8; 0 puts reads on the write connection. */
@@ -220,7 +220,7 @@ export interface SqliteProviderConfiguration extends ProviderBase {
 }
 
 /**
- * When publishes commit (02a section 15, S121):
+ * When publishes commit:
  *
  * - `collecting`: at once, and what arrives while a commit runs is the next one
  * - `each`: one transaction a publish

@@ -1,6 +1,6 @@
 /**
  * A checked configuration as one document that loads again to the same thing: includes flattened,
- * defaults filled in, filters as written (`--check-config --output`, 02b section 16).
+ * defaults filled in, filters as written (`--check-config --output`).
  */
 import { plain } from "./finding.ts";
 import type { Block, Setting, Settings } from "./settings.ts";

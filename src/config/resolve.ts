@@ -167,7 +167,7 @@ function resolveIngest(ingest: Block | undefined, storage: Block): IngestConfigu
 
 /**
  * The password file in force and whether a client without a name comes in: a door with a file of its
- * own takes nothing over from the broker, and what nobody wrote follows from the file (02b 6).
+ * own takes nothing over from the broker, and what nobody wrote follows from the file.
  */
 function credentials(
   door: Block | undefined,
@@ -337,7 +337,7 @@ function resolveChannel(block: Block, storage: Block): Channel {
   }
 }
 
-/** The channel that takes what a queue gives up on (02a 9). */
+/** The channel that takes what a queue gives up on. */
 function deadLetters(queue: QueueChannel, block: Block, storage: Block): AppendChannel {
   const filter = deadLetterFilter(queue.filter);
   return {

@@ -19,7 +19,7 @@ export interface Surroundings {
   readonly readFile: (path: string) => Uint8Array;
   /** What this version does not do; the tests of rooms to come pass less. */
   readonly notBuilt: readonly string[];
-  /** Bytes of a database file that holds nothing yet, against which `max_bytes` is checked (S92). */
+  /** Bytes of a database file that holds nothing yet, against which `max_bytes` is checked. */
   readonly emptyDatabaseBytes: number;
 }
 

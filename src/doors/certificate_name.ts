@@ -1,5 +1,5 @@
 /**
- * Who a client certificate names (02b 4.4): its Common Name, else its first DNS name, read from the
+ * Who a client certificate names: its Common Name, else its first DNS name, read from the
  * certificate's own bytes, because text renderings of these fields can be made to say something else.
  * Decides nothing about whether the certificate is to be believed.
  */

@@ -75,7 +75,7 @@ export function tlsLayer(terminator: TlsTerminator): Layer {
   };
 }
 
-/** How long a proxy has for its header (02b 4.5). */
+/** How long a proxy has for its header. */
 export const PROXY_HEADER_MS = 5_000;
 
 export const proxyLayer: Layer = async (

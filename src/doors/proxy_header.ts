@@ -96,7 +96,7 @@ export function readProxyHeader(bytes: Uint8Array): ProxyReading {
   };
 }
 
-/** The name that the proxy vouches for (02b 4.5): verified, of a certificate that was really shown. */
+/** The name that the proxy vouches for: verified, of a certificate that was really shown. */
 export function believedName(tls: ProxyTls | undefined): string | undefined {
   if (tls === undefined || !tls.used || !tls.certificate || tls.verifyResult !== 0) {
     return undefined;

@@ -26,7 +26,7 @@ const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 
 /**
  * Reads the files of a `tls` block. The runtime takes any text for a certificate and says so at the
- * first handshake; here it is said before a port opens (02a 16.3).
+ * first handshake; here it is said before a port opens.
  *
  * @param door how messages call it, such as `broker.mqtt.listen.tcp`
  * @throws Error with one sentence naming the door, the key and the file

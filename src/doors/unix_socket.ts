@@ -4,7 +4,7 @@ import { errorText } from "../platform/log.ts";
 const PRIVATE_MASK = 0o177;
 
 /**
- * A Unix socket that this process listens on, and the claim that says so (02b 4.2): `<path>.lock` is
+ * A Unix socket that this process listens on, and the claim that says so: `<path>.lock` is
  * held as long as the socket is served, so that what a killed broker left behind is told from a socket
  * in use. A name that begins with `@` is abstract: no file, no lock.
  */

@@ -16,7 +16,7 @@ export interface CountedTable {
 }
 
 /**
- * Publishes as rows of tables (07 section 11): one more destination of the publish pipeline. It reads no
+ * Publishes as rows of tables: one more destination of the publish pipeline. It reads no
  * payload and decides nothing about a publish; what a row holds is the storage writer's business.
  */
 export class Ingest implements Copying {
@@ -57,7 +57,7 @@ export class Ingest implements Copying {
     this.#retention.stop();
   }
 
-  /** A row a table, however many routes lead there (N3); none of a retained value's removal (N4). */
+  /** A row a table, however many routes lead there; none of a retained value's removal. */
   copies(message: Message, origin: Origin): Copies | undefined {
     if (origin === "amqp" && !this.#includeAmqp) return undefined;
     if (message.retain && message.payload.byteLength === 0) return undefined;
@@ -93,6 +93,6 @@ class IngestedCopies implements Copies {
     for (const { table } of this.rows) this.tables[table].rows++;
   }
 
-  /** Rows that a provider of their own has stored stay: the publisher may try again (T1). */
+  /** Rows that a provider of their own has stored stay: the publisher may try again. */
   refused(): void {}
 }

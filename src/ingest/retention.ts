@@ -5,7 +5,7 @@ import { errorText } from "../platform/log.ts";
 import type { Timer } from "../platform/timers.ts";
 import type { IngestStore } from "../storage/ingest.ts";
 
-/** The shortest time between two sweeps, as for channels (D16.2). */
+/** The shortest time between two sweeps, as for channels. */
 const SHORTEST_SWEEP_MS = 1_000;
 
 interface Swept {
@@ -15,7 +15,7 @@ interface Swept {
   readonly periodMs: number;
 }
 
-/** Deletes rows older than their table's `retention_period`, by the time they were received (N5). */
+/** Deletes rows older than their table's `retention_period`, by the time they were received. */
 export class IngestRetention {
   readonly #swept: readonly Swept[];
   readonly #everyMs: number;

@@ -12,7 +12,7 @@ export interface Granted {
 }
 
 /**
- * The CONNACK of an accepted CONNECT (02a 11.2). At level 4 nothing but Session Present leaves. `rules`:
+ * The CONNACK of an accepted CONNECT. At level 4 nothing but Session Present leaves. `rules`:
  * what an ACL file lets the client do, where there is one.
  */
 export function acceptance(
@@ -37,7 +37,7 @@ export function acceptance(
   };
 }
 
-/** Seconds, when `limits.max_keepalive` shortens what an MQTT 5 client asked for (02a 13.4). */
+/** Seconds, when `limits.max_keepalive` shortens what an MQTT 5 client asked for. */
 function keepAliveCeiling(packet: ConnectPacket, limits: Limits): number | undefined {
   if (limits.maxKeepaliveMs === undefined || packet.level !== 5) return undefined;
   const ceiling = limits.maxKeepaliveMs / 1_000;

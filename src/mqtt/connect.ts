@@ -31,7 +31,7 @@ export interface AdmittedConnect {
 const CONTROL_CHARACTER = /[\x00-\x1f\x7f-\x9f]/;
 
 /**
- * Everything about a CONNECT that is refused before anybody is asked who it is (02a section 10). The
+ * Everything about a CONNECT that is refused before anybody is asked who it is. The
  * request is nobody's until `identified`.
  */
 export function admitConnect(
@@ -102,7 +102,7 @@ function clientIdRefusal(
   if (CONTROL_CHARACTER.test(clientId)) {
     return { code, reason: "the client id holds a control character" };
   }
-  // An id that the broker makes up is not one to come back under (02a section 10).
+  // An id that the broker makes up is not one to come back under.
   const kept = level === 4 ? !packet.cleanStart : (packet.sessionExpiry ?? 0) > 0;
   if (clientId === "" && kept) {
     return { code, reason: "a session that is kept needs a client id" };

@@ -47,7 +47,7 @@ export interface Arrival {
   opened(): void;
   /**
    * The connection ends, by the broker's decision or the client's: its place is free before the last
-   * packet is written (02a 13.3). Told as often as it is noticed.
+   * packet is written. Told as often as it is noticed.
    */
   ending(): void;
 }
@@ -274,7 +274,7 @@ export class MqttConnection implements Requester {
     const claim = await this.#broker.connect(request);
     if ("code" in claim) return await this.#refuse(request.clientId, request.user, claim);
     if ("passedOver" in claim) {
-      // A newer CONNECT of the client id owns the session already (D6.7).
+      // A newer CONNECT of the client id owns the session already.
       this.#accept(packet, claim, assignedClientId, rules);
       return this.end(TAKEN_OVER);
     }
@@ -307,7 +307,7 @@ export class MqttConnection implements Requester {
       expiry: claim.expiry,
     });
     claim.complete(this);
-    // Nothing the client sends is looked at before what the old session left is gone (D6.11).
+    // Nothing the client sends is looked at before what the old session left is gone.
     if (!await claim.session.ready) this.end(NOT_ENDED);
   }
 
@@ -464,7 +464,7 @@ export class MqttConnection implements Requester {
 
   // ------------------------------------------------------------------------- what the core sees
 
-  /** Nothing is sent on a connection that closes: what is at QoS 0 would count as delivered (D11.12). */
+  /** Nothing is sent on a connection that closes: what is at QoS 0 would count as delivered. */
   get buffered(): number {
     return this.#state === "connected" ? this.#output.buffered : Infinity;
   }
@@ -511,7 +511,7 @@ export class MqttConnection implements Requester {
       this.#depart(session).catch((error) => this.#departureFailed(session, error));
     }
     this.#goodbye = this.#output.flushed().then(() => this.link.close());
-    // Without a write deadline a peer that reads nothing would keep the connection for ever (D8.3).
+    // Without a write deadline a peer that reads nothing would keep the connection for ever.
     const { limits, timers } = this.#broker.context;
     if (limits.writeTimeoutMs !== undefined) return;
     const cut = timers.after(LAST_WRITE_MS, () => this.#abort());

@@ -9,7 +9,7 @@ const LOOKS = 8;
 /**
  * What leaves on one connection: packets collect in the writer during a turn and leave in one write at
  * its end. A write that the peer does not take within `limits.write_timeout` ends the connection,
- * since a packet half written cannot be taken back (02a 13.2). Time in which the broker itself stood
+ * since a packet half written cannot be taken back. Time in which the broker itself stood
  * still is not the peer's: nothing could have been written then.
  */
 export class OutputQueue {

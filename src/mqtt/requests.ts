@@ -104,7 +104,7 @@ export class Requests {
     return true;
   }
 
-  /** Refused before its topic is looked at, and the connection stays (02a 13.5). */
+  /** Refused before its topic is looked at, and the connection stays. */
   #overRate({ topic, qos, packetId }: PublishPacket, exceeded: Exceeded): boolean {
     const { counters, log } = this.broker.context;
     counters.publishRateExceeded++;
@@ -139,7 +139,7 @@ export class Requests {
   /** Writes one answer, in order of arrival. */
   answer(kind: AnswerKind, packetId: number, refusal: Refusal | undefined): void {
     if (kind === 0 || !this.link.open) return;
-    // A 3.1.1 acknowledgement cannot say no (02a section 7).
+    // A 3.1.1 acknowledgement cannot say no.
     if (refusal !== undefined && this.link.level === 4) return this.link.end(refusal);
     const { packets } = this.output;
     if (refusal === undefined) {
@@ -166,7 +166,7 @@ export class Requests {
     const { session, link } = this;
     try {
       const outcome = await this.broker.exactlyOnce.release(session, packetId);
-      // None for a PUBREL read on a connection whose client id another one has taken (D5.6).
+      // None for a PUBREL read on a connection whose client id another one has taken.
       if (!link.open || session.link !== link) return;
       if ("refusal" in outcome) return link.end(outcome.refusal);
       this.output.packets.pubcomp(packetId, outcome.code);

@@ -1,7 +1,7 @@
 import { Reason, type ReasonCode } from "../broker/reason.ts";
 import { ReturnCode } from "./codec/fault.ts";
 
-/** The MQTT 3.1.1 return code nearest to a refused CONNECT's reason (02a sections 10 and 20). */
+/** The MQTT 3.1.1 return code nearest to a refused CONNECT's reason. */
 export function returnCode(code: ReasonCode): number {
   switch (code) {
     case Reason.UnsupportedProtocolVersion:

@@ -2,7 +2,7 @@ import type { Ending } from "../broker/link.ts";
 import { Reason } from "../broker/reason.ts";
 import type { PublishPacket } from "./packet.ts";
 
-/** Largest Topic Alias a client may use (01 section 3). */
+/** Largest Topic Alias a client may use. */
 export const TOPIC_ALIAS_MAXIMUM = 16;
 
 /** The Topic Aliases of one connection, inbound (MQTT 5 3.3.2.3.4). None is ever used outbound. */

@@ -1,4 +1,4 @@
-/** Who may read what on the operations listener (05 section 4). */
+/** Who may read what on the operations listener. */
 import { Buffer } from "node:buffer";
 import type { PasswordChecker } from "../auth/password_checker.ts";
 import type { PasswordFile } from "../auth/password_file.ts";
@@ -30,7 +30,7 @@ export type Decision =
 
 const SERVED: Decision = { served: true };
 
-/** The route that somebody without an entry in the file may read (05 section 4.3). */
+/** The route that somebody without an entry in the file may read. */
 const OPEN_TO_NAMED = "/metrics";
 
 /** The page holds no figure by itself: it asks the routes, each with its own scope. */
@@ -105,7 +105,7 @@ function byName(name: string, path: string, operators: PasswordFile | undefined)
   return refused(403, "the scopes of this name do not reach this route", name);
 }
 
-/** A page of another site that had this name resolved to this machine is not to read (05 section 4.4). */
+/** A page of another site that had this name resolved to this machine is not to read. */
 function byHost(head: RequestHead): Decision {
   const host = single(head, "host") ?? "";
   const name = host.replace(/:\d*$/, "").toLowerCase();

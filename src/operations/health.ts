@@ -2,7 +2,7 @@ import type { Clock } from "../platform/clock.ts";
 import type { Timers } from "../platform/timers.ts";
 import { type HttpResponse, jsonResponse } from "./http/message.ts";
 
-/** How long the publish path may take to let the check through (05 section 5). */
+/** How long the publish path may take to let the check through. */
 export const HEALTH_MS = 1_000;
 
 const OK = jsonResponse(200, { status: "ok" });

@@ -24,7 +24,7 @@ export interface Entrance {
   readonly operators: PasswordFile | undefined;
 }
 
-/** Finds the route, then asks who is asking, then answers (05 section 4.3). */
+/** Finds the route, then asks who is asking, then answers. */
 export class Router {
   readonly #notFound: string;
 

@@ -1,4 +1,4 @@
-/** The route table of the operations listener, over one running broker (05 section 3). */
+/** The route table of the operations listener, over one running broker. */
 import type { Credentials } from "../auth/credentials.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";

@@ -1,4 +1,4 @@
-/** A wall-clock moment: Unix nanoseconds. `0n` means "not set" (S44), never 1970. */
+/** A wall-clock moment: Unix nanoseconds. `0n` means "not set", never 1970. */
 export type Nanoseconds = bigint;
 
 export const NANOSECONDS_PER_MS = 1_000_000n;

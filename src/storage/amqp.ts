@@ -1,7 +1,7 @@
 /**
- * What the AMQP door asks of the provider that keeps its durable half (07-amqp-ingest.md T1 to T8):
+ * What the AMQP door asks of the provider that keeps its durable half:
  * exchanges, queues, bindings, and the copies of persistent messages in durable queues. They are tables
- * of their own in the provider's file, outside the eleven (S198); only a sqlite provider has them.
+ * of their own in the provider's file, outside the eleven; only a sqlite provider has them.
  */
 import type { Urgency } from "./contract.ts";
 
@@ -9,7 +9,7 @@ import type { Urgency } from "./contract.ts";
 export interface AmqpCopyRow {
   readonly kind: "amqp-copy";
   readonly store: AmqpStore;
-  /** The queue's number. A queue that is gone by then takes nothing, and the rest is kept (A46). */
+  /** The queue's number. A queue that is gone by then takes nothing, and the rest is kept. */
   readonly queue: number;
   /** Position in the database: ascending in order of routing, never reused. */
   readonly seq: number;
@@ -23,7 +23,7 @@ export interface AmqpCopyRow {
   offset: number;
 }
 
-/** The oldest message of a full queue goes, with the publish that pushes it out, and is counted (A42). */
+/** The oldest message of a full queue goes, with the publish that pushes it out, and is counted. */
 export interface AmqpDropRow {
   readonly kind: "amqp-drop";
   readonly store: AmqpStore;
@@ -65,7 +65,7 @@ export interface StoredAmqpObjects {
   readonly bindings: readonly StoredBinding[];
   /** The highest position in use; 0 when there is none. */
   readonly lastSeq: number;
-  /** Messages without a queue, which were deleted (A59). */
+  /** Messages without a queue, which were deleted. */
   readonly orphans: number;
 }
 

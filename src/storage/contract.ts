@@ -5,7 +5,7 @@
  * The rule of every call that keeps something: when it has answered, the thing is kept as well as the
  * provider promises. Counters (`next`, `floor`, `bytes`, `depth`) are fields on the event loop: they
  * neither wait nor fail, start from what is stored, and move only in the turn that handles a commit's
- * reply (S8, S15).
+ * reply.
  */
 import type { Nanoseconds } from "../platform/clock.ts";
 import type { AmqpRow, AmqpStore } from "./amqp.ts";
@@ -25,13 +25,13 @@ export class StorageFailure extends Error {
   }
 }
 
-/** A read that starts below the floor: not an empty answer (S9, invariant 1). */
+/** A read that starts below the floor: not an empty answer. */
 export interface BelowFloor {
   readonly belowFloor: true;
   readonly floor: Offset;
 }
 
-/** A stretch of records in ascending offset order, with the floor of the same snapshot (S113). */
+/** A stretch of records in ascending offset order, with the floor of the same snapshot. */
 export interface Window {
   readonly belowFloor: false;
   readonly floor: Offset;
@@ -46,16 +46,16 @@ export interface Window {
  *
  * - `append`: a record at the log's next offset
  * - `set`: a current value, replacing the topic's; an empty payload stores a deletion with its own
- *   offset if the topic has a value, and nothing otherwise (D13.3, D13.4)
+ *   offset if the topic has a value, and nothing otherwise
  * - `retain`: as `set` for the retained store; an empty payload removes the row outright
  * - `enqueue`: a job
- * - `hold`: a QoS 2 publish from PUBREC to PUBREL, without an offset (S103)
+ * - `hold`: a QoS 2 publish from PUBREC to PUBREL, without an offset
  * - `amqp-copy`, `amqp-drop`: what the publish changes in AMQP queues (`amqp.ts`), without an offset
  * - `ingest`: a row of a table of its own (`ingest.ts`), without an offset
  */
 export type PublishRow = RecordRow | ExtensionRow;
 
-/** Rows of tables outside the eleven (S198); they count against no channel and take no offset. */
+/** Rows of tables outside the eleven; they count against no channel and take no offset. */
 export type ExtensionRow = AmqpRow | IngestRow;
 
 export type RecordRow =
@@ -82,7 +82,7 @@ export type RecordRow =
 
 /**
  * What one publish writes into one provider: all of its rows or none, in one transaction. Entries
- * submitted while a commit runs share the next one (S120, S121).
+ * submitted while a commit runs share the next one.
  */
 export interface PublishEntry {
   readonly rows: readonly PublishRow[];
@@ -103,7 +103,7 @@ export interface PublishEntry {
 
 // ------------------------------------------------------------------------------------ the stores
 
-/** A durable reader's cursor in one append channel (S36): `mqtt:<client id>` or `bridge:<rule>`. */
+/** A durable reader's cursor in one append channel: `mqtt:<client id>` or `bridge:<rule>`. */
 export interface Position {
   readonly reader: string;
   /** Lowest offset not acknowledged. */
@@ -113,13 +113,13 @@ export interface Position {
   readonly lastSeen: Nanoseconds;
 }
 
-/** The name under which a session's positions are stored (S37). */
+/** The name under which a session's positions are stored. */
 export function sessionReader(clientId: string): string {
   return "mqtt:" + clientId;
 }
 
 /**
- * Who waits for a session write (S132): `answering` a packet that is pending on the store,
+ * Who waits for a session write: `answering` a packet that is pending on the store,
  * `departed` sessions that are gone, `connected` ones that go on meanwhile.
  */
 export type Urgency = "answering" | "departed" | "connected";
@@ -132,12 +132,12 @@ export interface Hold {
   readonly message: Message;
 }
 
-/** The held publishes of one store; every store has them (S103). */
+/** The held publishes of one store; every store has them. */
 export interface HoldStore {
   /** What is held, read without releasing it; undefined when nothing is. */
   held(clientId: string, packetId: number): Promise<Message | undefined>;
   /**
-   * Ends a held exchange by writing its record at the next offset, one relief transaction (S104).
+   * Ends a held exchange by writing its record at the next offset, one relief transaction.
    * Undefined when nothing is held under that identifier any more. `copies`: rows of the same provider
    * that are written in the same transaction. `stored` hears of the record in the turn of the answer,
    * before anybody hears of what was stored after it, and does not throw: whoever is told by the promise
@@ -150,7 +150,7 @@ export interface HoldStore {
     copies?: readonly ExtensionRow[],
     stored?: (record: StoredRecord) => void,
   ): Promise<StoredRecord | undefined>;
-  /** Drops a hold. False when there was none: the other side of the race won (D5.8). */
+  /** Drops a hold. False when there was none: the other side of the race won. */
   abandonHold(clientId: string, packetId: number, urgency: Urgency): Promise<boolean>;
 }
 
@@ -173,18 +173,18 @@ export interface AppendStore extends RecordStore {
   readonly kind: "append";
   /** Sum of `recordSize` over what is held. */
   bytes(): number;
-  /** `undefined` removes the bound; a record that would pass it is refused `full` alone (S125). */
+  /** `undefined` removes the bound; a record that would pass it is refused `full` alone. */
   setMaxBytes(bytes: number | undefined): void;
   /**
    * Up to `max` records and about `maxBytes` (always one if there is one) from `offset` on, inclusive.
    * At `next()` the window is empty.
    */
   readFrom(offset: Offset, max: number, maxBytes: number): Promise<Window | BelowFloor>;
-  /** Lowest offset whose time is at or after `time`, looking at every record (S11). */
+  /** Lowest offset whose time is at or after `time`, looking at every record. */
   firstAtOrAfter(time: Nanoseconds): Promise<{ readonly offset: Offset; readonly found: boolean }>;
   /** Removes from the oldest: older than `before` (0n: none) or over `maxBytes`, floor moved with it. */
   trim(before: Nanoseconds, maxBytes: number | undefined): Promise<Removed>;
-  /** Removes these offsets, wherever they stand; the floor becomes the lowest kept (S108). */
+  /** Removes these offsets, wherever they stand; the floor becomes the lowest kept. */
   removeMany(offsets: readonly Offset[]): Promise<Removed>;
   /** Lowest stored position; 0 when there is none. */
   lowestPosition(): Offset;
@@ -232,10 +232,10 @@ export type Backoff =
   | { readonly kind: "none" }
   | { readonly kind: "linear" | "exponential"; readonly baseMs: number };
 
-/** A job handed to a worker: the volatile half of a queue record (S140). */
+/** A job handed to a worker: the volatile half of a queue record. */
 export interface Lease {
   readonly offset: Offset;
-  /** Compared for equality only (S35); every return to available makes the old one dead. */
+  /** Compared for equality only; every return to available makes the old one dead. */
   readonly epoch: number;
 }
 
@@ -271,9 +271,9 @@ export interface JobSketch {
  *     ^                    |                   |
  *     +---- release -------+-------------------+
  * ```
- * `lease` counts the attempt (the worker's PUBACK); an answer before it counts it too (D14.14).
+ * `lease` counts the attempt (the worker's PUBACK); an answer before it counts it too.
  * Deadlines and gaps run on the monotonic clock and are not stored: after a restart every job is
- * available at once (invariant 15).
+ * available at once.
  */
 export interface QueueStore extends RecordStore {
   readonly kind: "queue";
@@ -316,7 +316,7 @@ export interface QueueStore extends RecordStore {
   overdue(before: Nanoseconds, max: number): Promise<readonly Job[]>;
   /**
    * Moves a job to its dead-letter channel as `letter`, both halves or neither, into the reserve
-   * (S143). Undefined when the job is gone or out with a worker under another lease.
+   * . Undefined when the job is gone or out with a worker under another lease.
    */
   deadLetter(
     offset: Offset,
@@ -328,7 +328,7 @@ export interface QueueStore extends RecordStore {
 
 // -------------------------------------------------------------------------------------- sessions
 
-/** One granted filter with its options (S97). */
+/** One granted filter with its options. */
 export interface StoredSubscription {
   readonly filter: string;
   readonly qos: QoS;
@@ -336,7 +336,7 @@ export interface StoredSubscription {
   readonly retainAsPublished: boolean;
   readonly retainHandling: 0 | 1 | 2;
   readonly identifier?: number;
-  /** Declared slices (D15.1). */
+  /** Declared slices. */
   readonly partitions?: { readonly count: number; readonly indices: readonly number[] };
   /** Next offset of the broadcast log when the subscription was made. */
   readonly logOffset: Offset;
@@ -370,7 +370,7 @@ export interface SessionRecord {
   readonly window: number;
 }
 
-/** A log message on a session's wire (S98). */
+/** A log message on a session's wire. */
 export interface InFlight {
   readonly packetId: number;
   readonly offset: Offset;
@@ -394,7 +394,7 @@ export interface GroupImage {
   readonly returned: readonly Offset[];
 }
 
-/** A change of one session's window; everything in one transaction (S101). */
+/** A change of one session's window; everything in one transaction. */
 export interface WindowChange {
   readonly clientId: string;
   /** Rows added, or replaced under their packet id. */
@@ -418,7 +418,7 @@ export interface SessionStore {
   }>;
   /**
    * Stores a session as new: whatever is kept under its id (record, window, log cursor, groups it was
-   * the last member of) goes in the same write (D6.5, D6.11). `groups` are cursors it founds.
+   * the last member of) goes in the same write. `groups` are cursors it founds.
    */
   begin(
     record: SessionRecord,
@@ -441,11 +441,11 @@ export interface SessionStore {
       readonly returned: readonly { readonly group: string; readonly offset: Offset }[];
     },
   ): Promise<void>;
-  /** Applies a change of a window. Acknowledgements may use the reserve (S185). */
+  /** Applies a change of a window. Acknowledgements may use the reserve. */
   change(change: WindowChange, urgency: Urgency): Promise<void>;
   /**
    * A packet of this client waits for the store: its queued writes are answering from now on, until
-   * `unmark` (S132, S133). Calls nest.
+   * `unmark`. Calls nest.
    */
   mark(clientId: string): void;
   unmark(clientId: string): void;
@@ -453,7 +453,7 @@ export interface SessionStore {
 
 // -------------------------------------------------------------------------------------- providers
 
-/** The reserved `channel` values (S96). */
+/** The reserved `channel` values. */
 export const BROADCAST_LOG = "$saguin/broadcast";
 export const RETAINED = "$saguin/retained";
 
@@ -465,7 +465,7 @@ export interface StoreSpec {
   readonly kind: StoreKind;
 }
 
-/** What closed a publish transaction (05 section 9, 61). */
+/** What closed a publish transaction. */
 export type ClosedBy = "records" | "interval" | "commit" | "unbatched";
 
 /** What only a file has. */
@@ -508,7 +508,7 @@ export interface Provider {
    *   that was not there
    */
   open(stores: readonly StoreSpec[]): Promise<void>;
-  /** The stores of `open`, by channel name: always the same object (S12). */
+  /** The stores of `open`, by channel name: always the same object. */
   append(channel: string): AppendStore;
   latest(channel: string): LatestStore;
   queue(channel: string): QueueStore;
@@ -527,7 +527,7 @@ export interface Provider {
   readonly accepting: boolean;
   /** Runs once when `accepting` turns true again. */
   onceAccepting(resume: () => void): void;
-  /** Drops the positions of ended sessions (S40): those `held` denies and whose expiry passed. */
+  /** Drops the positions of ended sessions: those `held` denies and whose expiry passed. */
   sweepPositions(held: (clientId: string) => boolean, now: Nanoseconds): Promise<number>;
   /**
    * The holds found at the start, whether or not their channel is configured; those `keep` refuses, and
@@ -540,7 +540,7 @@ export interface Provider {
     readonly abandoned: number;
   }>;
   statistics(): ProviderStatistics;
-  /** Settles what is queued, checkpoints or snapshots, releases the lock last (S147). */
+  /** Settles what is queued, checkpoints or snapshots, releases the lock last. */
   close(): Promise<void>;
   /** Ends a start that is refused after `open`: no snapshot is written over the one it read. */
   abandon(): Promise<void>;

@@ -1,6 +1,6 @@
 /**
- * Tables that publishes become rows of (07 section 11): in the provider's file, outside the eleven
- * (S198). Only a sqlite provider has them. What a payload becomes is decided by its writer, off the
+ * Tables that publishes become rows of: in the provider's file, outside the eleven
+ * . Only a sqlite provider has them. What a payload becomes is decided by its writer, off the
  * event loop.
  */
 import type { Message } from "./record.ts";
@@ -16,7 +16,7 @@ export interface IngestTable {
   readonly index: readonly string[];
 }
 
-/** A publish as a row of a table: a publish row like the others, so one transaction with them (N9). */
+/** A publish as a row of a table: a publish row like the others, so one transaction with them. */
 export interface IngestRow {
   readonly kind: "ingest";
   readonly store: IngestStore;

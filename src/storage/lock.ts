@@ -7,7 +7,7 @@ const SQLITE_FULL = 13;
 const SQLITE_NOTADB = 26;
 
 /**
- * One broker at a time on what a provider keeps (S153 to S158): a small SQLite database beside it,
+ * One broker at a time on what a provider keeps: a small SQLite database beside it,
  * held by an exclusive lock that the kernel gives back when the process ends, however it ends.
  *
  * Does not keep other programs from reading or writing the provider's own file.
@@ -67,7 +67,7 @@ export class ProviderLock {
     }
   }
 
-  /** Gives the lock back. The file stays: the next start finds an ordinary file (S157). */
+  /** Gives the lock back. The file stays: the next start finds an ordinary file. */
   release(): void {
     this.#database?.close();
     this.#database = undefined;
@@ -82,7 +82,7 @@ export class ProviderLock {
 
 /**
  * The write is unconditional: a conditional one writes nothing on an existing file, takes a shared
- * lock only, and two brokers would both start (S155). Where the disk has no room for it, the exclusive
+ * lock only, and two brokers would both start. Where the disk has no room for it, the exclusive
  * transaction itself stays open instead: a broker that a full disk brought down must be able to start
  * on it, for only a running one can remove anything.
  */
@@ -103,8 +103,8 @@ function claim(database: DatabaseSync): void {
 }
 
 /**
- * Creates an empty file that only its owner may read (S145) and closes it before SQLite opens it.
- * False when there is one already; that one is not opened (S86).
+ * Creates an empty file that only its owner may read and closes it before SQLite opens it.
+ * False when there is one already; that one is not opened.
  */
 export function createPrivate(path: string): boolean {
   try {

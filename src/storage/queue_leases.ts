@@ -14,11 +14,11 @@ import type { Message, Offset, StoredRecord } from "./record.ts";
 import { ReturnedJobs } from "./returned_jobs.ts";
 
 /**
- * The stored half of a queue (S32): what a provider keeps, and nothing about who holds a job. Every
- * call that writes is one transaction and may use the reserve (S142, S143).
+ * The stored half of a queue: what a provider keeps, and nothing about who holds a job. Every
+ * call that writes is one transaction and may use the reserve.
  *
  * The floor of a queue stays where it is: jobs leave in any order and nothing reads them by offset,
- * so a resolution is one deletion and writes no counter row (S142, S176).
+ * so a resolution is one deletion and writes no counter row.
  */
 export interface JobRows extends RecordStore {
   bytes(): number;
@@ -65,7 +65,7 @@ interface Out {
   attempts: number;
   /** 0n until this delivery was counted, or is to be counted by a move (`spent`). */
   countedAt: Nanoseconds;
-  /** Monotonic ms; Infinity until PUBACK (D14.1). */
+  /** Monotonic ms; Infinity until PUBACK. */
   deadline: number;
   /** Settles when the running write of this job has ended, however it ended. */
   writing: Promise<void> | undefined;
@@ -98,8 +98,8 @@ function moving(epoch: number): Out {
 
 /**
  * The volatile half of a queue, the same for both providers: which job is out with which delivery,
- * until when, and which one may be offered next (S20, S21, S140, D14.1 to D14.19). Nothing of it is
- * stored, so a restart finds every job available (S34, D14.28).
+ * until when, and which one may be offered next. Nothing of it is
+ * stored, so a restart finds every job available.
  *
  * ```
  *            offer               lease (attempt counted)        resolve
@@ -176,7 +176,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     return this.rows.abandonHold(clientId, packetId, urgency);
   }
 
-  /** One pass at a time: the next one chooses against what this one marked (S20). */
+  /** One pass at a time: the next one chooses against what this one marked. */
   offer(now: number): Promise<Offer | undefined> {
     const pass = this.#passes.then(() => this.#offerOne(now));
     this.#passes = pass.then(nothing, nothing);
@@ -316,9 +316,9 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * `gapFrom` is -Infinity for a delivery that never reached the wire: it is available at once (D14.2).
+   * `gapFrom` is -Infinity for a delivery that never reached the wire: it is available at once.
    * A delivery that spends the last attempt writes nothing here: the move carries it, so that a move
-   * that fails leaves the stored attempts as they were (S142, D14.22).
+   * that fails leaves the stored attempts as they were.
    */
   async release(
     lease: Lease,
@@ -455,7 +455,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Keeps `out` busy from this turn until the write has ended (S21). What changes with it changes in
+   * Keeps `out` busy from this turn until the write has ended. What changes with it changes in
    * `done` or `failed`, before whoever waits for the write looks again.
    */
   async #write<T>(
@@ -503,7 +503,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     if (givenUp !== undefined) this.#forget(givenUp.offset);
   }
 
-  /** Milliseconds between two deliveries after `attempts` of them (D14.16). */
+  /** Milliseconds between two deliveries after `attempts` of them. */
   #gap(attempts: number): number {
     if (attempts === 0) return 0;
     switch (this.#backoff.kind) {

@@ -4,7 +4,7 @@ import { type Position, sessionReader } from "./contract.ts";
 const SESSION_PREFIX = sessionReader("");
 
 /**
- * Whether a stored position belongs to a session that is over, so that it is dropped (S40): no session is
+ * Whether a stored position belongs to a session that is over, so that it is dropped: no session is
  * held under its client id, and its expiry passed, counted from when the session was last seen. An expiry
  * of 0 ended with its connection. A bridge states none and is never swept.
  */

@@ -1,8 +1,8 @@
 import type { Nanoseconds } from "../platform/clock.ts";
 
 /**
- * A channel's address of a record: 1, 2, 3, ... per channel, never reused (invariant 9). Held as a
- * Number; a stored value above 2^53-1 is refused when read (S45).
+ * A channel's address of a record: 1, 2, 3, ... per channel, never reused. Held as a
+ * Number; a stored value above 2^53-1 is refused when read.
  */
 export type Offset = number;
 
@@ -10,7 +10,7 @@ export const FIRST_OFFSET: Offset = 1;
 
 export type QoS = 0 | 1 | 2;
 
-/** The publish properties a record keeps (S43); each absent when the publisher sent none. */
+/** The publish properties a record keeps; each absent when the publisher sent none. */
 export interface PublishProperties {
   readonly contentType?: string;
   readonly responseTopic?: string;
@@ -28,7 +28,7 @@ export type Headers = readonly (readonly [name: string, value: string])[];
 
 export const NO_HEADERS: Headers = Object.freeze([]);
 
-/** What was published (D3.1): everything of a record but its offset. Immutable once made. */
+/** What was published: everything of a record but its offset. Immutable once made. */
 export interface Message {
   /** `saguin-id` of the publisher, else a UUIDv7 of the broker. */
   readonly messageId: string;
@@ -50,9 +50,9 @@ export interface Message {
   /** The publishing client; empty for none. For No Local only, never on a wire. */
   readonly clientId: string;
   readonly qos: QoS;
-  /** On the broadcast log only: a channel record copied for the shared groups over it (D9.5). */
+  /** On the broadcast log only: a channel record copied for the shared groups over it. */
   readonly groupCopy: boolean;
-  /** On the broadcast log only: the one session it is owed to (D17.9); empty for none. */
+  /** On the broadcast log only: the one session it is owed to; empty for none. */
   readonly onlyFor: string;
 }
 
@@ -84,7 +84,7 @@ export function utf8Length(text: string): number {
 }
 
 /**
- * What a record counts against a bound (S14): payload, topic, message id and User Properties. Of the
+ * What a record counts against a bound: payload, topic, message id and User Properties. Of the
  * payload only the length is looked at, so a store counts a row without reading it.
  */
 export function recordSize(

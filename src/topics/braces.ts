@@ -4,7 +4,7 @@ import { type Fault, levelEnd } from "./filter.ts";
 export const MAX_EXPANSIONS = 1024;
 
 /**
- * The plain filters that a filter with `{a,b}` levels stands for (02a 1.2), every combination once,
+ * The plain filters that a filter with `{a,b}` levels stands for, every combination once,
  * in the order written; a filter without braces stands for itself. Braces take a whole level and
  * do not nest. Whether the outcome is a Topic Filter is for `filterFault` to say.
  */

@@ -1,13 +1,13 @@
 import { levelEnd } from "./filter.ts";
 
-/** The level that tells dead letters from work (02a 9). No operator's filter may have it. */
+/** The level that tells dead letters from work. No operator's filter may have it. */
 export const DEAD_LETTER_LEVEL = "__dlq";
 
-/** The name of a queue's dead-letter channel is the queue's and this (02a 9). */
+/** The name of a queue's dead-letter channel is the queue's and this. */
 export const DEAD_LETTER_SUFFIX = "__dlq";
 
 /**
- * The filter of a queue's dead-letter channel (02a 9): one level more, where the queue's filter has
+ * The filter of a queue's dead-letter channel: one level more, where the queue's filter has
  * its `#`, else at the end. `queueFilter` is the resolved one, never absent.
  */
 export function deadLetterFilter(queueFilter: string): string {
@@ -17,7 +17,7 @@ export function deadLetterFilter(queueFilter: string): string {
 }
 
 /**
- * The topic under which a record of the queue is dead-lettered (D14.23). `topic` matches
+ * The topic under which a record of the queue is dead-lettered. `topic` matches
  * `queueFilter`. It may come out one level past `limits.max_topic_levels`, and is stored so.
  */
 export function deadLetterTopic(queueFilter: string, topic: string): string {

@@ -39,7 +39,7 @@ export function topicFault(topic: string): string | undefined {
 
 /**
  * Why `filter` is no Topic Filter (MQTT 5 4.7.1), or undefined. The rules that only a channel's
- * filter has to keep (02a 1.1) are not asked here.
+ * filter has to keep are not asked here.
  */
 export function filterFault(filter: string): string | undefined {
   if (filter.length === 0) return "a topic filter has at least one character";
@@ -132,7 +132,7 @@ function dollarApart(a: string, b: string): boolean {
     (other === DOLLAR && (first === PLUS || first === HASH));
 }
 
-/** Whether some topic matches both filters: the one touches the other (02a 2). */
+/** Whether some topic matches both filters: the one touches the other. */
 export function intersects(a: string, b: string): boolean {
   if (dollarApart(a, b)) return false;
   let aAt = 0;
@@ -194,7 +194,7 @@ function rank(filter: string, at: number, end: number): number {
 }
 
 /**
- * Negative when `a` is the more exact (02a 1.4): the first level at which the two differ decides,
+ * Negative when `a` is the more exact: the first level at which the two differ decides,
  * a literal beats `+`, `+` beats `#`, and ending beats going on with `#`. Zero only for equal
  * filters. The order is total, so a sort has one outcome; between filters that share no topic it
  * means nothing beyond that.
@@ -232,7 +232,7 @@ function beginsShare(filter: string): boolean {
 }
 
 /**
- * Takes a shared subscription apart (MQTT 5 4.8.2, 02a 5). Undefined for a filter that is none; a
+ * Takes a shared subscription apart (MQTT 5 4.8.2). Undefined for a filter that is none; a
  * fault for one that is misshapen, nested, or spelled in other letter cases. Whether the inner
  * filter is valid is not asked: it is refused as it would be alone.
  */

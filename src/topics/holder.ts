@@ -23,7 +23,7 @@ class Branch<T> {
 }
 
 /**
- * The topic space as the channels divide it (02a 1): each topic is held by the most exact filter
+ * The topic space as the channels divide it: each topic is held by the most exact filter
  * that matches it, and a topic that none matches is broadcast. Built once; the order of the pairs
  * decides nothing.
  */
@@ -136,7 +136,7 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Every value that `filter` touches (02a 2), each once, the one with the most exact touched claim
+   * Every value that `filter` touches, each once, the one with the most exact touched claim
    * first. Reads every claim: meant for a SUBSCRIBE, not for a message.
    */
   touched(filter: string): T[] {

@@ -1,5 +1,5 @@
 /**
- * Client-declared partitioning (03 section 15): the hash of a topic, the slice it falls in, and the
+ * Client-declared partitioning: the hash of a topic, the slice it falls in, and the
  * `saguin-filter` User Property that declares slices.
  */
 
@@ -11,7 +11,7 @@ export interface Partitions {
   readonly indices: readonly number[];
 }
 
-/** The most partitions that can be declared (D15.2). */
+/** The most partitions that can be declared. */
 export const MAX_PARTITIONS = 2147483647;
 
 // The hash is arithmetic mod 2^64 kept in two 32-bit words, because BigInt costs an allocation per
@@ -91,7 +91,7 @@ function hash(topic: string): void {
   hashed = topic;
 }
 
-/** The mixed hash of a topic's UTF-8 bytes (D15.10). For people and tests: it makes a BigInt. */
+/** The mixed hash of a topic's UTF-8 bytes. For people and tests: it makes a BigInt. */
 export function topicHash(topic: string): bigint {
   hash(topic);
   return (BigInt(words[HIGH] >>> 0) << 32n) | BigInt(words[LOW] >>> 0);
@@ -124,7 +124,7 @@ export function inSlices(partitions: Partitions | undefined, topic: string): boo
 const FORM = "saguin-filter takes topic_hash(<partitions>, <index>)";
 const FUNCTION = "topic_hash";
 
-/** The refusals of a declaration (D15.3), each its own sentence. */
+/** The refusals of a declaration, each its own sentence. */
 const Refused = {
   empty: `${FORM}: the value is empty`,
   notACall: `${FORM}: the value is not one call of it`,
@@ -138,7 +138,7 @@ const Refused = {
 } as const;
 
 /**
- * Reads the `saguin-filter` values of one SUBSCRIBE (D15.1 to D15.3). Undefined for an empty list:
+ * Reads the `saguin-filter` values of one SUBSCRIBE. Undefined for an empty list:
  * nothing was declared. A fault is the Reason String that goes with 0x83 on every filter.
  */
 export function parseDeclaration(values: readonly string[]): Partitions | Fault | undefined {
@@ -197,7 +197,7 @@ function parseNumber(text: string): number {
 }
 
 /**
- * Why a declaration cannot apply to this filter, though it is valid (D15.4), or undefined. Decided
+ * Why a declaration cannot apply to this filter, though it is valid, or undefined. Decided
  * by the prefix alone; it costs the one filter, not the packet.
  */
 export function undeclarable(filter: string): string | undefined {

@@ -23,7 +23,7 @@ export interface ExchangeOptions {
   readonly args: FieldTable;
 }
 
-/** A queue bound to an exchange. Identified by all four of its parts (A30). */
+/** A queue bound to an exchange. Identified by all four of its parts. */
 export interface Binding<Queue> {
   readonly exchange: Exchange<Queue>;
   readonly queue: Queue;
@@ -33,7 +33,7 @@ export interface Binding<Queue> {
   readonly stored: boolean;
 }
 
-/** An exchange: which queues a message of a key enters, each once (A31). Keeps no message. */
+/** An exchange: which queues a message of a key enters, each once. Keeps no message. */
 export class Exchange<Queue> implements ExchangeOptions {
   readonly type: ExchangeType;
   readonly durable: boolean;

@@ -1,5 +1,5 @@
 /**
- * Binding keys of a topic exchange (A32): words between dots, `*` for exactly one word, `#` for none or
+ * Binding keys of a topic exchange: words between dots, `*` for exactly one word, `#` for none or
  * more, wherever they stand. An empty key has no words.
  *
  * A key is matched against all patterns at once by walking the set of nodes that the words so far can

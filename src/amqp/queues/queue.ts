@@ -59,7 +59,7 @@ export interface QueueOptions {
 
 /** What every queue of a virtual host works with. */
 export interface QueueHost {
-  /** `broker.amqp.max_ready` and `max_ready_bytes` (A42). */
+  /** `broker.amqp.max_ready` and `max_ready_bytes`. */
   readonly maxReady: number;
   readonly maxReadyBytes: number;
   readonly store: AmqpStore;
@@ -74,7 +74,7 @@ export interface QueueHost {
 }
 
 /**
- * An AMQP queue: messages in order, consumers in turn (section 8 of the specification). Knows neither
+ * An AMQP queue: messages in order, consumers in turn. Knows neither
  * exchanges nor sockets, and writes nothing but removals; a publish writes its copies itself.
  */
 export class AmqpQueue implements Source, QueueOptions {
@@ -108,7 +108,7 @@ export class AmqpQueue implements Source, QueueOptions {
     return this.owner !== undefined;
   }
 
-  /** Copies of persistent messages in it are stored (A43). */
+  /** Copies of persistent messages in it are stored. */
   get stored(): boolean {
     return this.id !== 0;
   }
@@ -139,7 +139,7 @@ export class AmqpQueue implements Source, QueueOptions {
   // -------------------------------------------------------------------------------------- arrival
 
   /**
-   * Takes a place for a message that is being published. What it pushes out (A42) goes to `pushedOut`,
+   * Takes a place for a message that is being published. What it pushes out goes to `pushedOut`,
    * oldest first, and is neither ready nor gone until `enqueue` or `withdraw`.
    */
   admit(message: AmqpMessage, seq: number, durable: boolean, pushedOut: QueueEntry[]): QueueEntry {
@@ -177,7 +177,7 @@ export class AmqpQueue implements Source, QueueOptions {
     else if (this.#pendingCount === 0) this.#pending.clear();
   }
 
-  /** The entry's publish is stored: it may be delivered (T5). */
+  /** The entry's publish is stored: it may be delivered. */
   enqueue(entry: QueueEntry): void {
     entry.settled = true;
     if (entry.state !== "pending") return;
@@ -235,7 +235,7 @@ export class AmqpQueue implements Source, QueueOptions {
     this.#ready.push(entry);
   }
 
-  /** Takes out the oldest of what was restored beyond the bound (A42); answers their positions. */
+  /** Takes out the oldest of what was restored beyond the bound; answers their positions. */
   trimRestored(): number[] {
     const { maxReady, maxReadyBytes } = this.host;
     const gone: number[] = [];
@@ -268,7 +268,7 @@ export class AmqpQueue implements Source, QueueOptions {
     if (this.#ring.size > 0 && this.#ready.count > 0) this.host.schedule(this);
   }
 
-  /** Delivers what there is to whoever's turn it is (A49). Finishes in this turn. */
+  /** Delivers what there is to whoever's turn it is. Finishes in this turn. */
   pump(): void {
     while (!this.deleted) {
       const entry = this.#ready.first();
@@ -326,7 +326,7 @@ export class AmqpQueue implements Source, QueueOptions {
     this.wake();
   }
 
-  /** Takes out every ready message, rows too (A40); answers how many. */
+  /** Takes out every ready message, rows too; answers how many. */
   purge(): number {
     const entries = this.#ready.clear();
     for (const entry of entries) {

@@ -18,7 +18,7 @@ interface Placed {
 
 /**
  * The ready messages of a queue in ascending order of their positions, whatever order they come in:
- * what is new goes to the end, what was out comes back to where it was (A55).
+ * what is new goes to the end, what was out comes back to where it was.
  */
 export class ReadyEntries<Entry extends Placed> {
   readonly #fresh = new Fifo<Entry>();

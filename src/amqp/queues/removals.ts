@@ -10,7 +10,7 @@ const ENOUGH = 4 * MESSAGES_PER_REMOVAL;
 const RETRY_MS = 1_000;
 
 /**
- * Stored messages that are settled and whose rows go (T6): they wait for each other for at most
+ * Stored messages that are settled and whose rows go: they wait for each other for at most
  * `broker.session.ack_commit_interval`, and for no longer than somebody asks for them.
  */
 export class Removals {

@@ -1,6 +1,6 @@
 import type { Taker } from "./source.ts";
 
-/** The consumers of one queue and whose turn it is (A49). */
+/** The consumers of one queue and whose turn it is. */
 export class Ring {
   #takers: Taker[] = [];
   #cursor = 0;

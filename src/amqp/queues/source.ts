@@ -7,10 +7,10 @@ import type { Refusal } from "../reply.ts";
  */
 export interface Source {
   readonly name: string;
-  /** Ready messages (A36). */
+  /** Ready messages. */
   readonly messageCount: number;
   readonly consumerCount: number;
-  /** A consumer holds it exclusively (A48). */
+  /** A consumer holds it exclusively. */
   readonly heldExclusively: boolean;
   /** Why this login may not take messages from it; undefined when it may. */
   refusal(user: string): Refusal | undefined;
@@ -29,7 +29,7 @@ export interface Source {
   acknowledged(item: QueueItem): void;
   /** Refused for good: nack or reject without requeue. */
   discarded(item: QueueItem): void;
-  /** Back into the queue, where they were (A55). In ascending order of their delivery. */
+  /** Back into the queue, where they were. In ascending order of their delivery. */
   requeue(items: readonly QueueItem[]): void;
 }
 
@@ -48,10 +48,10 @@ export interface Taker {
   /** Its login, for operators; empty for none. */
   readonly user: string;
   readonly exclusive: boolean;
-  /** Whether one more delivery may be made now (A50, A18). */
+  /** Whether one more delivery may be made now. */
   readonly hasCapacity: boolean;
   /** The item is on its way; it comes back through its source. */
   deliver(item: QueueItem): void;
-  /** The source is gone (A41). */
+  /** The source is gone. */
   sourceGone(): void;
 }

@@ -14,7 +14,7 @@ export const FRAME_HEADER_BYTES = 7;
 /** Frame header and end octet. */
 export const FRAME_OVERHEAD_BYTES = 8;
 
-/** What must be accepted, and is all that is accepted, before tuning (A6). */
+/** What must be accepted, and is all that is accepted, before tuning. */
 export const FRAME_MIN_BYTES = 4096;
 const UNTUNED_PAYLOAD_BYTES = 8192;
 

@@ -13,7 +13,7 @@ export interface Domains {
   shortstr: string;
   longstr: Uint8Array;
   table: FieldTable;
-  /** Bits that follow each other share octets, the first in the lowest place (A1). */
+  /** Bits that follow each other share octets, the first in the lowest place. */
   bit: boolean;
 }
 

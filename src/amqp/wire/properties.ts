@@ -3,7 +3,7 @@ import type { Reader } from "./reader.ts";
 import { skipTable } from "./table.ts";
 import { decodeText } from "./text.ts";
 
-/** What the broker itself looks at in the properties of a message; the rest is carried (A5). */
+/** What the broker itself looks at in the properties of a message; the rest is carried. */
 export interface PropertyNotes {
   /** delivery-mode 2. Absent or anything else is transient. */
   readonly persistent: boolean;
@@ -11,7 +11,7 @@ export interface PropertyNotes {
   readonly directReply: boolean;
 }
 
-/** Flag bits of the class basic, from the highest down, with their domains (A4). */
+/** Flag bits of the class basic, from the highest down, with their domains. */
 const PROPERTIES = [
   "shortstr", // content-type
   "shortstr", // content-encoding

@@ -3,7 +3,7 @@ import type { Reader } from "./reader.ts";
 import { decodeText, encodeText } from "./text.ts";
 
 /**
- * Field tables (A2). A value keeps the type letter it came with:
+ * Field tables. A value keeps the type letter it came with:
  *
  * ```
  * t bool   b i8   B u8   s i16   u u16   I i32   i u32   l i64   L u64   f f32   d f64

@@ -1,4 +1,4 @@
-/** The permissions in force, and how a client's follow a reload (02b 7.5.7). */
+/** The permissions in force, and how a client's follow a reload. */
 import type { PublishRates } from "../publish_rates.ts";
 import { type Acl, broadRates, channelsByName } from "./acl.ts";
 import { type ClientRules, EverythingAllowed } from "./client_rules.ts";

@@ -37,7 +37,7 @@ export class Acl {
   }
 
   /**
-   * The entry that supplies everything (02b 7.4); undefined for a user that none matches. A plain name
+   * The entry that supplies everything; undefined for a user that none matches. A plain name
    * is as literal as anything that matches it, and a tie is no ACL file.
    */
   entry(user: string): UserEntry | undefined {
@@ -64,7 +64,7 @@ export class Acl {
 
   /**
    * Whether `client_ids:` of the entry in force lets the user have that id: the one in the CONNECT,
-   * empty when the broker is to make one (02b 19).
+   * empty when the broker is to make one.
    */
   admits(user: string, clientId: string): boolean {
     const patterns = this.entry(user)?.clientIds;

@@ -1,4 +1,4 @@
-/** What the broker asks about one client. The ACL only narrows: structural refusals come before (02b 7.5). */
+/** What the broker asks about one client. The ACL only narrows: structural refusals come before. */
 import type { Channel } from "../../config/configuration.ts";
 import { covers } from "../../topics/filter.ts";
 import type { PublishRates } from "../publish_rates.ts";
@@ -42,7 +42,7 @@ export interface WithheldRule {
 /** Every configured channel by name, derived dead-letter channels included. */
 export type Channels = ReadonlyMap<string, Channel>;
 
-/** Without an ACL file (02b 7.1). */
+/** Without an ACL file. */
 export class EverythingAllowed implements ClientRules {
   readonly mayDisconnect = true;
   readonly mayConnectAmqp = true;

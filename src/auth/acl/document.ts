@@ -1,4 +1,4 @@
-/** An ACL file after reading and checking: what it says, before it is about any client (02b section 7). */
+/** An ACL file after reading and checking: what it says, before it is about any client. */
 import type { Place } from "../../config/configuration.ts";
 import type { PublishRates } from "../publish_rates.ts";
 import type { Pattern } from "./pattern.ts";
@@ -17,7 +17,7 @@ export const CHANNEL_VERBS: Readonly<Record<ChannelType, readonly Verb[]>> = {
 
 export const TOPIC_VERBS: readonly Verb[] = ["write", "read"];
 
-/** What a role can withhold from its clients (02b 8.2). */
+/** What a role can withhold from its clients. */
 export const FEATURES = ["persistent", "will", "share", "retained", "qos2"] as const;
 export type Feature = typeof FEATURES[number];
 

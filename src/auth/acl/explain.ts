@@ -1,4 +1,4 @@
-/** Why a user may do what it may: for `--acl` and the operations route of the same name (05 section 7.1). */
+/** Why a user may do what it may: for `--acl` and the operations route of the same name. */
 import type { PublishRates } from "../publish_rates.ts";
 import type { Acl } from "./acl.ts";
 import type { Feature, Rule, UserEntry } from "./document.ts";

@@ -154,7 +154,7 @@ function isAbout(rule: NarrowedRule, verb: Verb, channel: string | undefined): b
   return of === channel && rule.verbs.includes(verb);
 }
 
-/** Channels that a subscription to `filter` touches (02a 2). */
+/** Channels that a subscription to `filter` touches. */
 export function touched(channels: ReadonlyMap<string, Channel>, filter: string): Channel[] {
   const found: Channel[] = [];
   for (const channel of channels.values()) {

@@ -1,4 +1,4 @@
-/** Patterns over names, where `*` is any run of characters, none included (02b 7.4). */
+/** Patterns over names, where `*` is any run of characters, none included. */
 
 /** Longest pattern, in UTF-16 code units: far above any naming scheme. */
 export const LONGEST_PATTERN = 1_024;
@@ -58,7 +58,7 @@ export interface Tie {
 }
 
 /**
- * The ties among `patterns` (02b 7.2), whose texts differ: at most one for each pattern, with an earlier
+ * The ties among `patterns`, whose texts differ: at most one for each pattern, with an earlier
  * one in the order given. Grows with the number of patterns and of those that begin alike.
  */
 export function ties(patterns: readonly Pattern[]): Tie[] {

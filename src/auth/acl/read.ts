@@ -1,4 +1,4 @@
-/** Reads an ACL file: roles, users, and everything that is wrong with either, at once (02b section 7). */
+/** Reads an ACL file: roles, users, and everything that is wrong with either, at once. */
 import type { Configuration } from "../../config/configuration.ts";
 import { type Entry, type Node, readDocument } from "../../config/document.ts";
 import { at, type Findings, quoted } from "../../config/finding.ts";

@@ -1,4 +1,4 @@
-/** One rule of a role: its subject, its verbs, its filter, and whether it can mean anything (02b 7.2). */
+/** One rule of a role: its subject, its verbs, its filter, and whether it can mean anything. */
 import type { Channel, Place } from "../../config/configuration.ts";
 import type { Entry, Node } from "../../config/document.ts";
 import { type Findings, quoted } from "../../config/finding.ts";

@@ -1,4 +1,4 @@
-/** `%u` and `%c` in the filters of a rule (02b 7.3). */
+/** `%u` and `%c` in the filters of a rule. */
 
 /** Whose values are put in. `clientId` undefined: only the user is known, as for `--acl`. */
 export interface Subject {

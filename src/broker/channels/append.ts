@@ -66,10 +66,10 @@ export class AppendChannel {
   }
 
   /**
-   * A committed record: caught-up consumers whose filters it matches get it from hand (S118); it is nothing
+   * A committed record: caught-up consumers whose filters it matches get it from hand; it is nothing
    * to the others, however many they are. One that is told before a record stored earlier sends everybody to
    * the store for both, and when the other is told it is known already: the order of delivery is that of
-   * storage, whatever the order of telling (invariant 1).
+   * storage, whatever the order of telling.
    */
   recorded(offset: Offset, message: Message): void {
     if (offset < this.#end) return;
@@ -148,7 +148,7 @@ export class AppendChannel {
     }, limits.maxTopicLength);
   }
 
-  /** Where a reader without a position begins now (D11.3). */
+  /** Where a reader without a position begins now. */
   get start(): Offset {
     return this.policy.start === "tail" ? this.store.next() : this.store.floor();
   }
@@ -162,7 +162,7 @@ export class AppendChannel {
   }
 
   /**
-   * The session begins to read here, or goes on if it did. `fromNow`: Retain Handling 2 (D11.6).
+   * The session begins to read here, or goes on if it did. `fromNow`: Retain Handling 2.
    * `stored` is the position found for it, if any.
    */
   join(session: Session, stored: Offset | undefined, fromNow: boolean): AppendConsumer {
@@ -199,7 +199,7 @@ export class AppendChannel {
 type Labels = "none" | "plain" | "with channel";
 
 /**
- * One session's reading of one append channel. Two cursors (D11.16): `#next`, the lowest offset not
+ * One session's reading of one append channel. Two cursors: `#next`, the lowest offset not
  * handed over, and `position`, the lowest not acknowledged, which is what is stored.
  *
  * A consumer that has everything follows: it stands at the channel's end without being told of records
@@ -239,7 +239,7 @@ export class AppendConsumer implements Source, Flushable {
     this.#savedPosition = saved;
   }
 
-  /** Lowest offset not acknowledged (D11.12). */
+  /** Lowest offset not acknowledged. */
   get position(): Offset {
     return this.#oldest?.offset ?? this.#next;
   }
@@ -286,7 +286,7 @@ export class AppendConsumer implements Source, Flushable {
 
   /**
    * A record that its filters match was committed, `bytes` its `recordSize`; taken only by a consumer
-   * that stands exactly there (S18).
+   * that stands exactly there.
    */
   recorded(record: StoredRecord, bytes: number): void {
     if (this.#paused || this.#reading) return;
@@ -312,7 +312,7 @@ export class AppendConsumer implements Source, Flushable {
 
   /**
    * No filter of the session reaches the channel any more: the position stays where it is, for it
-   * belongs to the session, not to a subscription (06 section 9).
+   * belongs to the session, not to a subscription.
    */
   pause(): void {
     this.#standStill();
@@ -388,7 +388,7 @@ export class AppendConsumer implements Source, Flushable {
     return true;
   }
 
-  /** Never moved past what it may not read: it goes on here once that is granted (02b 7.5.6). */
+  /** Never moved past what it may not read: it goes on here once that is granted. */
   #hold({ offset, message }: StoredRecord): boolean {
     this.session.park(this);
     if (this.#heldAt !== offset) {
@@ -420,7 +420,7 @@ export class AppendConsumer implements Source, Flushable {
 
   // -------------------------------------------------------------------------------------- reading
 
-  /** Reads the next window; what was noted before must still hold after, or it is read again (S19). */
+  /** Reads the next window; what was noted before must still hold after, or it is read again. */
   #read(): void {
     this.#reading = true;
     const { session, channel } = this;
@@ -465,7 +465,7 @@ export class AppendConsumer implements Source, Flushable {
     });
   }
 
-  /** Retention passed a consumer that is connected: it goes on at the floor, and that is said (D11.19). */
+  /** Retention passed a consumer that is connected: it goes on at the floor, and that is said. */
   #overtaken(floor: Offset): void {
     const lost = floor - this.#next;
     this.channel.passed(this.session, "consumer", this.#next, floor);
@@ -532,7 +532,7 @@ export class AppendConsumer implements Source, Flushable {
     this.#dropBatch();
   }
 
-  /** Moves the reader to `offset`; what is on the wire belongs to a closed era now (D12.13). */
+  /** Moves the reader to `offset`; what is on the wire belongs to a closed era now. */
   seek(offset: Offset): void {
     this.#era++;
     this.#forget(0);
@@ -543,7 +543,7 @@ export class AppendConsumer implements Source, Flushable {
   }
 
   /**
-   * As `seek`, with the position stored first (D12.14). `moved` runs in the turn in which the reader
+   * As `seek`, with the position stored first. `moved` runs in the turn in which the reader
    * moves, before anything is delivered from its new place. Rejects with the reader where it was.
    */
   async seekStored(offset: Offset, moved: () => void): Promise<void> {
@@ -556,7 +556,7 @@ export class AppendConsumer implements Source, Flushable {
 
   // ------------------------------------------------------------------------------------ positions
 
-  /** Writes the position if it moved. Never ahead of what is acknowledged; one write at a time (S39). */
+  /** Writes the position if it moved. Never ahead of what is acknowledged; one write at a time. */
   async flush(urgency: Urgency): Promise<void> {
     while (this.#saving !== undefined) await this.#saving.catch(() => {});
     const position = this.position;

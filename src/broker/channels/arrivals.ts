@@ -5,7 +5,7 @@ const EARLY_CHANGES = 4_096;
 
 /**
  * Which changes of a `latest` channel the broker was told of. No value is sent after a newer one of its
- * topic whatever the order of the reports (D13.12). Only while one is missing does anything have to be
+ * topic whatever the order of the reports. Only while one is missing does anything have to be
  * remembered, so the usual report costs one comparison, and no view keeps a table of all topics.
  */
 export class Arrivals {

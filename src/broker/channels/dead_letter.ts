@@ -24,7 +24,7 @@ export interface Ended {
 }
 
 /**
- * The dead letter of a job (D14.23, D14.24): same message, same receipt time, one topic level more, and
+ * The dead letter of a job: same message, same receipt time, one topic level more, and
  * after the publisher's User Properties those of the broker.
  */
 export function deadLetter(job: Job, { queue, filter, reason, at }: Ended): Message {
@@ -46,12 +46,12 @@ export function deadLetter(job: Job, { queue, filter, reason, at }: Ended): Mess
   };
 }
 
-/** UTC with exactly three digits of a second: what the oldest parsers accept (06 section 6). */
+/** UTC with exactly three digits of a second: what the oldest parsers accept. */
 function rfc3339(at: Nanoseconds): string {
   return new Date(toMilliseconds(at)).toISOString();
 }
 
-/** `job` as it is once this delivery has counted, where its store has not counted it (D14.14). */
+/** `job` as it is once this delivery has counted, where its store has not counted it. */
 export function withAttempt(job: Job, attempt: number, at: Nanoseconds): Job {
   if (job.attempts >= attempt) return job;
   const firstDelivered = job.firstDelivered === 0n ? at : job.firstDelivered;
@@ -66,12 +66,12 @@ export interface DeadLetterPolicy {
   readonly maxAttempts: number;
 }
 
-/** Moves jobs of one queue to its dead-letter channel, whole or not at all (D14.22). */
+/** Moves jobs of one queue to its dead-letter channel, whole or not at all. */
 export class DeadLetterMoves {
   /** Jobs moved, and those of them that had expired. */
   moved = 0;
   expired = 0;
-  /** Of the expired, those that were with nobody: no delivery ended in them (05 section 11). */
+  /** Of the expired, those that were with nobody: no delivery ended in them. */
   expiredWaiting = 0;
   #sweep: Promise<number> | undefined;
   #retrying = false;
@@ -89,7 +89,7 @@ export class DeadLetterMoves {
     return jobExpiresAfterMs === undefined ? 0n : now - fromMilliseconds(jobExpiresAfterMs);
   }
 
-  /** A job without a receipt time is never too old (D14.25). */
+  /** A job without a receipt time is never too old. */
   isOverdue({ timestamp }: Message): boolean {
     if (this.policy.jobExpiresAfterMs === undefined || timestamp === 0n) return false;
     return timestamp < this.#cutoff(this.context.clock.wall());

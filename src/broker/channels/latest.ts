@@ -20,9 +20,9 @@ const CACHED_TOPICS = 8_192;
 const BETWEEN_OFFSETS = 0.5;
 
 export interface LatestPolicy {
-  /** Age at which a value ceases to exist (D13.7); undefined: never. */
+  /** Age at which a value ceases to exist; undefined: never. */
   readonly retentionPeriodMs: number | undefined;
-  /** The same for stored deletions (D13.6). */
+  /** The same for stored deletions. */
   readonly deletionRetentionPeriodMs: number | undefined;
 }
 
@@ -65,7 +65,7 @@ export class LatestChannel {
     if (this.arrivals.report(offset, message.topic)) this.#changed(offset, message, offset);
   }
 
-  /** An empty publish to a topic without a value: nothing was stored, and it is delivered (D13.2). */
+  /** An empty publish to a topic without a value: nothing was stored, and it is delivered. */
   deletedNothing(message: Message): void {
     this.#changed(0, message, this.arrivals.end - 1 + BETWEEN_OFFSETS);
   }
@@ -159,7 +159,7 @@ export class LatestChannel {
   }
 
   /**
-   * Removes what is past retention (S196).
+   * Removes what is past retention.
    * @throws StorageFailure; the next sweep tries again
    */
   async sweep(now: Nanoseconds): Promise<void> {

@@ -30,11 +30,11 @@ export interface OwedDeletions {
 
 /** Why values are read from the store. */
 export type PassKind =
-  /** A SUBSCRIBE asked for the current state (D13.8). */
+  /** A SUBSCRIBE asked for the current state. */
   | "state"
-  /** The session came back (D13.14, D13.18). */
+  /** The session came back. */
   | "resume"
-  /** More changes than a view keeps in memory: they are read back (D13.11). */
+  /** More changes than a view keeps in memory: they are read back. */
   | "changes";
 
 /**

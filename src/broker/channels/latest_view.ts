@@ -36,9 +36,9 @@ const AHEAD_VALUES = 1_024;
 /** What a filter of a SUBSCRIBE asks of a channel. */
 export interface ViewRequest {
   readonly filter: string;
-  /** Current values are wanted (D13.9). */
+  /** Current values are wanted. */
   readonly statePass: boolean;
-  /** Stored deletions among them (D13.5). */
+  /** Stored deletions among them. */
   readonly deletions: boolean;
 }
 
@@ -49,11 +49,11 @@ export interface ViewRequest {
  * after it, changes waiting in memory (one a topic), and `#spilled`, an offset from which on changes
  * are read back from the store because memory has no room for them. While a pass runs, changes wait:
  * a page read from the store is newer than all that was handed over before the pass began, and older
- * than or equal to what waits, so a topic never goes backwards (D13.12) and no view remembers every
+ * than or equal to what waits, so a topic never goes backwards and no view remembers every
  * topic. What is remembered is bounded by what is under way: values a read found before their commit
  * was reported (`#ahead`), and topics that are unacknowledged (`#onWire`).
  *
- * While the session is away only `#mark` moves: the lowest offset it is owed (D13.14).
+ * While the session is away only `#mark` moves: the lowest offset it is owed.
  */
 export class LatestView implements Source {
   readonly neverSkips = true;
@@ -64,15 +64,15 @@ export class LatestView implements Source {
   #nextPass: Pass | undefined;
   #spilled: Offset = NOTHING;
   #mark: Offset = NOTHING;
-  /** Lowest offset that could not be delivered at all; only a served SUBSCRIBE clears it (D13.16). */
+  /** Lowest offset that could not be delivered at all; only a served SUBSCRIBE clears it. */
   #held: Offset = NOTHING;
   /**
    * The lowest offset that the client might not read when it was to be sent, of all topics and of those
-   * that are sent at QoS 1 or 2: it is owed until that is granted (02b 7.5.6).
+   * that are sent at QoS 1 or 2: it is owed until that is granted.
    */
   #refused: Offset = NOTHING;
   #refusedKept: Offset = NOTHING;
-  /** Deletions that were owed when the connection went: those made while away are not (D13.19). */
+  /** Deletions that were owed when the connection went: those made while away are not. */
   #owedDeletions: OwedDeletions | undefined;
   /** No connection was served yet since the last one went, or since the session was restored. */
   #resuming: boolean;
@@ -99,7 +99,7 @@ export class LatestView implements Source {
   }
 
   /**
-   * The lowest offset the session is owed and does not have on its wire (D13.14); infinite for
+   * The lowest offset the session is owed and does not have on its wire; infinite for
    * nothing.
    */
   get mark(): Offset {
@@ -108,7 +108,7 @@ export class LatestView implements Source {
 
   /** The mark without what could not be delivered at all. */
   #owedFrom(): Offset {
-    // What a QoS 0 filter reaches is served whole at every resume, wherever the mark stands (D13.18).
+    // What a QoS 0 filter reaches is served whole at every resume, wherever the mark stands.
     const counts = (filter: string) => (this.session.subscriptions.get(filter)?.qos ?? 0) > 0;
     return Math.min(
       this.#mark,
@@ -412,7 +412,7 @@ export class LatestView implements Source {
   }
 
   /**
-   * A value that was superseded is not sent again (D13.17), nor one past retention. At QoS 2 the
+   * A value that was superseded is not sent again, nor one past retention. At QoS 2 the
    * exchange is ended with PUBREL instead of being dropped: the client may hold the identifier and
    * would take the next message under it for a repeat.
    */
@@ -437,7 +437,7 @@ export class LatestView implements Source {
 
   // ------------------------------------------------------------------------------------- resuming
 
-  /** The connection is gone: what was owed on it is a mark now, and takes no memory (D13.15). */
+  /** The connection is gone: what was owed on it is a mark now, and takes no memory. */
   detached(): void {
     this.#owedDeletions = this.#deletionsOwed();
     this.#mark = this.#owedFrom();
@@ -463,8 +463,8 @@ export class LatestView implements Source {
   }
 
   /**
-   * The session is served again, without a SUBSCRIBE: what a QoS 0 filter reaches whole (D13.18), the
-   * rest at and above the mark (D13.14).
+   * The session is served again, without a SUBSCRIBE: what a QoS 0 filter reaches whole, the
+   * rest at and above the mark.
    */
   #resume(): void {
     this.#resuming = false;

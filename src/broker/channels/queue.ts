@@ -17,7 +17,7 @@ import {
 } from "./queue_delivery.ts";
 import { type Held, QueueWorker, type Worker, type WorkerEvents, Workers } from "./queue_worker.ts";
 
-/** How long new jobs and new workers wait, so that those who come together share (D14.7). Fixed. */
+/** How long new jobs and new workers wait, so that those who come together share. Fixed. */
 const TICK_MS = 200;
 
 /** How long a queue waits after a store that failed. */
@@ -44,7 +44,7 @@ type Loss = "return" | "timeout" | "connection";
 
 /**
  * A `queue` channel at work: its jobs, its worker pool, who holds what under which Delivery ID
- * (03 section 14). Which job may be offered next, and which delivery of it is the current one, is the
+ * . Which job may be offered next, and which delivery of it is the current one, is the
  * store's business.
  */
 export class QueueChannel implements WorkerEvents {
@@ -136,7 +136,7 @@ export class QueueChannel implements WorkerEvents {
     if (worker.held === undefined) this.#workers.forget(worker);
   }
 
-  /** The connection of the session ended or was taken over: what it held is returned (D14.19). */
+  /** The connection of the session ended or was taken over: what it held is returned. */
   connectionEnded(session: Session): void {
     const worker = this.#workers.get(session);
     if (worker === undefined) return;
@@ -235,7 +235,7 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * A backoff gap ends at a tick (D14.18): what came back since the last one is not for the worker that
+   * A backoff gap ends at a tick: what came back since the last one is not for the worker that
    * is served in the turn of its answer, or a failed job would return to it at once.
    */
   #readyBefore(): number {
@@ -262,7 +262,7 @@ export class QueueChannel implements WorkerEvents {
     } else if (!this.#handOver(offer)) await this.#putBack(offer, -Infinity);
   }
 
-  /** What nobody was sent is available as it was (D14.2). */
+  /** What nobody was sent is available as it was. */
   async #putBack(offer: Offer, gapFrom: number): Promise<void> {
     await this.store.release(offer, { spend: false, at: 0n, gapFrom });
   }
@@ -332,7 +332,7 @@ export class QueueChannel implements WorkerEvents {
 
   // ------------------------------------------------------------------------- acknowledgement, answer
 
-  /** PUBACK: the attempt counts and the visibility timeout begins (D14.1, D14.14). */
+  /** PUBACK: the attempt counts and the visibility timeout begins. */
   acknowledged(worker: QueueWorker, entry: WindowEntry): void {
     const { held } = worker;
     if (held === undefined || held.acknowledged) return;
@@ -355,8 +355,8 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * A worker's answer (D14.10 to D14.13). Resolves when its outcome is stored; never says what that
-   * was, for the worker is not told (D2.4).
+   * A worker's answer. Resolves when its outcome is stored; never says what that
+   * was, for the worker is not told.
    */
   answer(
     session: Session,
@@ -400,7 +400,7 @@ export class QueueChannel implements WorkerEvents {
     return Promise.resolve();
   }
 
-  /** The Delivery ID is dead from here on (D14.3), and the worker free. */
+  /** The Delivery ID is dead from here on, and the worker free. */
   #endDelivery(held: Held): void {
     const { worker } = held;
     this.#held.delete(held.deliveryId);
@@ -435,7 +435,7 @@ export class QueueChannel implements WorkerEvents {
     if (outcome === "spent") {
       await this.moves.moveHeld(offer, "attempts_exhausted", undefined);
     } else if (outcome === "available") {
-      // A connection that ends returns what it held (D14.19).
+      // A connection that ends returns what it held.
       if (loss === "timeout") this.statistics.redelivered++;
       else this.statistics.returned++;
       this.#step("a job came back", held, loss);
@@ -446,7 +446,7 @@ export class QueueChannel implements WorkerEvents {
   async #release(held: Held, loss: Loss, spend: boolean) {
     const { offer, offeredAt } = held;
     const { clock } = this.context;
-    // The gap runs from when the worker last had the job (D14.17).
+    // The gap runs from when the worker last had the job.
     const gapFrom = loss === "return" ? clock.monotonic() : offeredAt;
     try {
       return await this.store.release(offer, { spend, at: clock.wall(), gapFrom });
@@ -457,7 +457,7 @@ export class QueueChannel implements WorkerEvents {
     }
   }
 
-  /** Dead-letters what is too old at `now` or has no attempt left (D14.25, D14.28). */
+  /** Dead-letters what is too old at `now` or has no attempt left. */
   async sweep(now: Nanoseconds): Promise<void> {
     await this.moves.sweep(now);
   }

@@ -1,10 +1,10 @@
-/** A job on its way to an MQTT session, and the answer on its way back (02a section 6, D14.9 to D14.13). */
+/** A job on its way to an MQTT session, and the answer on its way back. */
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Offer } from "../../storage/contract.ts";
 import { channelExpiry, channelLabels } from "../delivery.ts";
 import type { Session } from "../session.ts";
 
-/** Random bytes of a Delivery ID; as text twice as many, the most that is allowed (D14.9). */
+/** Random bytes of a Delivery ID; as text twice as many, the most that is allowed. */
 export const DELIVERY_ID_BYTES = 16;
 
 export type Verdict = "ack" | "return";

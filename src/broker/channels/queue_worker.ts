@@ -8,7 +8,7 @@ import type { WindowEntry } from "../window.ts";
 /** A job with a worker: from its offer until an answer, the timeout, or the connection's end. */
 export interface Held {
   readonly offer: Offer;
-  /** Correlation Data of this delivery, as text; unguessable, one for each attempt (D14.9). */
+  /** Correlation Data of this delivery, as text; unguessable, one for each attempt. */
   readonly deliveryId: string;
   readonly worker: Worker;
   /** Monotonic ms. */
@@ -33,7 +33,7 @@ export interface Worker {
   needed: number;
   /** What operators know it by. */
   readonly holder: string;
-  /** It says when it has received a job, which is when the attempt counts (D14.1). */
+  /** It says when it has received a job, which is when the attempt counts. */
   readonly acknowledges: boolean;
   /** It can be offered jobs. */
   readonly live: boolean;
@@ -73,7 +73,7 @@ export interface WorkerEvents {
  *     | connection ended      to offer    ^ |
  *     '---- (any state)       room made --' '--> blocked (no room)
  * ```
- * `due` is served in the same turn (D14.7), `idle` on the tick.
+ * `due` is served in the same turn, `idle` on the tick.
  */
 export class QueueWorker implements Source, Worker {
   readonly acknowledges = true;
@@ -149,7 +149,7 @@ export class QueueWorker implements Source, Worker {
 /** The worker pool of one queue, and whose turn it is. */
 export class Workers {
   readonly #bySession = new Map<Session, QueueWorker>();
-  /** In the order their turn comes: who became free first, or waits longest (D14.5). */
+  /** In the order their turn comes: who became free first, or waits longest. */
   readonly #idle = new Set<Worker>();
   readonly #due = new Set<Worker>();
 

@@ -1,6 +1,6 @@
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 
-/** Charged for a waiting value beside the size of its message (02a 13.1). */
+/** Charged for a waiting value beside the size of its message. */
 const WAITING_BYTES = 80;
 
 interface WaitingValue {
@@ -10,7 +10,7 @@ interface WaitingValue {
   readonly bytes: number;
 }
 
-/** Changes that wait for room on a session's wire: one for each topic (D13.11), and bounded in bytes. */
+/** Changes that wait for room on a session's wire: one for each topic, and bounded in bytes. */
 export class WaitingValues {
   readonly #values = new Map<string, WaitingValue>();
   #bytes = 0;

@@ -10,7 +10,7 @@ import {
 } from "./request.ts";
 
 /**
- * What a channel is and what the client may do on it (06 section 3). A channel it may do nothing on is
+ * What a channel is and what the client may do on it. A channel it may do nothing on is
  * answered like one that does not exist.
  */
 export function catalogue(

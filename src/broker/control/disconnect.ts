@@ -10,7 +10,7 @@ import {
   utf8,
 } from "./request.ts";
 
-/** Hangs up another client; its session stays (06 section 12). Works at QoS 0 too. */
+/** Hangs up another client; its session stays. Works at QoS 0 too. */
 export function disconnect(parts: ControlParts, request: ControlRequest): Refusal | undefined {
   const topic = responseTopic(request);
   if (typeof topic !== "string") return topic;

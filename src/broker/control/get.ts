@@ -15,7 +15,7 @@ import {
   utf8,
 } from "./request.ts";
 
-/** Point read of one current value (D13.22 to D13.24). The caller becomes no subscriber. */
+/** Point read of one current value. The caller becomes no subscriber. */
 export async function get(
   parts: ControlParts,
   request: ControlRequest,

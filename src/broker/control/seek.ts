@@ -16,7 +16,7 @@ import {
 } from "./request.ts";
 import { parseSeekTarget, type SeekTarget } from "./seek_target.ts";
 
-/** Why a position is not moved: the words are the reply's payload (D12.15 to D12.19). */
+/** Why a position is not moved: the words are the reply's payload. */
 interface Refused {
   readonly word: "below-floor" | "beyond-end" | "no-session" | "malformed" | "storage";
   readonly reason: string;
@@ -24,7 +24,7 @@ interface Refused {
 }
 
 /**
- * Moves the asking session's own position on an `append` channel (03 section 12). Every outcome is a
+ * Moves the asking session's own position on an `append` channel. Every outcome is a
  * reply; a refusal is told twice, but not to a 3.1.1 client, whose connection it would cost.
  */
 export async function seek(
@@ -55,7 +55,7 @@ export async function seek(
   return link.level === 4 ? undefined : refusal(refused.reason);
 }
 
-/** `moved` is told the offset once it is stored, before any record from there is sent (D12.12). */
+/** `moved` is told the offset once it is stored, before any record from there is sent. */
 async function move(
   parts: ControlParts,
   { session, link, publish }: ControlRequest,
@@ -98,7 +98,7 @@ async function move(
   }
 }
 
-/** Never clamps (D12.20). */
+/** Never clamps. */
 async function resolve(
   store: AppendStore,
   target: SeekTarget,
@@ -171,7 +171,7 @@ async function store(
   const begun = channel.consumer(session);
   if (begun !== undefined) await begun.seekStored(offset, () => moved(offset));
   else {
-    // Known from here on without asking the store: at a CONNECT, whether retention has passed it (D11.18).
+    // Known from here on without asking the store: at a CONNECT, whether retention has passed it.
     channel.join(session, offset, false).pause();
     moved(offset);
   }

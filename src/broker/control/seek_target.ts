@@ -2,7 +2,7 @@ import { readDuration } from "../../config/units.ts";
 import { fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
 import type { Offset } from "../../storage/record.ts";
 
-/** Where a seek leads, before anything of the channel is known (D12.1 to D12.5). */
+/** Where a seek leads, before anything of the channel is known. */
 export type SeekTarget =
   | { readonly kind: "floor" }
   | { readonly kind: "end" }
@@ -23,8 +23,8 @@ const MOMENT = new RegExp(
 );
 
 /**
- * The target a seek's payload names; undefined when it is malformed (D12.6). `now` is where durations
- * count back from; digits alone are always an offset (D12.7).
+ * The target a seek's payload names; undefined when it is malformed. `now` is where durations
+ * count back from; digits alone are always an offset.
  */
 export function parseSeekTarget(payload: Uint8Array, now: Nanoseconds): SeekTarget | undefined {
   if (payload.byteLength === 0 || payload.byteLength > LONGEST_BYTES) return undefined;

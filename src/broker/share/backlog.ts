@@ -33,7 +33,7 @@ export interface Due {
 
 /**
  * What a shared group is owed of the broadcast log and no member has: what members gave back, then what
- * follows the group's cursor (D9.2, D9.12). Knows too what is out with members and not stored as
+ * follows the group's cursor. Knows too what is out with members and not stored as
  * handed over, since the stored cursor stays below that.
  */
 export class Backlog implements Flushable {
@@ -182,7 +182,7 @@ export class Backlog implements Flushable {
     this.context.counters.sharesDrained++;
   }
 
-  /** As `handedTo`, to a member that ends with its connection (D9.14). `keeps`: QoS 1. */
+  /** As `handedTo`, to a member that ends with its connection. `keeps`: QoS 1. */
   lentTo(due: Due, keeps: boolean): void {
     this.#shift();
     const { owed } = due;
@@ -328,7 +328,7 @@ export class Backlog implements Flushable {
 
   // --------------------------------------------------------------------------------- start and end
 
-  /** No member is left whose session outlives its connection: what waits is lost (D9.6). */
+  /** No member is left whose session outlives its connection: what waits is lost. */
   clear(): void {
     while (this.length > 0) {
       const { offset } = this.#shift();

@@ -21,11 +21,11 @@ import { Member } from "./member.ts";
 const QUANTUM = 256;
 
 /**
- * One shared group, `$share/<ShareName>/<filter>` (03 section 9): each message goes to one of its
- * members, who take turns in the order of their client ids (02a section 5).
+ * One shared group, `$share/<ShareName>/<filter>`: each message goes to one of its
+ * members, who take turns in the order of their client ids.
  *
  * As long as a member's session outlives its connection, QoS 1 and 2 messages are owed to the group
- * through the broadcast log (D9.2) and wait there for a member; others are handed out or lost in the
+ * through the broadcast log and wait there for a member; others are handed out or lost in the
  * turn in which they come.
  */
 export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
@@ -103,12 +103,12 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
 
   // ---------------------------------------------------------------------------------------- offers
 
-  /** True when `message` is owed through the log: it may wait for a member (D9.3). */
+  /** True when `message` is owed through the log: it may wait for a member. */
   holds(message: Message): boolean {
     return this.kept && message.qos > 0 && this.#order.some(({ qos }) => qos > 0);
   }
 
-  /** One more message of the log is owed to the group; what waits already goes first (D9.4). */
+  /** One more message of the log is owed to the group; what waits already goes first. */
   owe(owed: Owed): void {
     this.backlog.owe(owed);
     this.pump();
@@ -116,7 +116,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     if (!this.kept) this.backlog.clear();
   }
 
-  /** Hands `message` to a member now or to nobody (D9.3). `ofChannel`: it is a channel's record. */
+  /** Hands `message` to a member now or to nobody. `ofChannel`: it is a channel's record. */
   offer(message: Message, ofChannel: boolean): void {
     if (isExpired(message, this.context.clock.wall())) return;
     const bytes = recordSize(message);
@@ -203,7 +203,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
       qos: Math.min(member.qos, message.qos) as QoS,
       retain: member.subscription.retainAsPublished && message.retain,
       identifiers: member.identifiers,
-      // Split among members, an offset tells nobody anything (02a section 5).
+      // Split among members, an offset tells nobody anything.
       labels: ofChannel ? channelLabels({ offset: 0, message }, undefined, undefined) : NO_HEADERS,
       expiry: !expires
         ? undefined
@@ -269,7 +269,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.backlog.rowStale(offset);
   }
 
-  /** A message owed to the group found no room in the log (02b section 15). */
+  /** A message owed to the group found no room in the log. */
   lost(): void {
     this.context.counters.shareDropped("storage_full");
   }
@@ -286,7 +286,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     };
   }
 
-  // ---------------------------------------------------------------------- the end of a member (D9.12)
+  // ---------------------------------------------------------------------- the end of a member
 
   /**
    * What an ending session had from the group out of memory goes to others or is counted. Called after
@@ -316,7 +316,7 @@ export interface Returning {
   readonly bytes: number;
 }
 
-/** What a session had from groups in its log window, as its ending sorts it (D9.12). */
+/** What a session had from groups in its log window, as its ending sorts it. */
 export interface HandedAtEnd {
   /** QoS 1 unacknowledged, or queued for no connection: due again. */
   readonly returning: readonly Returning[];

@@ -24,7 +24,7 @@ export class Member implements Source {
     return this.subscription.qos;
   }
 
-  /** Its deliveries are stored with its session (D9.11). */
+  /** Its deliveries are stored with its session. */
   get kept(): boolean {
     return this.session.durable && this.session.stored && this.session.log !== undefined;
   }
@@ -73,7 +73,7 @@ export class Member implements Source {
     this.group.leave(this.session);
   }
 
-  /** Its session ended with these unacknowledged (D9.12). */
+  /** Its session ended with these unacknowledged. */
   ended(entries: readonly WindowEntry[]): void {
     this.group.endedInMemory(entries);
   }

@@ -24,7 +24,7 @@ export class Shares {
   readonly #groups = new Map<string, ShareGroup>();
   readonly #tree = new SubscriptionTree<ShareGroup, ShareGroup>();
   readonly #matching = new Map<string, readonly ShareGroup[]>();
-  /** Per group: its cursor is not founded while it is being ended, nor the other way round (D9.9). */
+  /** Per group: its cursor is not founded while it is being ended, nor the other way round. */
   readonly #locks = new KeyedLocks();
 
   constructor(
@@ -76,7 +76,7 @@ export class Shares {
 
   // ------------------------------------------------------------------------- founding and ending
 
-  /** The cursors that have to be stored with a session that holds `names` (D9.8, D9.10). */
+  /** The cursors that have to be stored with a session that holds `names`. */
   missing(names: readonly string[]): GroupImage[] {
     return names.filter((name) => !this.#groups.get(name)?.kept)
       .map((name) => ({ name, cursor: this.log.end, returned: [] }));
@@ -99,7 +99,7 @@ export class Shares {
     });
   }
 
-  /** The cursors were removed: what waited is lost, and counted (D9.6). */
+  /** The cursors were removed: what waited is lost, and counted. */
   ended(names: readonly string[]): void {
     for (const name of names) {
       const group = this.#groups.get(name);
@@ -163,7 +163,7 @@ export class Shares {
     );
   }
 
-  /** Names of groups that came back without a member (D6.22). */
+  /** Names of groups that came back without a member. */
   memberless(): string[] {
     return [...this.#groups.values()].filter(({ kept, someKept }) => kept && !someKept)
       .map(({ name }) => name);

@@ -37,7 +37,7 @@ export function checkChannels(settings: Settings, findings: Findings): void {
   }
 }
 
-/** What is wrong with a channel's name (02a 1.3, S61) and what to write. */
+/** What is wrong with a channel's name and what to write. */
 export function nameFault(name: string): string | undefined {
   const remedy = "write letters, digits, - _ and . only";
   if (name === "") return `is an empty channel name; ${remedy}`;

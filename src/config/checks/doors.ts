@@ -129,7 +129,7 @@ function identifies(door: Block): boolean {
     door.blocks.get("tls")?.text("client_ca_file") !== undefined;
 }
 
-/** `allow_anonymous: false` admits somebody only where somebody can be known (02b 6, 19). */
+/** `allow_anonymous: false` admits somebody only where somebody can be known. */
 function checkAnonymous(mqtt: Block, doors: readonly Door[], findings: Findings): void {
   const says = "admits nobody: there is no password_file to know anybody by; " +
     "write a password_file, or leave the key out";
@@ -152,7 +152,7 @@ function checkAnonymous(mqtt: Block, doors: readonly Door[], findings: Findings)
   }
 }
 
-/** What has to hold where an ACL file decides (02b 7.1). */
+/** What has to hold where an ACL file decides. */
 function checkAccess(mqtt: Block, doors: readonly Door[], findings: Findings): void {
   const acl = mqtt.settings.get("acl_file");
   if (acl === undefined) return;
@@ -180,7 +180,7 @@ function isBlamed(block: Block): boolean {
   return block.blamed || block.blocks.get("listen")?.blamed === true;
 }
 
-/** Beyond this machine only operators are answered (02b 9). */
+/** Beyond this machine only operators are answered. */
 function checkOperators(operations: Block, doors: readonly Door[], findings: Findings): void {
   if (doors.length === 0 && !isBlamed(operations)) {
     const says = "opens no door; write listen: with tcp: or unix:, or remove the block";

@@ -1,4 +1,4 @@
-/** Ingest routes against each other, and against the names that a database has taken (07 C3, N2). */
+/** Ingest routes against each other, and against the names that a database has taken (07 C3). */
 import { filterFault } from "../../topics/filter.ts";
 import type { Place } from "../configuration.ts";
 import { at, type Findings, quoted } from "../finding.ts";

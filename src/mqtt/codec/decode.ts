@@ -432,7 +432,7 @@ function decodeUnsubscribe(reader: Reader): UnsubscribePacket {
   };
 }
 
-/** A zero-length filter counts as none sent (02a section 6). */
+/** A zero-length filter counts as none sent. */
 function readFilter(reader: Reader): string {
   if (reader.at === reader.end) reader.fail(Reason.ProtocolError, "the packet has no topic filter");
   const filter = reader.text("topic filter");

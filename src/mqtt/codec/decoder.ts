@@ -243,7 +243,7 @@ export type Opening =
 
 /**
  * Looks at the first bytes of a connection just far enough to answer a CONNECT that will not be read
- * (02a 13.3): needs at most 14 bytes and decodes no more.
+ * : needs at most 14 bytes and decodes no more.
  */
 export function readOpening(bytes: Uint8Array): Opening {
   const reader = new Reader();

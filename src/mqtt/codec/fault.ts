@@ -37,7 +37,7 @@ export class MalformedPacket {
   ) {}
 
   /**
-   * The packet that goes out before the close (02a sections 10 and 11), in the vocabulary of the
+   * The packet that goes out before the close, in the vocabulary of the
    * level the peer declared. The top bit of a declared level is the bridge mark of some brokers and
    * says nothing about the vocabulary.
    */

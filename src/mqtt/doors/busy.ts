@@ -8,7 +8,7 @@ import type { ByteLink } from "../../doors/byte_link.ts";
 const OPENING_BYTES = 14;
 
 /**
- * Reads the opening of a CONNECT and answers that there is no room (02a 13.3), without asking who it is.
+ * Reads the opening of a CONNECT and answers that there is no room, without asking who it is.
  * False when no CONNECT began, or its client did not take the answer; never rejects.
  */
 export async function answerBusy(link: ByteLink): Promise<boolean> {

@@ -7,7 +7,7 @@ import type { ConnectRules } from "../connect.ts";
 import { type Arrival, type Identify, MqttConnection } from "../connection.ts";
 import { answerBusy } from "./busy.ts";
 
-/** How long a socket waits for a slot, and how long it may exist without one (02a 13.3). */
+/** How long a socket waits for a slot, and how long it may exist without one. */
 const WAIT_MS = 50;
 const UNADMITTED_MS = 100;
 

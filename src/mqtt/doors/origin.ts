@@ -1,4 +1,4 @@
-/** Which pages may connect to a ws door (02a 16.2). */
+/** Which pages may connect to a ws door. */
 export interface OriginRules {
   readonly sameOrigin: boolean;
   /** Empty checks nothing. */

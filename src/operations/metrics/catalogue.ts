@@ -1,4 +1,4 @@
-/** Every metric of the broker, in the order in which a scrape has them (05 section 9). */
+/** Every metric of the broker, in the order in which a scrape has them. */
 import { CHANNEL_FAMILIES, QUEUE_FAMILIES } from "./channel_families.ts";
 import type { Family } from "./exposition.ts";
 import type { Scrape } from "./family.ts";

@@ -1,4 +1,4 @@
-/** The text format of a scrape, version 0.0.4 (05 section 8.1). */
+/** The text format of a scrape, version 0.0.4. */
 
 export const CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 

@@ -28,7 +28,7 @@ export interface ScrapeSurroundings {
 }
 
 /**
- * `/metrics`: computed when somebody asks, at most once an interval, for everybody (05 section 8.2).
+ * `/metrics`: computed when somebody asks, at most once an interval, for everybody.
  * Those who ask meanwhile get what is there, or wait for the computation under way.
  */
 export class Scrapes {

@@ -2,7 +2,7 @@ import type { Acl } from "../../auth/acl/acl.ts";
 import { EVERYTHING_ALLOWED_BODY, explain, explanationBody } from "../../auth/acl/explain.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../http/message.ts";
 
-/** `acl?user=&client_id=`: what a user may do, and which line of the file says so (05 7.1). */
+/** `acl?user=&client_id=`: what a user may do, and which line of the file says so. */
 export function acl(inForce: Acl | undefined, query: URLSearchParams): HttpResponse {
   const user = query.get("user");
   if (user === null) {

@@ -1,4 +1,4 @@
-/** `config`: the configuration as it was resolved at the start, without what any file holds (05 7.2). */
+/** `config`: the configuration as it was resolved at the start, without what any file holds. */
 import type { Block, Setting, Settings } from "../../config/settings.ts";
 import { DEFAULT_MQTT_ADDRESS } from "../../config/table/doors.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "../../config/table/schema.ts";

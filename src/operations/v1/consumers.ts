@@ -3,7 +3,7 @@ import type { AppendChannel } from "../../broker/channels/append.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
-/** `consumers`: every append channel with its stored positions, the furthest behind first (05 7.3). */
+/** `consumers`: every append channel with its stored positions, the furthest behind first. */
 export async function consumers(channels: readonly Channel[]): Promise<HttpResponse> {
   const rows = [];
   for (const channel of channels) {

@@ -175,7 +175,7 @@ function placeOf(text: string): IngestPlace | undefined {
 
 // --------------------------------------------------------------------------------------- the answer
 
-/** Documents stand there as they are stored: parsing them would round what JSON does not (N7). */
+/** Documents stand there as they are stored: parsing them would round what JSON does not. */
 function bodyOf(table: string, { rows, next }: IngestAnswer): HttpResponse {
   const list = rows.map(rowOf).join(",");
   const where = next === undefined ? null : `${next.receivedAt}.${next.id}`;

@@ -3,7 +3,7 @@ import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
-/** `position-lost`: readers that retention passed, those that lost most first (05 7.4). */
+/** `position-lost`: readers that retention passed, those that lost most first. */
 export function positionLost(losses: PositionLosses): HttpResponse {
   const most = new FirstFew<Loss>(MOST_ROWS, (a, b) => b.recordsMissed - a.recordsMissed);
   for (const loss of losses.values()) most.add(loss);

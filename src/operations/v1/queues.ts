@@ -5,7 +5,7 @@ import type { JobSketch } from "../../storage/contract.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
-/** `queues/<channel>`: unresolved jobs, most attempts first, then the oldest (05 7.5, 16). */
+/** `queues/<channel>`: unresolved jobs, most attempts first, then the oldest. */
 export async function queue(channel: QueueChannel, clock: Clock): Promise<HttpResponse> {
   const jobs = await channel.store.worst(MOST_ROWS);
   const held = new Map<number, Held>();

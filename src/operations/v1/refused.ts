@@ -3,7 +3,7 @@ import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
-/** `refused`: clients that were refused, most often first (05 7.6). */
+/** `refused`: clients that were refused, most often first. */
 export function refused(clients: RefusedClients): HttpResponse {
   const most = new FirstFew<RefusedClient>(MOST_ROWS, (a, b) => b.count - a.count);
   for (const client of clients.values()) most.add(client);

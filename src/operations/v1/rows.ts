@@ -1,4 +1,4 @@
-/** What the bodies under `/v1` have in common (05 section 6). */
+/** What the bodies under `/v1` have in common. */
 import { type Nanoseconds, NANOSECONDS_PER_MS } from "../../platform/clock.ts";
 
 /** Rows of one list; how many there are in all stands beside it. */

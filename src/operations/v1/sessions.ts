@@ -3,7 +3,7 @@ import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS } from "./rows.ts";
 
-/** `sessions`: those without a connection first, and of those who is away for longest (05 7.7). */
+/** `sessions`: those without a connection first, and of those who is away for longest. */
 export function sessions(held: Iterable<Session>): HttpResponse {
   const first = new FirstFew<Session>(MOST_ROWS, inOrder);
   let total = 0;

@@ -3,7 +3,7 @@ import type { Configuration, MqttDoor } from "../../config/configuration.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 
 /**
- * `users`: names that may connect by MQTT, from the files as they were read last (05 7.8). Never an
+ * `users`: names that may connect by MQTT, from the files as they were read last. Never an
  * operator, a hash, or who holds a certificate.
  *
  * @param doors what is in force at each MQTT door, by its name

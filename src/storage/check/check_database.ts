@@ -196,7 +196,7 @@ class DatabaseCheck {
     findings.end();
   }
 
-  /** A job is in its queue or among its dead letters, never in both (S143). */
+  /** A job is in its queue or among its dead letters, never in both. */
   #checkDeadLetters(channels: readonly CheckedChannel[]): void {
     const job = this.database.prepare("SELECT 1 FROM queue_items WHERE channel = ? AND offset = ?");
     for (const { name, kind, next } of channels) {

@@ -58,7 +58,7 @@ class SnapshotCheck {
     return { channels: this.#channels, entries: this.#entries, sessions };
   }
 
-  /** What the last stop said of itself, and what of it is not there (S77). */
+  /** What the last stop said of itself, and what of it is not there. */
   async #manifest(files: readonly string[]): Promise<Nanoseconds | undefined> {
     const bytes = await this.directory.read(MANIFEST_FILE);
     const path = this.#path(MANIFEST_FILE);

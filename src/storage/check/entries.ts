@@ -38,8 +38,8 @@ export class OffsetCheck {
 }
 
 /**
- * A log of records has no hole: what went, went from its front (S189). The broadcast log may lose any record,
- * and its floor is its lowest (S108).
+ * A log of records has no hole: what went, went from its front. The broadcast log may lose any record,
+ * and its floor is its lowest.
  *
  * @param first offset of the first of `count` records
  */

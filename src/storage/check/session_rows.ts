@@ -6,7 +6,7 @@ import { type CheckReport, Findings } from "./report.ts";
 const WINDOW_MAX = 65_535;
 
 /**
- * The tables of sessions and shared groups against each other and the broadcast log (S42, S97 to S101).
+ * The tables of sessions and shared groups against each other and the broadcast log.
  *
  * @param next of the log; undefined when this database has none
  * @return how many sessions there are

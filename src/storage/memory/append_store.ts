@@ -154,7 +154,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
 
   /**
    * The oldest records that `spared` does not name, up to `bytes` of them: what a full provider takes
-   * from the broadcast log (S109). Undefined when there are not so many.
+   * from the broadcast log. Undefined when there are not so many.
    */
   oldest(bytes: number, spared: (offset: Offset) => boolean): readonly Offset[] | undefined {
     const offsets: Offset[] = [];
@@ -213,7 +213,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   savePosition(position: Position, _urgency: Urgency): Promise<void> {
     const { reader, offset } = position;
     if (offset > this.nextOffset) {
-      // It may lag, never lead (S38), and no start would load it (S57).
+      // It may lag, never lead, and no start would load it.
       return Promise.reject(
         new StorageFailure(
           "failed",

@@ -1,13 +1,13 @@
 /**
- * What a memory provider holds against its `max_bytes`: one counter for all of its stores (S183). Checking
- * and charging is one turn, so two stores are never both given the last bytes (S22).
+ * What a memory provider holds against its `max_bytes`: one counter for all of its stores. Checking
+ * and charging is one turn, so two stores are never both given the last bytes.
  */
 export class ByteCount {
   #used = 0;
 
   /**
    * @param maxBytes undefined: no bound
-   * @param reserveBytes the last part of `maxBytes`, for relief only (S184)
+   * @param reserveBytes the last part of `maxBytes`, for relief only
    * @param makeRoom asked to free at least so many bytes when a write does not fit; false: it cannot
    */
   constructor(
@@ -32,7 +32,7 @@ export class ByteCount {
     return true;
   }
 
-  /** Charges without asking: relief, and what a snapshot brings back (S188, S79). Negative gives back. */
+  /** Charges without asking: relief, and what a snapshot brings back. Negative gives back. */
   adjust(bytes: number): void {
     this.#used += bytes;
   }

@@ -131,7 +131,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     return Promise.resolve();
   }
 
-  /** Queue first, then log, in one turn (S23). */
+  /** Queue first, then log, in one turn. */
   deadLetter(
     offset: Offset,
     letter: Message,

@@ -23,7 +23,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return this.#values.size;
   }
 
-  /** A latest store has no bound of its own (S177). */
+  /** A latest store has no bound of its own. */
   refusal(): StorageFailure | undefined {
     return undefined;
   }

@@ -100,12 +100,12 @@ export abstract class MemoryStore implements RecordStore {
     return true;
   }
 
-  /** A copy of everything, in this turn (S24). */
+  /** A copy of everything, in this turn. */
   abstract copy(): ChannelState;
 
   /**
    * Takes what a snapshot held, before anything else was stored; its payloads are views of the file's bytes.
-   * Charged without asking (S79).
+   * Charged without asking.
    */
   restore(state: ChannelState): void {
     this.nextOffset = state.next;
@@ -121,7 +121,7 @@ function holdKey(clientId: string, packetId: number): string {
   return packetId + ":" + clientId;
 }
 
-/** The refusal of a channel that is at its own `max_bytes` (S125). */
+/** The refusal of a channel that is at its own `max_bytes`. */
 export function overBound(channel: string, bound: number): StorageFailure {
   return new StorageFailure("full", `channel ${channel} is at its max_bytes of ${bound}`);
 }

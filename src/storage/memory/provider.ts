@@ -31,7 +31,7 @@ export interface MemoryProviderOptions {
   readonly name: string;
   /** Undefined: no bound. */
   readonly maxBytes: number | undefined;
-  /** One largest record (S184). */
+  /** One largest record. */
   readonly reserveBytes: number;
   readonly clock: Clock;
   readonly log: Log;
@@ -40,7 +40,7 @@ export interface MemoryProviderOptions {
 }
 
 /**
- * A provider that keeps everything in process (S2): a write is done when the call returns. With snapshots, a
+ * A provider that keeps everything in process: a write is done when the call returns. With snapshots, a
  * graceful stop writes it to a directory and a start reads it from there; a crash loses what came since.
  */
 export class MemoryProvider implements Provider {
@@ -103,7 +103,7 @@ export class MemoryProvider implements Provider {
     else this.#queues.get(name)?.rows.restore(state);
   }
 
-  /** Where publishes stop (S181), and whether a snapshot brought more than that (S79). */
+  /** Where publishes stop, and whether a snapshot brought more than that. */
   #sayBound(): void {
     const { maxBytes, reserveBytes, log } = this.options;
     if (maxBytes === undefined) return;
@@ -145,12 +145,12 @@ export class MemoryProvider implements Provider {
     return this.#sessions;
   }
 
-  /** AMQP keeps nothing here: a `durable` queue would not be one (C3). */
+  /** AMQP keeps nothing here: a `durable` queue would not be one. */
   amqp(): never {
     throw new TypeError(`provider ${this.name} is a memory provider, which has no AMQP tables`);
   }
 
-  /** As with AMQP (C3). */
+  /** As with AMQP. */
   ingest(): never {
     throw new TypeError(`provider ${this.name} is a memory provider, which has no ingest tables`);
   }
@@ -234,7 +234,7 @@ export class MemoryProvider implements Provider {
     queueMicrotask(resume);
   }
 
-  /** Takes the oldest messages that are on nobody's wire from the broadcast log (S109). */
+  /** Takes the oldest messages that are on nobody's wire from the broadcast log. */
   #takeFromLog(bytes: number): boolean {
     const log = this.#appends.get(BROADCAST_LOG);
     const offsets = log?.oldest(bytes, (offset) => this.#sessions.isOnWire(offset));
@@ -277,7 +277,7 @@ export class MemoryProvider implements Provider {
     for (const queue of this.#queues.values()) yield queue.rows;
   }
 
-  /** A copy of everything kept, in one turn (S24). */
+  /** A copy of everything kept, in one turn. */
   copy(): ProviderState {
     const channels = [];
     for (const store of this.#stores()) channels.push(store.copy());
@@ -296,7 +296,7 @@ export class MemoryProvider implements Provider {
     };
   }
 
-  /** Writes the snapshots, if there are any. @throws StorageFailure when one did not land (S71) */
+  /** Writes the snapshots, if there are any. @throws StorageFailure when one did not land */
   async close(): Promise<void> {
     const keeper = this.#snapshots;
     this.#snapshots = undefined;

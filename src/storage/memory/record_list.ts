@@ -4,7 +4,7 @@ import type { Offset } from "../record.ts";
 const SMALLEST_COMPACTION = 64;
 
 /**
- * Records in ascending offset order, added at the end and removed mostly from the front (S192).
+ * Records in ascending offset order, added at the end and removed mostly from the front.
  *
  * A removed record leaves its bare offset in its slot, so its payload is unreachable at once and the
  * slots stay ordered. Whatever reads goes over those. The slots are copied to a new array, without

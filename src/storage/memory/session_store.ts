@@ -28,14 +28,14 @@ interface Group {
 
 /**
  * Sessions and shared groups kept in process. Each write is one turn: whatever can refuse it is looked
- * at before anything changes (S101). A shared group is named by its filter, `$share` included.
+ * at before anything changes. A shared group is named by its filter, `$share` included.
  */
 export class MemorySessionStore implements SessionStore {
   #sessions = new Map<string, Session>();
   #groups = new Map<string, Group>();
   /** Held subscriptions of each filter that may be a group's. */
   #members = new Map<string, number>();
-  /** How many windows a log message is in: taken from the log for room only when in none (S109). */
+  /** How many windows a log message is in: taken from the log for room only when in none. */
   #onWire = new Map<Offset, number>();
 
   /** `logNext` is the next offset of the broadcast log: nothing points past it, or no start would load it. */
@@ -62,7 +62,7 @@ export class MemorySessionStore implements SessionStore {
   }> {
     const { sessions, groups } = this.copy();
     const now = this.clock.wall();
-    // Whoever was connected when the last run ended is away from now on (S97).
+    // Whoever was connected when the last run ended is away from now on.
     const away = sessions.map((image) =>
       image.record.awaySince === 0n
         ? { ...image, record: { ...image.record, awaySince: now } }
@@ -184,7 +184,7 @@ export class MemorySessionStore implements SessionStore {
   mark(_clientId: string): void {}
   unmark(_clientId: string): void {}
 
-  /** A copy of everything, in this turn (S24). */
+  /** A copy of everything, in this turn. */
   copy(): { readonly sessions: readonly SessionImage[]; readonly groups: readonly GroupImage[] } {
     const sessions: SessionImage[] = [];
     for (const { record, cursor, inFlight } of this.#sessions.values()) {
@@ -197,7 +197,7 @@ export class MemorySessionStore implements SessionStore {
     return { sessions, groups };
   }
 
-  /** Takes what a snapshot held; before anything else was stored. Charged without asking (S79). */
+  /** Takes what a snapshot held; before anything else was stored. Charged without asking. */
   restore(sessions: readonly SessionImage[], groups: readonly GroupImage[]): void {
     for (const { record, cursor, inFlight } of sessions) {
       const bytes = sessionCharge(record);
@@ -232,7 +232,7 @@ export class MemorySessionStore implements SessionStore {
     this.#groups.set(group.name, { cursor: group.cursor, returned: new Set(group.returned) });
   }
 
-  /** Of each group, the sessions that outlive their connections: they alone hold it (D9.2). */
+  /** Of each group, the sessions that outlive their connections: they alone hold it. */
   #countMembers(record: SessionRecord, by: 1 | -1): void {
     if (record.expiry === 0) return;
     for (const { filter } of record.subscriptions) {

@@ -4,7 +4,7 @@ import type { Offset, StoredRecord } from "../record.ts";
 
 /**
  * One store of a memory provider as plain values: what a snapshot writes and what a start restores.
- * Records, jobs and holds are immutable, so the lists refer to them (S24). Fields that the kind does not
+ * Records, jobs and holds are immutable, so the lists refer to them. Fields that the kind does not
  * have are empty.
  */
 export interface ChannelState {

@@ -47,7 +47,7 @@ type JobRow = [...MessageRow, attempts: number, first: string, last: string];
 
 /**
  * The database of a stopped provider, read as of one moment and not written: no checkpoint, no sweep of
- * positions, and what SQLite puts beside the file to read it is gone again afterwards (S164).
+ * positions, and what SQLite puts beside the file to read it is gone again afterwards.
  */
 export class DatabaseSource {
   private constructor(
@@ -55,7 +55,7 @@ export class DatabaseSource {
     private readonly created: readonly string[],
   ) {}
 
-  /** @throws StorageFailure naming the file when it is not of this broker's version (S89) */
+  /** @throws StorageFailure naming the file when it is not of this broker's version */
   static open(path: string): DatabaseSource {
     const created = BESIDE_DATABASE.map((suffix) => path + suffix)
       .filter((beside) => lookAt(beside) === undefined);
@@ -87,7 +87,7 @@ export class DatabaseSource {
     const select = this.database.prepare(
       "SELECT name, kind, next, floor FROM channels WHERE name <> ? ORDER BY name",
     );
-    // Past 2^53-1 only one channel is refused, when it is asked for (S45).
+    // Past 2^53-1 only one channel is refused, when it is asked for.
     select.setReadBigInts(true);
     return select.all(BROADCAST_LOG).map((row) => {
       const name = row.name as string;
@@ -116,7 +116,7 @@ export class DatabaseSource {
     return [...strays];
   }
 
-  /** What a migration does not carry, and there is something of (S160, S198). */
+  /** What a migration does not carry, and there is something of. */
   leftBehind(): string[] {
     if (this.#count("sqlite_schema") === 0) return [];
     const left: string[] = [];

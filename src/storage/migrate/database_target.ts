@@ -16,7 +16,7 @@ const CHECKPOINT_PAGES = 16_384;
 
 type Value = string | number | bigint | null | Uint8Array;
 
-/** A new database that snapshots are moved into, one transaction a file (S166). */
+/** A new database that snapshots are moved into, one transaction a file. */
 export class DatabaseTarget {
   #begin: StatementSync;
   #commit: StatementSync;
@@ -129,7 +129,7 @@ export class DatabaseTarget {
     syncDirectory(dirname(this.path));
   }
 
-  /** Closes the file and takes it away: an empty one would stand in the next attempt's way (S165). */
+  /** Closes the file and takes it away: an empty one would stand in the next attempt's way. */
   discard(): void {
     this.database.close();
     removeDatabase(this.path);

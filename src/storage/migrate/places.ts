@@ -7,7 +7,7 @@ import { isSnapshotFile, MANIFEST_FILE } from "../snapshot/file_names.ts";
 /** What lies beside a database while it is in use, or after a crash. */
 export const BESIDE_DATABASE = ["-wal", "-shm", "-journal"];
 
-/** A refusal of the whole migration, as one sentence (S161 to S163). */
+/** A refusal of the whole migration, as one sentence. */
 export function refusal(sentence: string, cause?: unknown): StorageFailure {
   return new StorageFailure("failed", sentence, { cause });
 }
@@ -27,7 +27,7 @@ export function sourceDatabase(path: string): void {
   if (!found.isFile) throw refusal(`${path} is no file; name the database file`);
 }
 
-/** @throws StorageFailure when anything is there already (S162), or nothing could be created there */
+/** @throws StorageFailure when anything is there already, or nothing could be created there */
 export function freeForDatabase(path: string): void {
   for (const suffix of ["", ...BESIDE_DATABASE]) {
     if (lookAt(path + suffix) === undefined) continue;
@@ -40,7 +40,7 @@ export function freeForDatabase(path: string): void {
 
 /**
  * @return false when the directory is there and free, true when it has to be created
- * @throws StorageFailure when it holds snapshots or a manifest (S162), or could not be created
+ * @throws StorageFailure when it holds snapshots or a manifest, or could not be created
  */
 export async function freeForSnapshots(path: string): Promise<boolean> {
   const found = lookAt(path);

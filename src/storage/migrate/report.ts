@@ -21,7 +21,7 @@ export interface MigrationStamp {
 export interface MigrationReport {
   /** Everything of one snapshot file has arrived. */
   moved(file: string, channels: readonly MovedChannel[]): void;
-  /** Something did not arrive; the rest goes on (S166). */
+  /** Something did not arrive; the rest goes on. */
   failed(sentence: string): void;
   /** What stays behind, and what the source itself has lost. */
   note(sentence: string): void;
@@ -36,7 +36,7 @@ export interface MigrationOutcome {
   readonly failed: number;
 }
 
-/** A channel that never held anything: a start without it is the same (S165). */
+/** A channel that never held anything: a start without it is the same. */
 export function isUnused(channel: {
   readonly next: Offset;
   readonly entries: number;

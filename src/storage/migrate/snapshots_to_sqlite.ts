@@ -27,7 +27,7 @@ import {
 } from "./report.ts";
 
 /**
- * Moves the channels and the retained store of a directory of snapshots into a new database (S160): both
+ * Moves the channels and the retained store of a directory of snapshots into a new database: both
  * counters as they stand, every entry under its offset, jobs with their history, every position. The
  * directory stays as it is.
  *
@@ -155,7 +155,7 @@ class SnapshotMove {
     return channels;
   }
 
-  /** What the last stop says of itself: a broker that starts would say the same (S77). */
+  /** What the last stop says of itself: a broker that starts would say the same. */
   async #readManifest(present: ReadonlySet<string>): Promise<void> {
     const path = this.#path(MANIFEST_FILE);
     try {

@@ -23,7 +23,7 @@ import {
 const OWNER_ONLY = 0o700;
 
 /**
- * Moves the channels and the retained store of a database into a directory of snapshots (S160): both
+ * Moves the channels and the retained store of a database into a directory of snapshots: both
  * counters as they stand, every entry under its offset, jobs with their history, every position. The
  * database stays as it is.
  *
@@ -112,7 +112,7 @@ class DatabaseMove {
       for (const { file, error } of failures) {
         this.#fail(`${into}/${file} is not written: ${error}`);
       }
-      // A manifest alone would stand in the next attempt's way (S165).
+      // A manifest alone would stand in the next attempt's way.
       if (this.#moved === 0) removeIfThere(`${into}/${MANIFEST_FILE}`);
     }
     const left = database.leftBehind();

@@ -10,7 +10,7 @@ const STRICT = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
  * The primitives of the snapshot format, read from the body of a file whose checksum held. Whatever a
- * length or a count says is compared with the bytes that are left before anything is made (S54).
+ * length or a count says is compared with the bytes that are left before anything is made.
  */
 export class ByteReader {
   /** Where the next read begins. */
@@ -55,7 +55,7 @@ export class ByteReader {
     return this.#view.getUint32(this.#take(4), true);
   }
 
-  /** Refused past 2^53-1, never rounded (S45). */
+  /** Refused past 2^53-1, never rounded. */
   offset(): Offset {
     const at = this.#take(8);
     const high = this.#view.getUint32(at + 4, true);

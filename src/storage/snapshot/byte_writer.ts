@@ -12,7 +12,7 @@ const TWO_TO_32 = 0x1_0000_0000;
 const SHORT_TEXT = 64;
 const ENCODER = new TextEncoder();
 
-/** The primitives of the snapshot format (S55), little-endian, into a buffer that grows. */
+/** The primitives of the snapshot format, little-endian, into a buffer that grows. */
 export class ByteWriter {
   #bytes = new Uint8Array(FIRST_BYTES);
   #other = new Uint8Array(FIRST_BYTES);

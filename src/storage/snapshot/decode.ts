@@ -22,7 +22,7 @@ import { ByteReader } from "./byte_reader.ts";
 import { PackedRecords } from "./packed_records.ts";
 import { IN_FLIGHT_STATES, type ManifestEntry, SnapshotFault, STORE_KINDS } from "./format.ts";
 
-/** The fewest bytes that an item of each list takes: what a count is held against (S54). */
+/** The fewest bytes that an item of each list takes: what a count is held against. */
 export const SMALLEST = {
   channel: 4 + 1 + 8 + 8 + 4 + 4,
   record: 8 + 4 + 4 + 8 + 4 + 4 + 5 + 1 + 4 + 4 + 1 + 1 + 4,
@@ -38,7 +38,7 @@ export const SMALLEST = {
 const SMALLEST_JOB = SMALLEST.record + 4 + 8 + 8;
 const SMALLEST_HOLD = SMALLEST.record - 8 + 4 + 2 + 8;
 
-/** A session without the log cursor, which stands in the log's own file (S59). */
+/** A session without the log cursor, which stands in the log's own file. */
 export interface StoredSession {
   readonly record: SessionRecord;
   readonly inFlight: readonly InFlight[];

@@ -1,6 +1,6 @@
 /**
  * What snapshots ask of a directory. Between the two halves of it stands everything a power cut can tell
- * apart (S69); tests put a disk in its place that fails, or forgets what was not synced.
+ * apart; tests put a disk in its place that fails, or forgets what was not synced.
  */
 export interface SnapshotDirectory {
   readonly path: string;
@@ -20,7 +20,7 @@ export interface SnapshotDirectory {
 
 export interface NewFile {
   write(bytes: Uint8Array): Promise<void>;
-  /** Makes the bytes durable; on Darwin with the drive's own cache (S73). */
+  /** Makes the bytes durable; on Darwin with the drive's own cache. */
   sync(): Promise<void>;
   close(): void;
 }

@@ -34,7 +34,7 @@ export interface EncodedChannel
 }
 
 /**
- * The bodies of the three kinds of files (S56). The generators stop where the buffer is full and has to be
+ * The bodies of the three kinds of files. The generators stop where the buffer is full and has to be
  * emptied, so that a file of any size is encoded in one.
  */
 export function* encodeChannels(

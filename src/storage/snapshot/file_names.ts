@@ -8,13 +8,13 @@ export const LOCK_FILE = "saguin.lock";
 const CHANNEL_ENDING = ".snapshot";
 const TEMPORARY_ENDING = ".tmp";
 
-/** The longest file name that every filesystem in use takes (S61). */
+/** The longest file name that every filesystem in use takes. */
 export const LONGEST_FILE_NAME = 255;
 
 const SAFE = /^[A-Za-z0-9_-]*$/;
 
 /**
- * The file of a channel (S60): every other byte than `A-Z a-z 0-9 - _` becomes `%XX`, the percent sign and
+ * The file of a channel: every other byte than `A-Z a-z 0-9 - _` becomes `%XX`, the percent sign and
  * the dot included, so that no name is hidden or leads out of the directory, whatever it is.
  */
 export function channelFile(channel: string): string {
@@ -54,7 +54,7 @@ export interface ChannelsFile {
 
 /**
  * The files of a provider that is opened with `stores`: one per channel, a queue's with its dead-letter
- * channel in it (S58), and the broadcast log under its own name (S59). Sorted by name.
+ * channel in it, and the broadcast log under its own name. Sorted by name.
  */
 export function channelsFiles(stores: readonly StoreSpec[]): readonly ChannelsFile[] {
   const queues = new Set<string>();

@@ -1,6 +1,6 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 
-/** What a snapshot file begins with in every format version, for ever (S47). */
+/** What a snapshot file begins with in every format version, for ever. */
 export const MAGIC = new TextEncoder().encode("SAGUSNAP");
 export const FORMAT_VERSION = 21;
 
@@ -29,7 +29,7 @@ export interface Header {
   readonly kind: FileKind;
   /** Build revision, at most 24 bytes. */
   readonly writer: string;
-  /** The moment the stop began that wrote the file: the same in all of its files (S50). */
+  /** The moment the stop began that wrote the file: the same in all of its files. */
   readonly writtenAt: Nanoseconds;
 }
 

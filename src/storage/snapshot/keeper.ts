@@ -10,13 +10,13 @@ import { saveSnapshot } from "./save.ts";
 
 export interface SnapshotSettings {
   readonly directory: SnapshotDirectory;
-  /** Build revision, stamped into every file (S49). */
+  /** Build revision, stamped into every file. */
   readonly revision: string;
 }
 
 /**
  * A memory provider's `snapshot_dir` for the life of the provider: its lock, what a start reads and what
- * the one graceful stop writes (S68). Nothing is written in between.
+ * the one graceful stop writes. Nothing is written in between.
  */
 export class SnapshotKeeper {
   #lock: ProviderLock | undefined;
@@ -29,7 +29,7 @@ export class SnapshotKeeper {
     private readonly log: Log,
   ) {}
 
-  /** Takes the lock before anything else (S156), then reads what there is. @throws StorageFailure */
+  /** Takes the lock before anything else, then reads what there is. @throws StorageFailure */
   async open(
     stores: readonly StoreSpec[],
     restore: (state: ChannelState) => void,
@@ -66,7 +66,7 @@ export class SnapshotKeeper {
 
   /**
    * Writes `state` and gives the lock back last.
-   * @throws StorageFailure when a file did not land; each was logged (S71)
+   * @throws StorageFailure when a file did not land; each was logged
    */
   async close(state: ProviderState): Promise<void> {
     const lock = this.#lock;

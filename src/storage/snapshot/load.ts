@@ -39,14 +39,14 @@ interface LastStop {
 export interface LoadedSnapshot {
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
-  /** Holds that a later run has answered without them (S67). */
+  /** Holds that a later run has answered without them. */
   readonly abandonedHolds: number;
   /** The moment of the last stop; 0n when there was none. */
   readonly lastStop: Nanoseconds;
 }
 
 /**
- * Reads what the last graceful stops left in a directory (sections 6 and 8). Whatever holds records is
+ * Reads what the last graceful stops left in a directory. Whatever holds records is
  * whole or refuses the start; the manifest, which holds none, is worth a warning.
  */
 export class SnapshotLoader {
@@ -141,7 +141,7 @@ export class SnapshotLoader {
     return { at: await this.#newest(snapshots), files: undefined };
   }
 
-  /** The latest moment that a whole file here was written at: it stands in for the manifest's (S67). */
+  /** The latest moment that a whole file here was written at: it stands in for the manifest's. */
   async #newest(snapshots: readonly string[]): Promise<Nanoseconds> {
     let newest: Nanoseconds = 0n;
     for (const name of snapshots) {

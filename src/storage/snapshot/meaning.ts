@@ -6,7 +6,7 @@ import type { StoredSession } from "./decode.ts";
 import { SnapshotFault } from "./format.ts";
 
 /**
- * What a checksum cannot say of a channel: that its numbers agree with each other (S57). Reads stop early,
+ * What a checksum cannot say of a channel: that its numbers agree with each other. Reads stop early,
  * so one step backwards would hide every record behind it.
  *
  * @return everything that contradicts, each as the end of a sentence about the channel
@@ -55,7 +55,7 @@ export interface LoadedLog {
 }
 
 /**
- * Joins sessions with their log (S65): an entry that the session's cursor has passed is gone, unless a group
+ * Joins sessions with their log: an entry that the session's cursor has passed is gone, unless a group
  * handed it over; one whose message the log no longer has counts as acknowledged; a session without a cursor
  * ended before that log was written.
  *

@@ -199,7 +199,7 @@ function offsetOf(view: DataView, at: number): Offset {
   return view.getUint32(at + 4, true) * 0x1_0000_0000 + view.getUint32(at, true);
 }
 
-/** Behind the offset, the message id and the topic (S56). */
+/** Behind the offset, the message id and the topic. */
 function timeAt({ view, starts }: Piece, place: number): Nanoseconds {
   let at = starts[place] + 8;
   at += 4 + view.getUint32(at, true);
@@ -207,7 +207,7 @@ function timeAt({ view, starts }: Piece, place: number): Nanoseconds {
   return view.getBigInt64(at, true);
 }
 
-/** `recordSize` of a record: the lengths of id, topic, User Properties and payload (S14). */
+/** `recordSize` of a record: the lengths of id, topic, User Properties and payload. */
 function sizeAt({ view, starts }: Piece, place: number): number {
   let size = 0;
   let at = starts[place] + 8;

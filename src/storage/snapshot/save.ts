@@ -16,7 +16,7 @@ import {
 } from "./file_names.ts";
 import { FileKind, type ManifestEntry } from "./format.ts";
 
-/** Files written at once, the manifest before them (S71). */
+/** Files written at once, the manifest before them. */
 const FILES_AT_ONCE = 4;
 
 /** A file that did not land; its predecessor is whole. */
@@ -28,9 +28,9 @@ export interface SaveFailure {
 }
 
 export interface Stamp {
-  /** The moment the stop began: the same in all of its files (S50). */
+  /** The moment the stop began: the same in all of its files. */
   readonly writtenAt: Nanoseconds;
-  /** Build revision (S49). */
+  /** Build revision. */
   readonly revision: string;
 }
 
@@ -62,7 +62,7 @@ export function saveSnapshot(
 /**
  * Writes a set of files in the order of S63, S70 and S71: the manifest, durable before anything else
  * begins; then the channels, and the broadcast log durable before the sessions begin. Every file lands
- * whole beside its predecessor or not at all (S69, S72).
+ * whole beside its predecessor or not at all.
  *
  * @param landed hears of each file of channels that did
  * @return what did not land, all of it
@@ -124,7 +124,7 @@ export async function saveContent(
   return failures;
 }
 
-/** Values by offset (S57), and the log with each session's cursor in it as a reader's position (S59). */
+/** Values by offset, and the log with each session's cursor in it as a reader's position. */
 function asStored(channel: ChannelState, { sessions }: ProviderState): ChannelState {
   if (channel.kind === "latest") {
     return { ...channel, records: channel.records.toSorted((a, b) => a.offset - b.offset) };

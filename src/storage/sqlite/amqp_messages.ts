@@ -18,7 +18,7 @@ export type AmqpRead =
     readonly maxBytes: number;
   };
 
-/** Whether a write takes rather than gives, so that it may use the reserve (S185). */
+/** Whether a write takes rather than gives, so that it may use the reserve. */
 export function amqpWriteRelieves(write: AmqpWrite): boolean {
   switch (write.change) {
     case "remove":

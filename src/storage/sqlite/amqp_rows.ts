@@ -29,7 +29,7 @@ export class AmqpRows {
   readonly #deleteProbe: StatementSync;
 
   constructor(private readonly database: DatabaseSync) {
-    // A queue that was deleted meanwhile takes nothing, and fails nobody else's row (A46).
+    // A queue that was deleted meanwhile takes nothing, and fails nobody else's row.
     this.#insertCopy = database.prepare(
       "INSERT INTO amqp_msg (queue_id, seq, exchange, rkey, props, body) " +
         "SELECT ?1, ?2, ?3, ?4, ?5, ?6 WHERE EXISTS (SELECT 1 FROM amqp_queue WHERE id = ?1)",

@@ -1,7 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 
 /**
- * The tables of the AMQP door, outside the eleven of `schema.ts` (S198): they come with its
+ * The tables of the AMQP door, outside the eleven of `schema.ts`: they come with its
  * configuration and do not move the schema version.
  */
 const TABLES = [

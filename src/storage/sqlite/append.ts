@@ -23,7 +23,7 @@ const MQTT = "mqtt:";
 export class SqliteAppend extends SqliteRecordStore implements AppendStore {
   readonly kind = "append";
 
-  /** Every stored position, so that the lowest is known without a read (S8). */
+  /** Every stored position, so that the lowest is known without a read. */
   readonly positions = new Map<string, Offset>();
 
   async readFrom(offset: Offset, max: number, maxBytes: number): Promise<Window | BelowFloor> {
@@ -75,7 +75,7 @@ export class SqliteAppend extends SqliteRecordStore implements AppendStore {
     return { removed, freed };
   }
 
-  /** A channel under its bound reads nothing; an age is one read of the oldest (S194, S195). */
+  /** A channel under its bound reads nothing; an age is one read of the oldest. */
   async #hasSomethingToTrim(
     before: Nanoseconds,
     maxBytes: number | undefined,
@@ -144,7 +144,7 @@ export class SqliteAppend extends SqliteRecordStore implements AppendStore {
   }
 }
 
-/** The client a reader is a session of; undefined for any other reader (S37). */
+/** The client a reader is a session of; undefined for any other reader. */
 function clientOf(reader: string): string | undefined {
   return reader.startsWith(MQTT) ? reader.slice(MQTT.length) : undefined;
 }

@@ -1,4 +1,4 @@
-/** Base64 of bytes, for what a table keeps as readable JSON (S95). */
+/** Base64 of bytes, for what a table keeps as readable JSON. */
 export function encodeBase64(bytes: Uint8Array): string {
   return (bytes as Uint8Array & { toBase64(): string }).toBase64();
 }

@@ -4,7 +4,7 @@ import { COUNTERS, type Counters } from "./messages.ts";
 
 /**
  * What the event loop knows of one store: fields that neither wait nor fail, set from what is stored
- * when the provider opens and afterwards only by the answer to a commit (S8).
+ * when the provider opens and afterwards only by the answer to a commit.
  */
 export class ChannelState {
   next: Offset = 1;
@@ -13,12 +13,12 @@ export class ChannelState {
   depth = 0;
   /** Undefined for no bound. */
   maxBytes: number | undefined;
-  /** Bytes of records in groups that are formed and not answered yet (S22). */
+  /** Bytes of records in groups that are formed and not answered yet. */
   formingBytes = 0;
 
   constructor(readonly index: number, readonly channel: string, readonly kind: StoreKind) {}
 
-  /** Whether one more record of `size` bytes stays under the channel's bound (S125). */
+  /** Whether one more record of `size` bytes stays under the channel's bound. */
   hasRoomFor(size: number): boolean {
     return this.maxBytes === undefined || this.bytes + this.formingBytes + size <= this.maxBytes;
   }

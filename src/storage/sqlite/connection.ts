@@ -4,7 +4,7 @@ import { sqliteCode } from "../lock.ts";
 import type { Failure } from "./messages.ts";
 import { PAGE_SIZE } from "./schema.ts";
 
-/** How long a statement waits for an outside program that holds the write lock (S81). */
+/** How long a statement waits for an outside program that holds the write lock. */
 export const BUSY_TIMEOUT_MS = 5000;
 
 /**
@@ -15,7 +15,7 @@ const LOG_KEPT_BYTES = 64 * 1024 * 1024;
 
 const SQLITE_FULL = 13;
 
-/** Codes that say the transaction could not be written, whoever was in it (S125, S138). */
+/** Codes that say the transaction could not be written, whoever was in it. */
 const CANNOT_WRITE = new Set([5, 6, 7, 8, 10, 11, SQLITE_FULL, 14, 26]);
 
 /** Whether an error is the file's and not that of the row that met it. */
@@ -38,7 +38,7 @@ export function failureOf(error: unknown, filePath: string): Failure {
   };
 }
 
-/** Opens the one connection that writes (S110). The file exists; the log mode is set with the rest. */
+/** Opens the one connection that writes. The file exists; the log mode is set with the rest. */
 export function openForWriting(filePath: string): DatabaseSync {
   const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
   try {
@@ -57,7 +57,7 @@ export function openForWriting(filePath: string): DatabaseSync {
   }
 }
 
-/** Opens a connection that reads; one per read worker (S112). */
+/** Opens a connection that reads; one per read worker. */
 export function openForReading(filePath: string): DatabaseSync {
   const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
   pragma(database, "query_only=1");
@@ -113,7 +113,7 @@ export function pragma(database: DatabaseSync, text: string): Record<string, unk
 }
 
 /**
- * Transactions of the write connection, and the page ceiling that moves inside them (S186). The
+ * Transactions of the write connection, and the page ceiling that moves inside them. The
  * pragma is the connection's and outlives a rollback: both ends of a transaction put it back.
  */
 export class Transactions {

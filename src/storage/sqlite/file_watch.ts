@@ -19,7 +19,7 @@ export interface FileWatchOptions {
 /**
  * Whether the database and its log are still the files at their paths. What was deleted, moved away or
  * replaced under a running broker goes on taking commits, and all of them are gone with the process: a
- * promise that cannot be kept. Asks for names only; no descriptor of the database is opened (S86).
+ * promise that cannot be kept. Asks for names only; no descriptor of the database is opened.
  */
 export class FileWatch {
   readonly #opened: readonly { readonly path: string; readonly identity: string }[];

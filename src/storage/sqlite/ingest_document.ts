@@ -1,6 +1,6 @@
 import { encodeBase64 } from "./base64.ts";
 
-/** JSON nested deeper is kept as text: what SQLite takes differs from version to version (N7). */
+/** JSON nested deeper is kept as text: what SQLite takes differs from version to version. */
 const DEEPEST = 256;
 
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -13,8 +13,8 @@ export interface Document {
 }
 
 /**
- * What a payload is in an ingest table (07 section 11.2). An object keeps its text as it came; whatever
- * else is a member of one. Every payload becomes a document (N8).
+ * What a payload is in an ingest table. An object keeps its text as it came; whatever
+ * else is a member of one. Every payload becomes a document.
  */
 export function documentOf(payload: Uint8Array): Document {
   let text: string;

@@ -14,7 +14,7 @@ import type { IngestTable } from "../ingest.ts";
  * Makes the ingest tables what the configuration says, in one transaction: creates what is missing, and
  * drops the columns and indexes that it made for keys which are not configured any more. What somebody
  * else added to a table stays. Not STRICT, nothing NOT NULL or UNIQUE on a column of a payload: such a
- * row could be refused (N8, N10).
+ * row could be refused.
  *
  * @throws Error with the end of a sentence that began with the path, naming the table that stands in the way
  */

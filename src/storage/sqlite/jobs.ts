@@ -7,7 +7,7 @@ import type { JobsAnswer } from "./messages.ts";
 import { Packer } from "./packing.ts";
 import { SqliteRecordStore } from "./record_store.ts";
 
-/** The stored half of a queue in a sqlite file (S32); who holds a job is for `QueueLeases`. */
+/** The stored half of a queue in a sqlite file; who holds a job is for `QueueLeases`. */
 export class SqliteJobs extends SqliteRecordStore implements JobRows {
   depth(): number {
     return this.state.depth;

@@ -12,9 +12,9 @@ export interface SyncedFile {
 export interface LogFlusherOptions {
   readonly provider: string;
   readonly filePath: string;
-  /** Opened once, of the `-wal`, and kept open (S86). */
+  /** Opened once, of the `-wal`, and kept open. */
   readonly file: SyncedFile;
-  /** Milliseconds between flushes while something commits (S83). */
+  /** Milliseconds between flushes while something commits. */
   readonly intervalMs: number;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -90,7 +90,7 @@ export class LogFlusher {
     });
   }
 
-  /** Notes which commit it covers before it starts (S27). */
+  /** Notes which commit it covers before it starts. */
   #flush(): void {
     if (this.#running || this.#closed || this.#flushed >= this.#committed) return;
     this.#running = true;
@@ -132,7 +132,7 @@ export class LogFlusher {
     }
   }
 
-  /** Counted each time, said once per streak (S85). */
+  /** Counted each time, said once per streak. */
   #failed(error: unknown): void {
     this.failures++;
     if (this.#failing) return;

@@ -30,7 +30,7 @@ export interface LogKeeperOptions {
 }
 
 /**
- * Decides when the write-ahead log is copied and started again (DESIGN 2). Light load: the keeper's
+ * Decides when the write-ahead log is copied and started again. Light load: the keeper's
  * copy catches up and the writer starts again by itself. Under load it never quite does, so past a
  * bound the writer gets one turn for the little that is left.
  */

@@ -9,7 +9,7 @@ const MESSAGES_PER_REMOVAL = 1000;
 
 /**
  * What the broadcast log gives up when another write finds the file full: its oldest messages, sparing
- * those on a session's wire (S109). Room is freed by the page, so more goes than was asked for.
+ * those on a session's wire. Room is freed by the page, so more goes than was asked for.
  */
 export class LogRoom {
   #oldest: StatementSync;

@@ -4,7 +4,7 @@ import { NO_HEADERS, NO_PROPERTIES } from "../record.ts";
 
 /**
  * User Properties as an operator reads them: a JSON array of `[name, value]`, publisher order, repeats
- * kept; empty for none, which becomes NULL (S94).
+ * kept; empty for none, which becomes NULL.
  */
 export function headersText(headers: Headers): string {
   return headers.length === 0 ? "" : JSON.stringify(headers);
@@ -14,7 +14,7 @@ export function parseHeaders(text: string): Headers {
   return text === "" ? NO_HEADERS : JSON.parse(text);
 }
 
-/** One JSON object of the publish properties, correlation data in base64; empty for none (S95). */
+/** One JSON object of the publish properties, correlation data in base64; empty for none. */
 export function propertiesText(properties: PublishProperties): string {
   if (properties === NO_PROPERTIES) return "";
   const { correlationData, ...plain } = properties;

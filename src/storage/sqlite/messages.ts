@@ -45,7 +45,7 @@ export interface OpenWriter {
   /** Bytes; undefined for no bound. */
   readonly maxBytes: number | undefined;
   readonly reserveBytes: number;
-  /** One Int32: not 0 while a publish waits, so that a session transaction gives way (S130). */
+  /** One Int32: not 0 while a publish waits, so that a session transaction gives way. */
   readonly publishWaits: SharedArrayBuffer;
   /** Whether the AMQP tables are kept in this file. */
   readonly amqp?: boolean;
@@ -65,7 +65,7 @@ export interface PublishGroup {
   readonly pack: Pack;
 }
 
-/** Writes with an answer each, in one transaction that gives way where `yields` (S128, S130, S138). */
+/** Writes with an answer each, in one transaction that gives way where `yields`. */
 export interface WriteGroup {
   readonly ask: "write";
   readonly writes: readonly Write[];
@@ -291,7 +291,7 @@ export type KeeperRequest = OpenReader | Checkpoint | Close;
 export interface Failure {
   readonly kind: FailureKind;
   readonly text: string;
-  /** A decision of the write itself (S137): nothing is wrong with the file. */
+  /** A decision of the write itself: nothing is wrong with the file. */
   readonly decided?: true;
 }
 

@@ -17,7 +17,7 @@ interface OpenedStore {
 }
 
 /**
- * Opens or creates the file of a provider whose lock is held (S145): private before SQLite sees it,
+ * Opens or creates the file of a provider whose lock is held: private before SQLite sees it,
  * version before anything is written, schema and channel rows in a transaction each.
  *
  * @throws Error with the end of a sentence that began with the path. A file that was not there is then
@@ -79,7 +79,7 @@ function inspect(filePath: string): boolean {
   }
 }
 
-/** Pages at which publishes stop, and all of `max_bytes`: the reserve is what lies between (S186). */
+/** Pages at which publishes stop, and all of `max_bytes`: the reserve is what lies between. */
 function ceilingOf(request: OpenWriter, pageSize: number): Opened["ceiling"] {
   if (request.maxBytes === undefined) return undefined;
   const total = Math.floor(request.maxBytes / pageSize);
@@ -93,7 +93,7 @@ function ceilingOf(request: OpenWriter, pageSize: number): Opened["ceiling"] {
   return { publish, total };
 }
 
-/** A queue's table is a working set: its sums are made at open and kept in memory (S144, S176). */
+/** A queue's table is a working set: its sums are made at open and kept in memory. */
 function sumJobs(database: DatabaseSync, channel: StoredChannel): void {
   const rows = database.prepare(
     "SELECT topic, message_id AS messageId, headers, length(payload) AS payloadBytes " +
@@ -107,7 +107,7 @@ function sumJobs(database: DatabaseSync, channel: StoredChannel): void {
   channel.committed.depth = channel.depth;
 }
 
-/** Counted once; afterwards every write that adds or removes a value says so (05 section 8.3). */
+/** Counted once; afterwards every write that adds or removes a value says so. */
 function countValues(database: DatabaseSync, channel: StoredChannel): void {
   const count = database.prepare("SELECT count(*) AS n FROM latest_values WHERE channel = ?");
   channel.depth = Number(count.get(channel.name)!.n);
@@ -122,7 +122,7 @@ export interface SizedRow {
   readonly payloadBytes: number;
 }
 
-/** `recordSize` of a stored row, whose payload is not read for it (S14). */
+/** `recordSize` of a stored row, whose payload is not read for it. */
 export function storedSize(row: SizedRow): number {
   return recordSize(
     {

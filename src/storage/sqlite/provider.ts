@@ -54,7 +54,7 @@ export interface SqliteProviderOptions {
   readonly filePath: string;
   /** Bound on the file in bytes; undefined for none. */
   readonly maxBytes: number | undefined;
-  /** What publishes leave of it: one largest record (S184). */
+  /** What publishes leave of it: one largest record. */
   readonly reserveBytes: number;
   readonly acknowledge: "committed" | "synced";
   readonly publishCommit: PublishCommit;
@@ -64,7 +64,7 @@ export interface SqliteProviderOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
-  /** Of the build, written into a file created here (S49, S91). */
+  /** Of the build, written into a file created here. */
   readonly revision: string;
   /** Whether the durable half of AMQP is kept in this file. */
   readonly amqp?: boolean;
@@ -74,7 +74,7 @@ export interface SqliteProviderOptions {
   readonly spawn: (name: string) => Worker;
   /** Opens the write-ahead log for flushing; a disk that fails or forgets is put here. */
   readonly openLog?: (path: string) => SyncedFile;
-  /** The writer ended by itself: nothing more can be kept, and the broker stops (S119). */
+  /** The writer ended by itself: nothing more can be kept, and the broker stops. */
   readonly onFatal: (failure: StorageFailure) => void;
 }
 
@@ -332,7 +332,7 @@ export class SqliteProvider implements Provider {
     });
   }
 
-  /** What `max_bytes` came to in pages (S181). */
+  /** What `max_bytes` came to in pages. */
   #sayBound({ ceiling, pageSize, pages }: Opened): void {
     if (ceiling === undefined) return;
     this.options.log.info("storage is bounded", {

@@ -21,7 +21,7 @@ interface Decision {
 
 /**
  * Publish entries on their way through one transaction. Formed in one turn, when the writer is free;
- * a record that would pass its channel's bound is turned away here and its neighbours go on (S125).
+ * a record that would pass its channel's bound is turned away here and its neighbours go on.
  */
 export class PublishGroup implements Hearing {
   #entries: PublishEntry[] = [];
@@ -98,7 +98,7 @@ export class PublishGroup implements Hearing {
     return undefined;
   }
 
-  /** False when the channel has no room. A hold only asks: it is counted by the provider (D5.2). */
+  /** False when the channel has no room. A hold only asks: it is counted by the provider. */
   #charge(row: RecordRow, state: ChannelState, size: number): boolean {
     if (!state.hasRoomFor(size)) return false;
     if (row.kind === "hold") return true;
@@ -135,7 +135,7 @@ export class PublishGroup implements Hearing {
 
   /**
    * Hands the answer out: offsets into the rows, and `settled` in the order of submission. The counters were
-   * applied before (S15). A `settled` that throws is reported; the others are settled all the same.
+   * applied before. A `settled` that throws is reported; the others are settled all the same.
    */
   tell(turn: Turn): boolean {
     const { answer, failure, heard, thrown } = this.#decision!;
@@ -195,7 +195,7 @@ function stateOf(row: RecordRow): ChannelState {
   return (store as unknown as StateHolder).state;
 }
 
-/** Whether a row is asked for its channel's bound at all; `latest` has none (S177). */
+/** Whether a row is asked for its channel's bound at all; `latest` has none. */
 function bounded(row: RecordRow, state: ChannelState): boolean {
   return state.maxBytes !== undefined && row.kind !== "set" && row.kind !== "retain";
 }

@@ -132,7 +132,7 @@ export class PublishRows {
     return offset;
   }
 
-  /** A value replaces its topic's; a deletion is stored where there was a value (D13.3, D13.4). */
+  /** A value replaces its topic's; a deletion is stored where there was a value. */
   set(channel: StoredChannel, row: Unpacker, retained: boolean): number {
     const empty = row.payload.byteLength === 0;
     if (empty && retained) {

@@ -11,7 +11,7 @@ interface QueuedRead {
 
 export interface ReadPoolOptions {
   readonly filePath: string;
-  /** Read workers that may run at once; 0: the writer reads (S112, S116). */
+  /** Read workers that may run at once; 0: the writer reads. */
   readonly most: number;
   /** The first of them, opened. */
   readonly reader: WorkerLink<ReaderRequest> | undefined;
@@ -24,7 +24,7 @@ export interface ReadPoolOptions {
 
 /**
  * Hands reads to whichever read worker is free, one at a time each; with none, to the writer, where a
- * read waits for the running commit only (S112, S116). Workers past the first start when a read has to
+ * read waits for the running commit only. Workers past the first start when a read has to
  * wait: each costs some 10 MB.
  */
 export class ReadPool {

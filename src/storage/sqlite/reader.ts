@@ -3,7 +3,7 @@ import { failureOf, openForReading } from "./connection.ts";
 import type { Answer, ReaderRequest } from "./messages.ts";
 import { Reads } from "./reads.ts";
 
-/** One read worker: a connection that can only read, and every statement it runs (S111, S112). */
+/** One read worker: a connection that can only read, and every statement it runs. */
 export class Reader {
   #filePath = "";
   #database: DatabaseSync | undefined;

@@ -34,8 +34,8 @@ const ROWS_PER_PAGE = 1024;
 const PAYLOAD_COLUMN = 7;
 
 /**
- * Every read a provider makes on a connection, prepared when it opens (S111). Each is one read
- * transaction, so what it answers is one moment (S113).
+ * Every read a provider makes on a connection, prepared when it opens. Each is one read
+ * transaction, so what it answers is one moment.
  */
 export class Reads {
   #begin: StatementSync;
@@ -314,7 +314,7 @@ function packOne(row: unknown): PackedRecords {
   return packRows(row === undefined ? [] : [row as MessageRow]);
 }
 
-/** A stored offset as a Number; one past 2^53-1 is refused, never rounded (S45). */
+/** A stored offset as a Number; one past 2^53-1 is refused, never rounded. */
 export function exact(value: unknown): Offset {
   const offset = Number(value);
   if (!Number.isSafeInteger(offset)) throw new Error(`stored offset ${value} is out of range`);

@@ -20,7 +20,7 @@ export interface StoreParts {
   readonly reads: ReadPool;
 }
 
-/** What the three kinds of store have in common: counters, and the holds (S103, S104). */
+/** What the three kinds of store have in common: counters, and the holds. */
 export abstract class SqliteRecordStore implements RecordStore, StateHolder {
   constructor(protected readonly parts: StoreParts, readonly state: ChannelState) {}
 

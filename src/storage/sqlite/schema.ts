@@ -1,14 +1,14 @@
 import type { DatabaseSync } from "node:sqlite";
 
-/** The one version this broker reads and writes (S89). */
+/** The one version this broker reads and writes. */
 export const SCHEMA_VERSION = 20;
 
-/** Bytes of a page in a file created here (S179); a file made elsewhere keeps its own. */
+/** Bytes of a page in a file created here; a file made elsewhere keeps its own. */
 export const PAGE_SIZE = 4096;
 
 /**
  * Pages of a database that holds the schema and nothing else: what `max_bytes` must exceed beside
- * twice the reserve (S92). Measured by the test of that name.
+ * twice the reserve. Measured by the test of that name.
  */
 export const EMPTY_FILE_PAGES = 17;
 
@@ -27,7 +27,7 @@ const MESSAGE_DDL = `message_id TEXT NOT NULL,
     qos INTEGER NOT NULL`;
 
 /**
- * The eleven tables (S91). What carries a payload is a plain rowid table: rows of several channels
+ * The eleven tables. What carries a payload is a plain rowid table: rows of several channels
  * then go to the same last page, where a WITHOUT ROWID table dirties one page a channel (twice the
  * rate at 32 channels and groups of 64, and half the bytes written), and a record up to a page stays
  * on one. What is small and often rewritten is WITHOUT ROWID: one tree, so one page, a change.
@@ -116,11 +116,11 @@ CREATE TABLE share_returned (
 ) STRICT, WITHOUT ROWID;
 `;
 
-/** Names of the eleven; other tables of the file are somebody else's (S198). */
+/** Names of the eleven; other tables of the file are somebody else's. */
 export const TABLE_NAMES: readonly string[] = [...TABLES.matchAll(/^CREATE TABLE (\w+)/gm)]
   .map(([, name]) => name);
 
-/** Tables, `meta` and version in one transaction (S88): a file has all of them or none. */
+/** Tables, `meta` and version in one transaction: a file has all of them or none. */
 export function createSchema(database: DatabaseSync, revision: string, now: bigint): void {
   database.prepare("BEGIN IMMEDIATE").run();
   try {
@@ -138,7 +138,7 @@ export function createSchema(database: DatabaseSync, revision: string, now: bigi
 
 /**
  * What stands against using this file, as the end of a sentence that began with its path; undefined
- * when it holds this version, `"new"` when it states no version and holds no table (S89, S146).
+ * when it holds this version, `"new"` when it states no version and holds no table.
  */
 export function schemaFault(database: DatabaseSync): "new" | string | undefined {
   const version = Number(database.prepare("PRAGMA user_version").get()!.user_version);

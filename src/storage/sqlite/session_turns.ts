@@ -2,14 +2,14 @@ import type { Urgency } from "../contract.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import type { Outcome, Write } from "./messages.ts";
 
-/** Writes of one session transaction (S128). */
+/** Writes of one session transaction. */
 const WRITES_PER_GROUP = 8;
-/** Answering groups before one of the others, and departed ones before a connected one (S134). */
+/** Answering groups before one of the others, and departed ones before a connected one. */
 const TURNS_IN_A_ROW = 4;
 
 export interface QueuedWrite {
   readonly write: Write;
-  /** Whose write it is, where a session's packet may wait for it (S133). */
+  /** Whose write it is, where a session's packet may wait for it. */
   readonly clientId: string | undefined;
   /** Called once; undefined when the writer is gone. */
   answered(outcome: Outcome | undefined): void;
@@ -18,7 +18,7 @@ export interface QueuedWrite {
 }
 
 /**
- * Session writes that wait for their turn, in three classes (S132 to S135).
+ * Session writes that wait for their turn, in three classes.
  *
  * ```
  * mark(client): its writes in "departed" and "connected" ---> "answering", as do those that join
@@ -46,7 +46,7 @@ export class SessionTurns {
     this.#lists[this.#place(queued, urgency)].push(queued);
   }
 
-  /** What a transaction that gave way did not run: first in line again (S131). */
+  /** What a transaction that gave way did not run: first in line again. */
   putBack(left: readonly QueuedWrite[], urgency: Urgency): void {
     const byPlace: Record<Urgency, QueuedWrite[]> = { answering: [], departed: [], connected: [] };
     for (const queued of left) byPlace[this.#place(queued, urgency)].push(queued);

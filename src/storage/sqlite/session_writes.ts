@@ -43,7 +43,7 @@ export interface LoadedSessions {
   readonly groups: GroupImage[];
 }
 
-/** The statements over sessions, their in-flight tables and the shared groups (S97 to S101). */
+/** The statements over sessions, their in-flight tables and the shared groups. */
 export class SessionWrites {
   #select: StatementSync;
   #update: StatementSync;
@@ -75,7 +75,7 @@ export class SessionWrites {
     const prepare = (sql: string) => database.prepare(sql);
     this.#select = prepare("SELECT subscriptions FROM sessions WHERE client = ?");
     // A client that came back with a smaller window still has on its wire what the larger one let out;
-    // a table past its window would refuse the next start (S98).
+    // a table past its window would refuse the next start.
     this.#update = prepare(
       "UPDATE sessions SET expiry = ?, away_since = ?, subscriptions = ?, window = max(?, " +
         "(SELECT count(*) FROM session_inflight WHERE client = sessions.client)), will = ?, " +
@@ -150,7 +150,7 @@ export class SessionWrites {
     }
   }
 
-  /** The old session's ending and the new one's record, one write (D6.5). */
+  /** The old session's ending and the new one's record, one write. */
   #begin({ record, cursor, groups, now }: Extract<SessionWrite, { op: "beginSession" }>): void {
     const { clientId } = record;
     const old = this.#select.get(clientId);
@@ -233,7 +233,7 @@ export class SessionWrites {
     for (const { group, offset } of taken) this.#deleteReturned.run(group, offset);
   }
 
-  /** Everything that can refuse a change, read before anything is written (S137). */
+  /** Everything that can refuse a change, read before anything is written. */
   #admit({ clientId, put, drop, groups, taken }: WindowChange): void {
     const held = this.#selectWindow.get(clientId) as unknown as
       | { window: number; used: number }
@@ -266,8 +266,8 @@ export class SessionWrites {
   // -------------------------------------------------------------------------------- at the start
 
   /**
-   * What is kept of sessions, after what a crash or another provider left half is put right (S42, S65,
-   * S97, S98).
+   * What is kept of sessions, after what a crash or another provider left half is put right (S65,
+   * S97).
    */
   #load(now: bigint): LoadedSessions {
     const log = this.channels.named(BROADCAST_LOG);

@@ -13,7 +13,7 @@ import type { SqliteAppend } from "./append.ts";
 import type { LoadedSessions } from "./session_writes.ts";
 import type { WriteQueue } from "./write_queue.ts";
 
-/** The sessions kept in a sqlite file (S97 to S101). */
+/** The sessions kept in a sqlite file. */
 export class SqliteSessions implements SessionStore {
   /** @param broadcastLog where the sessions' log cursors are; undefined when it is kept elsewhere */
   constructor(

@@ -16,7 +16,7 @@ export interface Swept {
   readonly stores: ReadonlyMap<string, unknown>;
 }
 
-/** Drops the positions of ended sessions, page by page (S40). @return how many */
+/** Drops the positions of ended sessions, page by page. @return how many */
 export async function sweepPositions(
   { reads, writes, stores }: Swept,
   held: (clientId: string) => boolean,
@@ -29,7 +29,7 @@ export async function sweepPositions(
     if (page.length === 0) return dropped;
     const last = page[page.length - 1];
     after = [last.channel, last.reader];
-    // The cursors on the log live and go with their session (S42).
+    // The cursors on the log live and go with their session.
     const ended = page.filter((row) =>
       row.channel !== BROADCAST_LOG && readerEnded(row, held, now)
     );
@@ -44,7 +44,7 @@ export async function sweepPositions(
   }
 }
 
-/** The holds there are; those of channels not kept here, and those `keep` refuses, go (S105, S106). */
+/** The holds there are; those of channels not kept here, and those `keep` refuses, go. */
 export async function recoverHolds(
   { reads, writes, stores }: Swept,
   keep: (channel: string, hold: Omit<Hold, "message">) => boolean,

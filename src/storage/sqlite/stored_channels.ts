@@ -9,7 +9,7 @@ import { FIRST_OFFSET, type Offset } from "../record.ts";
 export class StoredChannel {
   next: Offset;
   floor: Offset;
-  /** Sum of record sizes; of a latest store always 0 (S177). */
+  /** Sum of record sizes; of a latest store always 0. */
   bytes: number;
   /** Jobs of a queue; topics of a latest store. */
   depth = 0;
@@ -31,7 +31,7 @@ export class StoredChannel {
 
 /**
  * The counter rows of the stores a provider was opened with. Offsets are assigned here and nowhere
- * else, and whatever changes a counter does it inside its own transaction (S16, S17).
+ * else, and whatever changes a counter does it inside its own transaction.
  */
 export class StoredChannels {
   #channels: StoredChannel[] = [];
@@ -46,7 +46,7 @@ export class StoredChannels {
 
   /**
    * Reads, or inside the caller's transaction creates, the row of each store.
-   * @throws Error when a stored channel is of another type (S78)
+   * @throws Error when a stored channel is of another type
    */
   load(database: DatabaseSync, stores: readonly StoreSpec[]): void {
     const select = database.prepare("SELECT kind, next, floor, bytes FROM channels WHERE name = ?");
@@ -86,7 +86,7 @@ export class StoredChannels {
     this.#changed.push(channel);
   }
 
-  /** Writes each changed row once: the last statements before a commit (S124). */
+  /** Writes each changed row once: the last statements before a commit. */
   write(): void {
     for (const channel of this.#changed) {
       const { next, floor, bytes, committed } = channel;
@@ -111,7 +111,7 @@ export class StoredChannels {
     this.#changed.length = 0;
   }
 
-  /** After a rollback: every offset taken is given back (S16). */
+  /** After a rollback: every offset taken is given back. */
   revert(): void {
     for (const channel of this.#changed) {
       const { committed } = channel;

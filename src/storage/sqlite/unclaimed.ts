@@ -19,7 +19,7 @@ const ENTRIES = `CASE kind
 
 /**
  * What was renamed or taken out of the configuration, or is kept by another provider now: rows that are
- * left alone (S102). The names of the broker's own stores are nobody's to rename.
+ * left alone. The names of the broker's own stores are nobody's to rename.
  */
 export function unclaimedIn(database: DatabaseSync, stores: readonly StoreSpec[]): Unclaimed[] {
   const claimed = new Set(stores.map(({ channel }) => channel));

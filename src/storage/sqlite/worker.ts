@@ -13,7 +13,7 @@ interface WorkerScope {
 /**
  * The whole of a storage worker: takes its role from the Worker's name (`workerName`) and answers its
  * requests in order. Called by the program's entry module when that module runs as such a worker. An
- * exception out of a role's handler ends the worker, and with it the broker (S119).
+ * exception out of a role's handler ends the worker, and with it the broker.
  * @param early requests that came before this was called, oldest first; they are answered at once
  */
 export function runStorageWorker(early: readonly MessageEvent[] = []): void {

@@ -19,18 +19,18 @@ import { PublishGroup } from "./publish_group.ts";
 import { type QueuedWrite, SessionTurns } from "./session_turns.ts";
 import type { WorkerLink } from "./worker_link.ts";
 
-/** Entries of one transaction where `publish_commit_max_records` says nothing (S121). */
+/** Entries of one transaction where `publish_commit_max_records` says nothing. */
 const ENTRIES_PER_GROUP = 256;
 /** Bytes of records after which a group is closed: what one group may copy. */
 const BYTES_PER_GROUP = 8 * 1024 * 1024;
 /** Writes that relieve, or releases, of one transaction. */
 const RELIEFS_PER_GROUP = 64;
 
-/** Bounds on what waits (DESIGN 2): past either, publishers are not read; at half they are again. */
+/** Bounds on what waits: past either, publishers are not read; at half they are again. */
 export const MOST_WAITING_ENTRIES = 16_384;
 export const MOST_WAITING_BYTES = 32 * 1024 * 1024;
 
-/** Where a write stands that is no publish: sessions by urgency, the rest in publish turns (S139). */
+/** Where a write stands that is no publish: sessions by urgency, the rest in publish turns. */
 export type WriteClass = Urgency | "release" | "relief" | "maintenance";
 
 export interface WriteQueueOptions {
@@ -38,7 +38,7 @@ export interface WriteQueueOptions {
   readonly writer: WorkerLink<WriterRequest>;
   readonly states: readonly ChannelState[];
   readonly publishCommit: PublishCommit;
-  /** Shared with the writer: not 0 while a publish turn waits (S130). */
+  /** Shared with the writer: not 0 while a publish turn waits. */
   readonly publishWaits: Int32Array;
   readonly timers: Timers;
   /** A transaction has committed; runs in the turn of its answer, before anybody hears of it. */
@@ -61,7 +61,7 @@ type PublishTurn = "release" | "publishes" | "ungrouped";
  * ```
  * submit ----> publishes --+
  * write  ----> releases  --+--> publish turn --+
- *              ungrouped --+                   +--> writer (turns alternate, S129)
+ *              ungrouped --+                   +--> writer (turns alternate)
  *              sessions -------> session turn -+
  * ```
  */
@@ -194,7 +194,7 @@ export class WriteQueue {
     this.#signal();
   }
 
-  /** The writer is gone: nothing that waits was kept (S119). */
+  /** The writer is gone: nothing that waits was kept. */
   fail(failure: StorageFailure): void {
     this.#closed = failure;
     this.#intervalTimer?.cancel();
@@ -429,7 +429,7 @@ export class WriteQueue {
 
   /**
    * Hands outcomes out. Those of a release keep their place among the publishes, and where answers wait for
-   * the disk they do too (S197).
+   * the disk they do too.
    */
   #answer(group: readonly QueuedWrite[], outcomes: readonly Outcome[]): void {
     if (group[0].write.op !== "releaseHold") return tellAll(group, outcomes);

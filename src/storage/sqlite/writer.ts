@@ -36,7 +36,7 @@ import { Refused } from "./refused.ts";
 import { mayUseReserve, Writes } from "./writes.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./stored_channels.ts";
 
-/** A session transaction commits what it has after this long, though nobody else waits (S130). */
+/** A session transaction commits what it has after this long, though nobody else waits. */
 const LONGEST_SESSION_TURN_MS = 5;
 
 /**
@@ -55,7 +55,7 @@ const RESET_TIMEOUT_MS = 50;
 const TRANSACTIONS_PER_LOOK = 16;
 
 /**
- * The one thread that writes a sqlite provider's file (S110). Does one request after another, each
+ * The one thread that writes a sqlite provider's file. Does one request after another, each
  * to its end; what comes next is decided on the event loop.
  */
 export class Writer {
@@ -73,7 +73,7 @@ export class Writer {
   /** `now`: milliseconds of a clock that never goes back. */
   constructor(private readonly now: () => number = () => performance.now()) {}
 
-  /** @throws whatever a broken request or a transaction that cannot be ended throws: fatal (S119) */
+  /** @throws whatever a broken request or a transaction that cannot be ended throws: fatal */
   handle(request: WriterRequest): PublishAnswer | WriteAnswer | Answer {
     switch (request.ask) {
       case "publish":
@@ -181,7 +181,7 @@ export class Writer {
     return { offsets, failures, counters: countersOf(touched) };
   }
 
-  /** Takes room from the broadcast log (S109). False when it has none to give. */
+  /** Takes room from the broadcast log. False when it has none to give. */
   #makeRoom(bytes: number, touched: Set<StoredChannel>): boolean {
     const log = this.#channels.named(BROADCAST_LOG);
     const offsets = this.#logRoom.candidates(bytes);
@@ -214,7 +214,7 @@ export class Writer {
 
   /**
    * One shared transaction. A write that the file refuses ends it for all: they run again without
-   * that one, together, once; then each of those left alone (S138).
+   * that one, together, once; then each of those left alone.
    */
   #write({ writes, yields }: WriteGroup): WriteAnswer {
     const outcomes: Outcome[] = [];
@@ -296,7 +296,7 @@ export class Writer {
     }
   }
 
-  /** Runs a write. A refusal is decided by reads, before anything of it is written (S137). */
+  /** Runs a write. A refusal is decided by reads, before anything of it is written. */
   #decide(write: Write): Outcome {
     this.#transactions.useReserve(mayUseReserve(write));
     try {
@@ -337,7 +337,7 @@ export class Writer {
     return { ...this.#sizes(), reset: busy === 0 };
   }
 
-  /** True when the main file alone is the whole database now (S147, S148). */
+  /** True when the main file alone is the whole database now. */
   #close(): boolean {
     try {
       return pragma(this.#database, "wal_checkpoint(TRUNCATE)").busy === 0;

@@ -13,7 +13,7 @@ import { Refused } from "./refused.ts";
 import { SessionWrites } from "./session_writes.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 
-/** Writes that relieve a full provider (S185). */
+/** Writes that relieve a full provider. */
 export function mayUseReserve(write: Write): boolean {
   switch (write.op) {
     case "savePosition":
@@ -185,7 +185,7 @@ export class Writes {
 
   // ------------------------------------------------------------------------------------ holds
 
-  /** The record takes the next offset and the hold goes, or neither (S104). */
+  /** The record takes the next offset and the hold goes, or neither. */
   #releaseHold(write: Extract<Write, { op: "releaseHold" }>): PackedRecords | undefined {
     const channel = this.channels.at(write.store);
     const held = this.#selectHold.get(channel.name, write.clientId, write.packetId) as unknown as
@@ -225,7 +225,7 @@ export class Writes {
     return true;
   }
 
-  /** Out of the queue and into the dead-letter channel, both or neither (S143). */
+  /** Out of the queue and into the dead-letter channel, both or neither. */
   #deadLetter(write: Extract<Write, { op: "deadLetter" }>): Offset | undefined {
     if (!this.#removeJob(this.channels.at(write.store), write.offset)) return undefined;
     const row = new Unpacker(write.letter);
@@ -238,7 +238,7 @@ export class Writes {
   // ---------------------------------------------------------------------------------- removal
 
   /**
-   * Walks from the oldest and stops at the first that must stay (S191): cost follows what goes. `more`
+   * Walks from the oldest and stops at the first that must stay: cost follows what goes. `more`
    * says that the bound on one transaction ended the walk.
    */
   #trimRecords(
@@ -287,7 +287,7 @@ export class Writes {
     return { removed, freed };
   }
 
-  /** The floor is the lowest offset still held, or `next` when nothing is (S29, S108). */
+  /** The floor is the lowest offset still held, or `next` when nothing is. */
   #raiseFloor(channel: StoredChannel, freed: number): void {
     const lowest = this.#lowestRecord.get(channel.name)?.offset as Offset | undefined;
     this.channels.touch(channel);
