@@ -10,15 +10,9 @@ import {
 import { type Message, recordSize, type StoredRecord } from "../storage/record.ts";
 import type { Context } from "./context.ts";
 import { type Copies, NO_COPIES } from "./copies.ts";
-import {
-  type Answerer,
-  mayPublish,
-  NO_GRANT,
-  type Publisher,
-  type PublishRequest,
-} from "./publish.ts";
+import type { Answerer, Publisher, PublishRequest } from "./publish.ts";
 import { Reason, type ReasonCode, type Refusal } from "./reason.ts";
-import type { Channel, Route } from "./routes.ts";
+import type { Channel } from "./routes.ts";
 import { InboundExchanges, type Session } from "./session.ts";
 
 /** Where a held publish goes when it is released: where its PUBLISH placed it. */
@@ -115,7 +109,8 @@ export class ExactlyOnce {
     }
     const { publisher } = this;
     const route = publisher.destinations.routes.route(request.topic);
-    const refusal = this.#refusal(session, request, route);
+    const refusal = publisher.refusal(request, route, session.access?.rules) ??
+      this.#tooMany(session);
     if (refusal !== undefined) {
       return publisher.refuse(request, session.clientId, answerer, token, refusal);
     }
@@ -138,17 +133,6 @@ export class ExactlyOnce {
         token,
       ),
     );
-  }
-
-  #refusal(
-    session: Session,
-    request: PublishRequest,
-    route: Route,
-  ): Refusal | undefined {
-    if (route.kind === "refused") return route.refusal;
-    const rules = session.access?.rules;
-    if (rules !== undefined && !mayPublish(rules, request, route)) return NO_GRANT;
-    return this.#tooMany(session) ?? this.publisher.admit(request);
   }
 
   #message(session: Session, request: PublishRequest, channel: Channel | undefined): Message {

@@ -43,6 +43,11 @@ export const NO_GRANT: Refusal = {
   reason: "no grant to publish to this topic",
 };
 
+const REQUESTS_ONLY: Refusal = {
+  code: Reason.TopicNameInvalid,
+  reason: "a control topic takes requests of clients only",
+};
+
 const NO_GROUPS: readonly ShareGroup[] = [];
 
 /** A publish as a front door decoded it, or as the broker itself makes one (a Will). */
@@ -92,8 +97,22 @@ export class Publisher {
 
   constructor(private readonly context: Context, readonly destinations: Destinations) {}
 
-  /** Refusals that depend on the packet alone; the same for every QoS. */
-  admit(request: PublishRequest): Refusal | undefined {
+  /**
+   * Why a publish is refused before anything is stored, whatever its QoS and whoever makes it: the one
+   * order of checks. `rules`: what an ACL file lets the publisher do; undefined asks nothing.
+   */
+  refusal(
+    request: PublishRequest,
+    route: Route,
+    rules: ClientRules | undefined,
+  ): Refusal | undefined {
+    if (route.kind === "refused") return route.refusal;
+    if (route.kind === "control") return REQUESTS_ONLY;
+    if (rules !== undefined && !mayPublish(rules, request, route)) return NO_GRANT;
+    return this.#packetRefusal(request);
+  }
+
+  #packetRefusal(request: PublishRequest): Refusal | undefined {
     const { userProperties } = request.properties;
     if (userProperties !== undefined) {
       const refusal = this.#headersRefusal(userProperties);
@@ -198,13 +217,7 @@ export class Publisher {
     copies?: Copies,
   ): void {
     const route = this.destinations.routes.route(request.topic);
-    const refusal = route.kind === "refused"
-      ? route.refusal
-      : route.kind === "control"
-      ? { code: Reason.TopicNameInvalid, reason: "a control topic takes requests of clients only" }
-      : rules !== undefined && !mayPublish(rules, request, route)
-      ? NO_GRANT
-      : this.admit(request);
+    const refusal = this.refusal(request, route, rules);
     if (refusal !== undefined) {
       copies?.refused(false);
       return this.refuse(request, clientId, answerer, token, refusal);

@@ -5,7 +5,7 @@ import type { StoredWill } from "../storage/contract.ts";
 import type { Context } from "./context.ts";
 import type { WillCause } from "./counters.ts";
 import { deniedWill } from "./denials.ts";
-import { mayPublish, type Publisher } from "./publish.ts";
+import type { Publisher } from "./publish.ts";
 import { Reason, type Refusal } from "./reason.ts";
 import type { Session } from "./session.ts";
 
@@ -36,15 +36,11 @@ export class Wills {
     const route = this.publisher.destinations.routes.route(will.topic);
     const denied = rules && deniedWill(rules, will, route);
     if (denied !== undefined) return denied;
-    if (route.kind === "refused") {
-      const { reason } = route.refusal;
-      return { code: Reason.TopicNameInvalid, reason: `the Will Topic is refused: ${reason}` };
-    }
-    if (route.kind === "control") {
-      return { code: Reason.TopicNameInvalid, reason: "a Will is not published under $saguin/" };
-    }
-    if (rules !== undefined && !mayPublish(rules, will, route)) return NO_WILL_GRANT;
-    return this.publisher.admit(request(will));
+    const refusal = this.publisher.refusal(request(will), route, rules);
+    if (refusal === undefined) return undefined;
+    // A CONNECT has one code for whatever is wrong with the topic itself.
+    const code = route.kind === "refused" ? Reason.TopicNameInvalid : refusal.code;
+    return { ...refusal, code, reason: `the Will is refused: ${refusal.reason}` };
   }
 
   /** The connection ended and the session goes on: `due` runs when the delay is over. */
@@ -123,11 +119,6 @@ export class Wills {
     session.willDue = 0n;
   }
 }
-
-const NO_WILL_GRANT: Refusal = {
-  code: Reason.NotAuthorized,
-  reason: "no grant to publish to the Will Topic",
-};
 
 function request(will: StoredWill) {
   return {

@@ -12,7 +12,6 @@ export interface WindowSource {
   acknowledged(entry: WindowEntry): void;
   /**
    * PUBREC arrived. Calls `proceed` once PUBREL may leave: at once, or when the state is stored
-   * .
    */
   received(entry: WindowEntry, proceed: () => void): void;
   /**
