@@ -70,6 +70,31 @@ interface HandOver {
   readonly returned: boolean;
 }
 
+/** Changes of a window that are written together, or are added to the next ones. */
+class Changes {
+  /** By packet identifier. */
+  readonly put = new Map<number, InFlight>();
+  readonly drop: { packetId: number; offset: Offset }[] = [];
+  readonly handOvers: HandOver[] = [];
+  /** In the order in which they came, which is that of their PUBRELs (MQTT-4.6.0-4). */
+  readonly receipts: Receipt[] = [];
+  /** Deliveries that were acknowledged. */
+  acknowledged = 0;
+  /** Something is to be written; a cursor alone may be all. */
+  any = false;
+
+  /** These could not be written: `later` goes with them. `current`: a delivery still has its identifier. */
+  followedBy(later: Changes, current: (packetId: number) => boolean): Changes {
+    for (const packetId of this.put.keys()) if (!current(packetId)) this.put.delete(packetId);
+    for (const [packetId, row] of later.put) this.put.set(packetId, row);
+    this.drop.push(...later.drop);
+    this.handOvers.push(...later.handOvers);
+    this.receipts.push(...later.receipts);
+    this.acknowledged += later.acknowledged;
+    return this;
+  }
+}
+
 /**
  * What of the log is on one durable session's wire, and the changes of it that wait to be stored
  * . Lives with the session, connected or away.
@@ -82,19 +107,12 @@ export class LogWindow implements WindowSource, Flushable {
   readonly #out = new Map<number, Out>();
   /** On the wire, or acknowledged and not yet written: the window of D8.9. */
   #unwritten = 0;
-  /** Those of them that are acknowledged and in no write yet. */
-  #acknowledged = 0;
   /** Somebody waits for the window not to be full. */
   #wanted = false;
   #flushScheduled = false;
-  #put = new Map<number, InFlight>();
-  #drop: { packetId: number; offset: Offset }[] = [];
+  #changes = new Changes();
   /** Identifiers whose rows the store has, or may have. */
   readonly #rows = new Set<number>();
-  #handOvers: HandOver[] = [];
-  /** In the order in which they came, which is that of their PUBRELs (MQTT-4.6.0-4). */
-  #receipts: Receipt[] = [];
-  #changed = false;
   #writing: Promise<void> | undefined;
   /** Sent once their identifiers are stored, in this order. */
   #storing: WindowEntry[] = [];
@@ -134,7 +152,7 @@ export class LogWindow implements WindowSource, Flushable {
   /** What keeps the window full is written as soon as there is something; `roomMade` follows. */
   makeRoom(): void {
     this.#wanted = true;
-    if (this.#acknowledged > 0) this.#flushSoon();
+    if (this.#changes.acknowledged > 0) this.#flushSoon();
   }
 
   /** In a turn of its own, with all that the present one brings. */
@@ -170,8 +188,8 @@ export class LogWindow implements WindowSource, Flushable {
     this.#unwritten++;
     this.#out.set(packetId, { entry, group });
     if (this.#kept) {
-      this.#put.set(packetId, row(entry, group, "sent"));
-      if (group !== undefined) this.#handOvers.push({ group, offset, returned });
+      this.#changes.put.set(packetId, row(entry, group, "sent"));
+      if (group !== undefined) this.#changes.handOvers.push({ group, offset, returned });
       this.#touch();
     }
     if (first) void this.#storeThenSend();
@@ -232,10 +250,10 @@ export class LogWindow implements WindowSource, Flushable {
     const out = this.#out.get(packetId);
     if (out === undefined) return;
     this.#out.delete(packetId);
-    this.#acknowledged++;
+    this.#changes.acknowledged++;
     if (this.#kept) {
-      this.#put.delete(packetId);
-      if (this.#rows.delete(packetId)) this.#drop.push({ packetId, offset });
+      this.#changes.put.delete(packetId);
+      if (this.#rows.delete(packetId)) this.#changes.drop.push({ packetId, offset });
       this.#touch();
     }
     if (this.#wanted) this.#flushSoon();
@@ -247,9 +265,9 @@ export class LogWindow implements WindowSource, Flushable {
   received(entry: WindowEntry, proceed: () => void): void {
     if (!this.#kept) return proceed();
     const group = this.#out.get(entry.packetId)?.group;
-    this.#put.set(entry.packetId, row(entry, group, "received"));
+    this.#changes.put.set(entry.packetId, row(entry, group, "received"));
     this.#touch();
-    this.#receipts.push({ entry, proceed });
+    this.#changes.receipts.push({ entry, proceed });
     // What becomes of it is told to `#receipts`, in whose write it is.
     this.flush().catch(() => {});
   }
@@ -294,7 +312,7 @@ export class LogWindow implements WindowSource, Flushable {
 
   #touch(): void {
     if (!this.#kept) return;
-    this.#changed = true;
+    this.#changes.any = true;
     this.log.context.drain.add(this);
   }
 
@@ -305,7 +323,7 @@ export class LogWindow implements WindowSource, Flushable {
 
   /** True when changes of the window wait to be written. */
   get dirty(): boolean {
-    return this.#changed && this.#kept;
+    return this.#changes.any && this.#kept;
   }
 
   #cursorNow(): Offset {
@@ -320,43 +338,30 @@ export class LogWindow implements WindowSource, Flushable {
   async flush(urgency: Urgency = "connected"): Promise<void> {
     while (this.#writing !== undefined) await this.#writing.catch(() => {});
     if (this.#closed || this.session.frozen) return;
-    if (!this.#changed || !this.#kept) {
+    if (!this.#changes.any || !this.#kept) {
       this.#unwritten = this.#out.size;
-      this.#acknowledged = 0;
-      for (const { proceed } of this.#receipts.splice(0)) proceed();
+      this.#changes.acknowledged = 0;
+      for (const { proceed } of this.#changes.receipts.splice(0)) proceed();
       return this.#written();
     }
-    const acknowledged = this.#acknowledged;
-    const put = this.#put;
-    const drop = this.#drop;
-    const handOvers = this.#handOvers;
-    const receipts = this.#receipts;
+    const changes = this.#changes;
     const cursors = this.#groupCursors();
     const change = this.#change(cursors);
-    for (const packetId of put.keys()) this.#rows.add(packetId);
-    this.#put = new Map();
-    this.#drop = [];
-    this.#handOvers = [];
-    this.#receipts = [];
-    this.#acknowledged = 0;
-    this.#changed = false;
+    for (const packetId of changes.put.keys()) this.#rows.add(packetId);
+    this.#changes = new Changes();
     this.#writing = this.log.sessions.change(change, urgency);
     try {
       await this.#writing;
       this.cursor = change.cursor!;
-      this.#unwritten -= acknowledged;
-      for (const { group, offset } of handOvers) group.handOverStored(offset);
+      this.#unwritten -= changes.acknowledged;
+      for (const { group, offset } of changes.handOvers) group.handOverStored(offset);
       for (const [group, cursor] of cursors) group.cursorStored(cursor);
-      for (const { proceed } of receipts) proceed();
+      for (const { proceed } of changes.receipts) proceed();
     } catch (error) {
-      for (const [packetId, row] of put) {
-        if (this.#out.has(packetId) && !this.#put.has(packetId)) this.#put.set(packetId, row);
-      }
-      this.#drop.unshift(...drop);
-      this.#handOvers.unshift(...handOvers);
-      this.#acknowledged += acknowledged;
+      const notReceived = changes.receipts.splice(0);
+      this.#changes = changes.followedBy(this.#changes, (packetId) => this.#out.has(packetId));
       this.#touch();
-      this.#notReceived(receipts);
+      this.#notReceived(notReceived);
       throw error;
     } finally {
       this.#writing = undefined;
@@ -373,7 +378,7 @@ export class LogWindow implements WindowSource, Flushable {
   /** Where the stored cursors of groups may stand with what they handed over. */
   #groupCursors(): Map<HandingGroup, Offset> {
     const cursors = new Map<HandingGroup, Offset>();
-    for (const { group } of this.#handOvers) {
+    for (const { group } of this.#changes.handOvers) {
       if (group.kept && !cursors.has(group)) cursors.set(group, group.cursorWith(this));
     }
     return cursors;
@@ -382,11 +387,11 @@ export class LogWindow implements WindowSource, Flushable {
   #change(cursors: ReadonlyMap<HandingGroup, Offset>): WindowChange {
     return {
       clientId: this.session.clientId,
-      put: [...this.#put.values()],
-      drop: this.#drop,
+      put: [...this.#changes.put.values()],
+      drop: this.#changes.drop,
       cursor: this.#cursorNow(),
       groups: [...cursors].map(([{ name }, cursor]) => ({ name, cursor })),
-      taken: this.#handOvers.filter(({ group, returned }) => returned && group.kept)
+      taken: this.#changes.handOvers.filter(({ group, returned }) => returned && group.kept)
         .map(({ group, offset }) => ({ group: group.name, offset })),
     };
   }
@@ -429,10 +434,10 @@ export class LogWindow implements WindowSource, Flushable {
    * take the rows of earlier returns with it.
    */
   letGo(): void {
-    for (const { group, offset, returned } of this.#handOvers) {
+    for (const { group, offset, returned } of this.#changes.handOvers) {
       if (returned) group.rowStale(offset);
     }
-    this.#handOvers = [];
+    this.#changes.handOvers.length = 0;
   }
 
   /** The session ended: nothing of the log is owed to it any more. */
