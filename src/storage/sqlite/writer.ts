@@ -143,41 +143,45 @@ export class Writer {
         this.#rollback();
         if (isFull(error) && this.#makeRoom(room, touched)) continue;
         const failure = failureOf(error, this.#filePath);
-        if (!cannotWrite(error)) return this.#publishOneByOne(pack, failure);
+        if (!cannotWrite(error)) return this.#publishInHalves(pack, failure);
         return { failure, counters: countersOf(touched) };
       }
     }
   }
 
-  /** One row that SQLite does not take must not fail its neighbours: each entry answers for itself. */
-  #publishOneByOne(pack: Pack, failure: Failure): PublishAnswer {
+  /** One row that SQLite does not take must not fail its neighbours: it is looked for by halves. */
+  #publishInHalves(pack: Pack, failure: Failure): PublishAnswer {
     const rows = new Unpacker(pack);
     const entries: number[] = [];
     for (let i = 0; rows.next(); i++) if (rows.kind & FIRST_OF_ENTRY) entries.push(i);
     if (entries.length <= 1) return { failure, counters: [] };
+    entries.push(rows.rows);
     const offsets = new Float64Array(rows.rows);
     const failures = new Map<number, Failure>();
     const touched = new Set<StoredChannel>();
-    rows.rewind();
-    for (let entry = 0; entry < entries.length; entry++) {
-      const first = entries[entry];
-      const end = entries[entry + 1] ?? rows.rows;
-      let taken = first;
+    const publish = (from: number, to: number) => {
+      const [first, end] = [entries[from], entries[to]];
       try {
         this.#transactions.begin();
-        while (taken < end) {
+        rows.rewind();
+        for (let i = 0; i < end; i++) {
           rows.next();
-          offsets[taken++] = this.#rows.write(rows, rows.kind & ~FIRST_OF_ENTRY);
+          if (i >= first) offsets[i] = this.#rows.write(rows, rows.kind & ~FIRST_OF_ENTRY);
         }
         this.#rows.flush();
         this.#commit(touched);
       } catch (error) {
         this.#rollback();
-        failures.set(first, failureOf(error, this.#filePath));
-        for (; taken < end; taken++) rows.next();
         offsets.fill(0, first, end);
+        if (to - from === 1) return void failures.set(first, failureOf(error, this.#filePath));
+        const half = from + to >> 1;
+        publish(from, half);
+        publish(half, to);
       }
-    }
+    };
+    const half = entries.length >> 1;
+    publish(0, half);
+    publish(half, entries.length - 1);
     return { offsets, failures, counters: countersOf(touched) };
   }
 
@@ -212,87 +216,50 @@ export class Writer {
 
   // -------------------------------------------------------------------------------- other writes
 
-  /**
-   * One shared transaction. A write that the file refuses ends it for all: they run again without
-   * that one, together, once; then each of those left alone.
-   */
   #write({ writes, yields }: WriteGroup): WriteAnswer {
-    const outcomes: Outcome[] = [];
     const touched = new Set<StoredChannel>();
-    try {
-      this.#transactions.begin();
-    } catch (error) {
-      // Nobody's write: an outside program holds the file, or it cannot be written at all.
-      const failure = failureOf(error, this.#filePath);
-      return { outcomes: writes.map(() => ({ failure })), counters: [] };
-    }
-    let failed = this.#together(writes, yields, outcomes, touched);
-    if (failed !== undefined && isFull(failed.error) && this.#makeRoom(ROOM_FOR_WRITES, touched)) {
-      failed = this.#runAgain(writes, outcomes, touched);
-    }
-    if (failed !== undefined) {
-      const { place } = failed;
-      const others = writes.filter((_, i) => i !== place);
-      const again: Outcome[] = [];
-      const shared = others.length > 0 && this.#runAgain(others, again, touched) === undefined;
-      for (let i = 0; i < writes.length; i++) {
-        outcomes[i] = shared && i !== place
-          ? again[i < place ? i : i - 1]
-          : this.#alone(writes[i], touched);
-      }
-    }
+    const outcomes = this.#together(writes, yields, true, touched);
     return { outcomes, counters: countersOf(touched), sizes: this.#look() };
   }
 
   /**
-   * Runs writes in the transaction that was begun; the one that ended it and why, undefined when it
-   * committed.
+   * One shared transaction. Where the file refuses it, each half has one of its own, down to the write that
+   * it refuses. `first`: room may be taken from the log, once. Fewer outcomes than writes: it gave way.
    */
   #together(
     writes: readonly Write[],
     yields: boolean,
-    outcomes: Outcome[],
+    first: boolean,
     touched: Set<StoredChannel>,
-  ): { readonly place: number; readonly error: unknown } | undefined {
-    const began = yields ? this.now() : 0;
-    let running = 0;
+  ): Outcome[] {
+    const all = (error: unknown) => {
+      const failure = failureOf(error, this.#filePath);
+      return writes.map(() => ({ failure }));
+    };
     try {
-      for (; running < writes.length; running++) {
-        if (running > 0 && yields && this.#givesWay(began)) break;
-        outcomes.push(this.#decide(writes[running]));
+      this.#transactions.begin();
+    } catch (error) {
+      // Nobody's write: an outside program holds the file, or it cannot be written at all.
+      return all(error);
+    }
+    const outcomes: Outcome[] = [];
+    const began = yields ? this.now() : 0;
+    try {
+      for (const write of writes) {
+        if (outcomes.length > 0 && yields && this.#givesWay(began)) break;
+        outcomes.push(this.#decide(write));
       }
       this.#commit(touched);
-      return undefined;
+      return outcomes;
     } catch (error) {
       this.#rollback();
-      outcomes.length = 0;
-      return { place: Math.min(running, writes.length - 1), error };
-    }
-  }
-
-  /** Another shared attempt, which gives way to nobody. */
-  #runAgain(
-    writes: readonly Write[],
-    outcomes: Outcome[],
-    touched: Set<StoredChannel>,
-  ): { readonly place: number; readonly error: unknown } | undefined {
-    try {
-      this.#transactions.begin();
-    } catch (error) {
-      return { place: 0, error };
-    }
-    return this.#together(writes, false, outcomes, touched);
-  }
-
-  #alone(write: Write, touched: Set<StoredChannel>): Outcome {
-    try {
-      this.#transactions.begin();
-      const outcome = this.#decide(write);
-      this.#commit(touched);
-      return outcome;
-    } catch (error) {
-      this.#rollback();
-      return { failure: failureOf(error, this.#filePath) };
+      if (first && isFull(error) && this.#makeRoom(ROOM_FOR_WRITES, touched)) {
+        return this.#together(writes, false, false, touched);
+      }
+      if (writes.length === 1) return all(error);
+      const half = writes.length >> 1;
+      return [writes.slice(0, half), writes.slice(half)]
+        .flatMap((some) => this.#together(some, false, false, touched));
     }
   }
 
