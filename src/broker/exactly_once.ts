@@ -41,12 +41,10 @@ export interface Exchange {
   repeats: number[];
   /** The release under way: a PUBREL of the next connection hears the same outcome. */
   releasing: Promise<Release> | undefined;
-  /** Its value is in the retained store already, its release is not. */
-  retained: boolean;
+  /** What goes before its release is stored already: the retained value, or the copy of shared groups. */
+  ahead: boolean;
   /** Its publisher asked for that, or may have: of a hold found at the start it is not known unread. */
   mayRetain: boolean;
-  /** Shared groups over its channel have their copy already. */
-  copied: boolean;
 }
 
 function exchangesOf(session: Session): InboundExchanges {
@@ -62,9 +60,8 @@ function newExchange(packetId: number, place: HoldPlace, state: Exchange["state"
     expiresAt: Infinity,
     repeats: [],
     releasing: undefined,
-    retained: false,
+    ahead: false,
     mayRetain: true,
-    copied: false,
   };
 }
 
@@ -281,8 +278,11 @@ export class ExactlyOnce {
     handedOver: () => void,
   ): Promise<typeof Reason.Success | typeof Reason.PacketIdentifierNotFound> {
     const { place, packetId } = exchange;
-    await this.#ahead(session, exchange);
-    const copies = await this.#copies(session, exchange);
+    const message = await this.#read(session, exchange);
+    if (message !== undefined) await this.#ahead(exchange, message);
+    const copies = message === undefined || place.channel?.kind === "queue"
+      ? NO_COPIES
+      : this.publisher.copies(message, place.channel);
     const apart = copies.filter(({ provider }) => provider !== place.provider);
     const together = copies.filter(({ provider }) => provider === place.provider)
       .flatMap(({ rows }) => rows);
@@ -311,32 +311,30 @@ export class ExactlyOnce {
     return Reason.PacketIdentifierNotFound;
   }
 
-  /** The copies that appear with the release, once (07 P5). */
-  async #copies(session: Session, { place, packetId }: Exchange): Promise<readonly Copies[]> {
-    if (this.publisher.copying.length === 0 || place.channel?.kind === "queue") return NO_COPIES;
-    const message = await place.store.held(session.clientId, packetId);
-    return message === undefined ? NO_COPIES : this.publisher.copies(message, place.channel);
+  /** What is held, where something but its store asks for it; nobody does of a job. */
+  async #read(
+    session: Session,
+    { place, packetId, mayRetain }: Exchange,
+  ): Promise<Message | undefined> {
+    const { channel, store } = place;
+    const { copying, hasGroups } = this.publisher;
+    if (channel?.kind === "queue") return undefined;
+    const asked = copying.length > 0 || (channel === undefined ? mayRetain : hasGroups);
+    return asked ? await store.held(session.clientId, packetId) : undefined;
   }
 
   /**
-   * What is stored just before the release: a retained broadcast's value, the copy that shared
-   * groups over a channel are owed.
+   * What is stored just before the release, once: a retained broadcast's value, the copy that shared groups
+   * over a channel are owed.
    */
-  async #ahead(session: Session, exchange: Exchange): Promise<void> {
-    const { place, packetId } = exchange;
-    const mayRetain = place.channel === undefined && exchange.mayRetain && !exchange.retained;
-    const mayCopy = place.channel !== undefined && place.channel.kind !== "queue" &&
-      !exchange.copied && this.publisher.hasGroups;
-    if (!mayRetain && !mayCopy) return;
-    const message = await place.store.held(session.clientId, packetId);
-    if (message === undefined) return;
-    if (mayCopy) {
+  async #ahead(exchange: Exchange, message: Message): Promise<void> {
+    if (exchange.ahead) return;
+    if (exchange.place.channel !== undefined) {
+      if (!this.publisher.hasGroups) return;
       await this.publisher.copyToGroups(message);
-      exchange.copied = true;
-    } else if (message.retain) {
-      await this.publisher.retain(message);
-      exchange.retained = true;
-    }
+    } else if (message.retain) await this.publisher.retain(message);
+    else return;
+    exchange.ahead = true;
   }
 
   // --------------------------------------------------------------------------------------- ending
@@ -356,7 +354,7 @@ export class ExactlyOnce {
     return async () => {
       if (!await place.store.abandonHold(clientId, packetId, "departed")) return;
       this.context.counters.qos2Abandoned++;
-      if (!exchange.retained) return;
+      if (!exchange.ahead || place.channel !== undefined) return;
       this.context.log.warn("an abandoned QoS 2 publish had its value retained before", {
         client: clientId,
       });
