@@ -160,3 +160,14 @@ export class Transactions {
     (may ? this.#raise : this.#lower)?.get();
   }
 }
+
+/** Prepared statements under the names of their texts. */
+export type Statements<Texts> = { readonly [Name in keyof Texts]: StatementSync };
+
+export function prepareAll<Texts extends Readonly<Record<string, string>>>(
+  database: DatabaseSync,
+  texts: Texts,
+): Statements<Texts> {
+  const prepared = Object.entries(texts).map(([name, sql]) => [name, database.prepare(sql)]);
+  return Object.fromEntries(prepared);
+}

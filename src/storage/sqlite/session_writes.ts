@@ -1,4 +1,4 @@
-import type { DatabaseSync, StatementSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import {
   BROADCAST_LOG,
   type GroupImage,
@@ -12,6 +12,7 @@ import {
 import type { Offset } from "../record.ts";
 import { decodeBase64, encodeBase64 } from "./base64.ts";
 import type { Write } from "./messages.ts";
+import { prepareAll, type Statements } from "./connection.ts";
 import { exact } from "./reads.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 import { Refused } from "./refused.ts";
@@ -43,94 +44,56 @@ export interface LoadedSessions {
   readonly groups: GroupImage[];
 }
 
+const SQL = {
+  select: "SELECT subscriptions FROM sessions WHERE client = ?",
+  // A client that came back with a smaller window still has on its wire what the larger one let out;
+  // a table past its window would refuse the next start.
+  update: "UPDATE sessions SET expiry = ?, away_since = ?, subscriptions = ?, window = max(?, " +
+    "(SELECT count(*) FROM session_inflight WHERE client = sessions.client)), will = ?, " +
+    "will_due = ? WHERE client = ?",
+  insert:
+    "INSERT INTO sessions (expiry, away_since, subscriptions, window, will, will_due, client) " +
+    "VALUES (?, ?, ?, ?, ?, ?, ?)",
+  delete: "DELETE FROM sessions WHERE client = ?",
+  selectWindow:
+    "SELECT window, (SELECT count(*) FROM session_inflight WHERE client = ?1) AS used " +
+    "FROM sessions WHERE client = ?1",
+  updateInFlight: "UPDATE session_inflight SET offset = ?, qos = ?, state = ?, share_group = ? " +
+    "WHERE client = ? AND packet = ?",
+  insertInFlight:
+    "INSERT INTO session_inflight (offset, qos, state, share_group, client, packet) " +
+    "VALUES (?, ?, ?, ?, ?, ?)",
+  deleteInFlight: "DELETE FROM session_inflight WHERE client = ? AND packet = ? AND offset = ?",
+  deleteAllInFlight: "DELETE FROM session_inflight WHERE client = ?",
+  packetIsTaken: "SELECT 1 FROM session_inflight WHERE client = ? AND packet = ?",
+  deliveryIsThere: "SELECT 1 FROM session_inflight WHERE client = ? AND packet = ? AND offset = ?",
+  cursorExpiry: "SELECT expiry FROM sessions WHERE client = ?",
+  // Read once for all groups of a session: there may be thousands of either.
+  heldByOthers: "SELECT DISTINCT subscription.value ->> 'filter' AS filter " +
+    "FROM sessions, json_each(subscriptions) AS subscription WHERE client <> ? " +
+    "AND expiry > 0 AND instr(subscriptions, '$share/') > 0 " +
+    "AND subscription.value ->> 'filter' IN (SELECT value FROM json_each(?))",
+  groupIsThere: "SELECT 1 FROM share_groups WHERE name = ?",
+  insertGroup: "INSERT INTO share_groups (name, cursor) VALUES (?, ?)",
+  // Members' writes come in any order; a cursor that was further stays there.
+  updateGroup: "UPDATE share_groups SET cursor = max(cursor, ?) WHERE name = ?",
+  deleteGroup: "DELETE FROM share_groups WHERE name = ?",
+  insertReturned: "INSERT INTO share_returned (share_group, offset) VALUES (?, ?)",
+  returnedIsThere: "SELECT 1 FROM share_returned WHERE share_group = ? AND offset = ?",
+  deleteReturned: "DELETE FROM share_returned WHERE share_group = ? AND offset = ?",
+  deleteAllReturned: "DELETE FROM share_returned WHERE share_group = ?",
+};
+
 /** The statements over sessions, their in-flight tables and the shared groups. */
 export class SessionWrites {
-  #select: StatementSync;
-  #update: StatementSync;
-  #insert: StatementSync;
-  #delete: StatementSync;
-  #selectWindow: StatementSync;
-  #updateInFlight: StatementSync;
-  #insertInFlight: StatementSync;
-  #deleteInFlight: StatementSync;
-  #deleteAllInFlight: StatementSync;
-  #packetIsTaken: StatementSync;
-  #deliveryIsThere: StatementSync;
-  #cursorExpiry: StatementSync;
-  #heldByOthers: StatementSync;
-  #groupIsThere: StatementSync;
-  #insertGroup: StatementSync;
-  #updateGroup: StatementSync;
-  #deleteGroup: StatementSync;
-  #insertReturned: StatementSync;
-  #returnedIsThere: StatementSync;
-  #deleteReturned: StatementSync;
-  #deleteAllReturned: StatementSync;
+  readonly #sql: Statements<typeof SQL>;
 
   constructor(
     private readonly database: DatabaseSync,
     private readonly channels: StoredChannels,
     private readonly positions: Positions,
   ) {
-    const prepare = (sql: string) => database.prepare(sql);
-    this.#select = prepare("SELECT subscriptions FROM sessions WHERE client = ?");
-    // A client that came back with a smaller window still has on its wire what the larger one let out;
-    // a table past its window would refuse the next start.
-    this.#update = prepare(
-      "UPDATE sessions SET expiry = ?, away_since = ?, subscriptions = ?, window = max(?, " +
-        "(SELECT count(*) FROM session_inflight WHERE client = sessions.client)), will = ?, " +
-        "will_due = ? WHERE client = ?",
-    );
-    this.#insert = prepare(
-      "INSERT INTO sessions (expiry, away_since, subscriptions, window, will, will_due, client) " +
-        "VALUES (?, ?, ?, ?, ?, ?, ?)",
-    );
-    this.#delete = prepare("DELETE FROM sessions WHERE client = ?");
-    this.#selectWindow = prepare(
-      "SELECT window, (SELECT count(*) FROM session_inflight WHERE client = ?1) AS used " +
-        "FROM sessions WHERE client = ?1",
-    );
-    this.#updateInFlight = prepare(
-      "UPDATE session_inflight SET offset = ?, qos = ?, state = ?, share_group = ? " +
-        "WHERE client = ? AND packet = ?",
-    );
-    this.#insertInFlight = prepare(
-      "INSERT INTO session_inflight (offset, qos, state, share_group, client, packet) " +
-        "VALUES (?, ?, ?, ?, ?, ?)",
-    );
-    this.#deleteInFlight = prepare(
-      "DELETE FROM session_inflight WHERE client = ? AND packet = ? AND offset = ?",
-    );
-    this.#deleteAllInFlight = prepare("DELETE FROM session_inflight WHERE client = ?");
-    this.#packetIsTaken = prepare(
-      "SELECT 1 FROM session_inflight WHERE client = ? AND packet = ?",
-    );
-    this.#deliveryIsThere = prepare(
-      "SELECT 1 FROM session_inflight WHERE client = ? AND packet = ? AND offset = ?",
-    );
-    this.#cursorExpiry = prepare("SELECT expiry FROM sessions WHERE client = ?");
-    // Read once for all groups of a session: there may be thousands of either.
-    this.#heldByOthers = prepare(
-      "SELECT DISTINCT subscription.value ->> 'filter' AS filter " +
-        "FROM sessions, json_each(subscriptions) AS subscription WHERE client <> ? " +
-        "AND expiry > 0 AND instr(subscriptions, '$share/') > 0 " +
-        "AND subscription.value ->> 'filter' IN (SELECT value FROM json_each(?))",
-    );
-    this.#groupIsThere = prepare("SELECT 1 FROM share_groups WHERE name = ?");
-    this.#insertGroup = prepare("INSERT INTO share_groups (name, cursor) VALUES (?, ?)");
-    // Members' writes come in any order; a cursor that was further stays there.
-    this.#updateGroup = prepare("UPDATE share_groups SET cursor = max(cursor, ?) WHERE name = ?");
-    this.#deleteGroup = prepare("DELETE FROM share_groups WHERE name = ?");
-    this.#insertReturned = prepare(
-      "INSERT INTO share_returned (share_group, offset) VALUES (?, ?)",
-    );
-    this.#returnedIsThere = prepare(
-      "SELECT 1 FROM share_returned WHERE share_group = ? AND offset = ?",
-    );
-    this.#deleteReturned = prepare(
-      "DELETE FROM share_returned WHERE share_group = ? AND offset = ?",
-    );
-    this.#deleteAllReturned = prepare("DELETE FROM share_returned WHERE share_group = ?");
+    this.#sql = prepareAll(database, SQL);
   }
 
   run(write: SessionWrite): unknown {
@@ -153,12 +116,12 @@ export class SessionWrites {
   /** The old session's ending and the new one's record, one write. */
   #begin({ record, cursor, groups, now }: Extract<SessionWrite, { op: "beginSession" }>): void {
     const { clientId } = record;
-    const old = this.#select.get(clientId);
-    this.#deleteAllInFlight.run(clientId);
-    if (old === undefined) this.#insert.run(...sessionValues(record));
+    const old = this.#sql.select.get(clientId);
+    this.#sql.deleteAllInFlight.run(clientId);
+    if (old === undefined) this.#sql.insert.run(...sessionValues(record));
     else {
       this.#endLastMemberships(clientId, old.subscriptions as string);
-      this.#update.run(...sessionValues(record));
+      this.#sql.update.run(...sessionValues(record));
     }
     for (const group of groups) this.#found(group);
     this.positions.savePosition(
@@ -175,13 +138,13 @@ export class SessionWrites {
     if (!subscriptions.includes("$share/")) return;
     const groups = (JSON.parse(subscriptions) as StoredSubscription[])
       .map(({ filter }) => filter).filter((filter) => filter.startsWith("$share/"));
-    const others = this.#heldByOthers.all(clientId, JSON.stringify(groups));
+    const others = this.#sql.heldByOthers.all(clientId, JSON.stringify(groups));
     const kept = new Set(others.map(({ filter }) => filter as string));
     for (const group of groups) if (!kept.has(group)) this.#endGroup(group);
   }
 
   #save({ record, found, end }: Extract<SessionWrite, { op: "saveSession" }>): void {
-    const updated = this.#update.run(...sessionValues(record));
+    const updated = this.#sql.update.run(...sessionValues(record));
     if (Number(updated.changes) === 0) {
       throw new Refused(`session "${record.clientId}" is not held`);
     }
@@ -190,12 +153,12 @@ export class SessionWrites {
   }
 
   #end({ clientId, end, returned }: Extract<SessionWrite, { op: "endSession" }>): void {
-    this.#delete.run(clientId);
-    this.#deleteAllInFlight.run(clientId);
+    this.#sql.delete.run(clientId);
+    this.#sql.deleteAllInFlight.run(clientId);
     this.positions.dropPosition(BROADCAST_LOG, sessionReader(clientId));
     for (const { group, offset } of returned) {
-      if (this.#returnedIsThere.get(group, offset) === undefined) {
-        this.#insertReturned.run(group, offset);
+      if (this.#sql.returnedIsThere.get(group, offset) === undefined) {
+        this.#sql.insertReturned.run(group, offset);
       }
     }
     for (const name of end) this.#endGroup(name);
@@ -203,14 +166,14 @@ export class SessionWrites {
 
   /** A group that is there keeps its cursor. */
   #found({ name, cursor, returned }: GroupImage): void {
-    if (this.#groupIsThere.get(name) !== undefined) return;
-    this.#insertGroup.run(name, cursor);
-    for (const offset of returned) this.#insertReturned.run(name, offset);
+    if (this.#sql.groupIsThere.get(name) !== undefined) return;
+    this.#sql.insertGroup.run(name, cursor);
+    for (const offset of returned) this.#sql.insertReturned.run(name, offset);
   }
 
   #endGroup(name: string): void {
-    this.#deleteAllReturned.run(name);
-    this.#deleteGroup.run(name);
+    this.#sql.deleteAllReturned.run(name);
+    this.#sql.deleteGroup.run(name);
   }
 
   #change(change: WindowChange, now: bigint): void {
@@ -218,46 +181,48 @@ export class SessionWrites {
     const groups = change.groups ?? [];
     const taken = change.taken ?? [];
     this.#admit(change);
-    for (const { packetId, offset } of drop) this.#deleteInFlight.run(clientId, packetId, offset);
+    for (const { packetId, offset } of drop) {
+      this.#sql.deleteInFlight.run(clientId, packetId, offset);
+    }
     for (const row of put) {
       const values = [row.offset, row.qos, row.state, row.group || null, clientId, row.packetId];
-      if (Number(this.#updateInFlight.run(...values).changes) === 0) {
-        this.#insertInFlight.run(...values);
+      if (Number(this.#sql.updateInFlight.run(...values).changes) === 0) {
+        this.#sql.insertInFlight.run(...values);
       }
     }
     if (cursor !== undefined) {
-      const expiry = this.#cursorExpiry.get(clientId)!.expiry as number;
+      const expiry = this.#sql.cursorExpiry.get(clientId)!.expiry as number;
       this.positions.savePosition(BROADCAST_LOG, sessionReader(clientId), cursor, expiry, now);
     }
-    for (const group of groups) this.#updateGroup.run(group.cursor, group.name);
-    for (const { group, offset } of taken) this.#deleteReturned.run(group, offset);
+    for (const group of groups) this.#sql.updateGroup.run(group.cursor, group.name);
+    for (const { group, offset } of taken) this.#sql.deleteReturned.run(group, offset);
   }
 
   /** Everything that can refuse a change, read before anything is written. */
   #admit({ clientId, put, drop, groups, taken }: WindowChange): void {
-    const held = this.#selectWindow.get(clientId) as unknown as
+    const held = this.#sql.selectWindow.get(clientId) as unknown as
       | { window: number; used: number }
       | undefined;
     if (held === undefined) throw new Refused(`session "${clientId}" is not held`);
     if (put.length > 0 && held.used + put.length > held.window) {
       let used = held.used;
       for (const { packetId, offset } of drop) {
-        if (this.#deliveryIsThere.get(clientId, packetId, offset) !== undefined) used--;
+        if (this.#sql.deliveryIsThere.get(clientId, packetId, offset) !== undefined) used--;
       }
       for (const { packetId } of put) {
-        if (this.#packetIsTaken.get(clientId, packetId) === undefined) used++;
+        if (this.#sql.packetIsTaken.get(clientId, packetId) === undefined) used++;
       }
       if (used > held.window) {
         throw new Refused(`the window of session "${clientId}" is full (${held.window})`);
       }
     }
     for (const { name } of groups ?? []) {
-      if (this.#groupIsThere.get(name) === undefined) {
+      if (this.#sql.groupIsThere.get(name) === undefined) {
         throw new Refused(`shared group "${name}" has no cursor`);
       }
     }
     for (const { group, offset } of taken ?? []) {
-      if (this.#returnedIsThere.get(group, offset) === undefined) {
+      if (this.#sql.returnedIsThere.get(group, offset) === undefined) {
         throw new Refused(`delivery ${offset} was not returned to shared group "${group}"`);
       }
     }
