@@ -1,13 +1,12 @@
 import { errorText } from "../platform/log.ts";
-import type { LatestStore, Provider, PublishRow, Scan } from "../storage/contract.ts";
+import type { LatestStore, Provider, PublishRow } from "../storage/contract.ts";
+import { Pass } from "./channels/latest_pass.ts";
 import { type Message, NO_HEADERS, recordSize, type StoredRecord } from "../storage/record.ts";
 import type { Context } from "./context.ts";
 import { isExpired, remainingExpiry } from "./delivery.ts";
 import type { BroadcastLog } from "./log.ts";
 import { QUANTUM, type Session, type Source } from "./session.ts";
 import type { WindowEntry } from "./window.ts";
-
-const PAGE = 64;
 
 /** Part of `limits.session_queue_bytes` that copies of one page may take, so that none is shed. */
 const COPIED_SHARE = 1 / 4;
@@ -26,10 +25,7 @@ export interface RetainedParts {
  * at QoS 1 and 2 goes through the log, as copies for it alone.
  */
 export class RetainedPass implements Source {
-  #scans: Scan[];
-  #page: readonly StoredRecord[] = [];
-  #at = 0;
-  #reading = false;
+  readonly #pass: Pass;
   /** Copies of this page are being written to the log. */
   #copying = false;
   #onWire = 0;
@@ -41,7 +37,8 @@ export class RetainedPass implements Source {
     filters: readonly string[],
     private readonly context: Context,
   ) {
-    this.#scans = filters.map((filter) => parts.store.scan(filter, 0, false));
+    const wanted = filters.map((filter) => ({ filter, from: 0, deletions: false }));
+    this.#pass = new Pass("state", parts.store, wanted, undefined);
     session.addSource(this);
     session.log?.addSource(this);
     session.wait(this);
@@ -50,14 +47,14 @@ export class RetainedPass implements Source {
   pump(): void {
     if (this.#copying || this.#ended) return;
     const copies = new Copies(this.session.queueBytes * COPIED_SHARE);
-    for (let sent = 0; sent < QUANTUM && this.#at < this.#page.length; sent++) {
+    for (let sent = 0; sent < QUANTUM && this.#pass.value !== undefined; sent++) {
       if (!this.session.canSend()) break;
-      if (!this.#hand(this.#page[this.#at], copies)) break;
-      this.#at++;
+      if (!this.#hand(this.#pass.value, copies)) break;
+      this.#pass.step();
     }
     if (copies.messages.length > 0) return this.#copy(copies.messages);
-    if (this.#at < this.#page.length) return this.session.wait(this);
-    if (this.#scans.length > 0) this.#read();
+    if (this.#pass.value !== undefined) return this.session.wait(this);
+    if (this.#pass.filter !== undefined) void this.#read();
     else this.#endIfDone();
   }
 
@@ -134,22 +131,15 @@ export class RetainedPass implements Source {
     });
   }
 
-  #read(): void {
-    if (this.#reading) return;
-    this.#reading = true;
-    this.#scans[0].next(PAGE).then((page) => {
-      this.#reading = false;
-      if (page.length === 0) this.#scans.shift();
-      this.#page = page;
-      this.#at = 0;
+  async #read(): Promise<void> {
+    if (this.#pass.reading) return;
+    try {
+      await this.#pass.read();
       this.session.wake(this);
-      if (this.#scans.length === 0) this.#endIfDone();
-    }, (error) => {
-      this.#reading = false;
-      this.#scans = [];
+    } catch (error) {
       this.#failed(error);
-      this.#endIfDone();
-    });
+      this.#end();
+    }
   }
 
   #failed(error: unknown): void {
@@ -162,16 +152,19 @@ export class RetainedPass implements Source {
 
   /** Nothing left to read or to be acknowledged: the session need not know of the pass any more. */
   #endIfDone(): void {
-    if (this.#scans.length > 0 || this.#at < this.#page.length) return;
-    if (this.#onWire > 0 || this.#copying || this.#ended) return;
+    if (this.#pass.filter === undefined && !this.#copying) this.#end();
+  }
+
+  #end(): void {
     this.#ended = true;
+    if (this.#onWire > 0) return;
     this.session.removeSource(this);
     this.session.log?.removeSource(this);
   }
 
   acknowledged(_entry: WindowEntry): void {
     this.#onWire--;
-    this.#endIfDone();
+    if (this.#ended) this.#end();
   }
 
   received(_entry: WindowEntry, proceed: () => void): void {
