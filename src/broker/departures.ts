@@ -49,7 +49,7 @@ export class Departures {
     if (!session.durable) {
       this.#sayShortenedDelay(session);
       // Not with the end, which a CONNECT that is being served may take the cause from.
-      if (session.will?.delay === 0) void wills.publish(session, "immediate");
+      if (session.will.armed?.delay === 0) void wills.publish(session, "immediate");
       // In turn: a successor's record may be on its way to the store under the same client id. A CONNECT that
       // found the session before its DISCONNECT let it end has resumed it by then.
       await this.registry.inTurn(session.clientId, async () => {
@@ -60,14 +60,14 @@ export class Departures {
     }
     session.awaySince = this.context.clock.wall();
     this.armExpiry(session, session.expiry * 1_000);
-    const delay = session.will?.delay ?? 0;
+    const delay = session.will.armed?.delay ?? 0;
     if (delay > 0) this.waitWill(session, Math.min(delay, session.expiry) * 1_000);
     // Published before the record forgets it.
     else await wills.publish(session, "immediate");
     await this.#storeDeparture(session);
   }
 
-  #sayShortenedDelay({ clientId: client, will }: Session): void {
+  #sayShortenedDelay({ clientId: client, will: { armed: will } }: Session): void {
     if (will === undefined || will.delay === 0) return;
     this.context.log.info(
       "a Will Delay was cut short because the session ends with its connection",

@@ -64,8 +64,7 @@ export class Restoration {
     const session = this.sessions.registry.make(record.clientId, record.will?.user ?? "");
     session.expiry = record.expiry;
     session.awaySince = record.awaySince;
-    session.will = record.will;
-    session.willDue = record.willDue;
+    this.parts.wills.arm(session, record.will, record.willDue);
     session.window.receiveMaximum = record.window;
     session.joined = false;
     session.stored = true;
@@ -190,15 +189,15 @@ export class Restoration {
       const cause = this.#endCause(session, leftMs);
       if (cause !== undefined) {
         // A Will without a due moment is dropped unannounced.
-        if (session.willDue === 0n) this.parts.wills.discard(session);
+        if (session.will.due === 0n) this.parts.wills.discard(session);
         this.context.counters.sessionsDropped.add(cause);
         await this.sessions.endings.end(session, "start");
         continue;
       }
       this.context.counters.sessionsRestored++;
       departures.armExpiry(session, leftMs);
-      if (session.will === undefined || session.willDue === 0n) continue;
-      const waitMs = Number((session.willDue - now) / NANOSECONDS_PER_MS);
+      if (session.will.armed === undefined || session.will.due === 0n) continue;
+      const waitMs = Number((session.will.due - now) / NANOSECONDS_PER_MS);
       if (waitMs > 0) departures.waitWill(session, waitMs);
       else await departures.fireWill(session, "start");
     }

@@ -1,6 +1,6 @@
 import type { Nanoseconds } from "../platform/clock.ts";
 import type { Timer } from "../platform/timers.ts";
-import type { SessionRecord, StoredSubscription, StoredWill } from "../storage/contract.ts";
+import type { SessionRecord, StoredSubscription } from "../storage/contract.ts";
 import type { Message, Offset } from "../storage/record.ts";
 import type { AppendChannel } from "./channels/append.ts";
 import type { Exchange } from "./exactly_once.ts";
@@ -11,6 +11,7 @@ import { pumpTurns } from "./pump_turns.ts";
 import { Reason } from "./reason.ts";
 import type { SessionAccess } from "./session_access.ts";
 import { type Grant, SessionFilters, type TopicGrants } from "./session_filters.ts";
+import { SessionWill } from "./session_will.ts";
 import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./window.ts";
 
 export type { Grant } from "./session_filters.ts";
@@ -93,11 +94,7 @@ export class Session {
   /** Granted Session Expiry Interval in seconds; 0 ends with the connection. */
   expiry = 0;
   awaySince: Nanoseconds = 0n;
-  will: StoredWill | undefined;
-  willDue: Nanoseconds = 0n;
-  willTimer: Timer | undefined;
-  /** The publication of its Will, while it is under way. */
-  willFiring: Promise<void> | undefined;
+  readonly will = new SessionWill();
   expiryTimer: Timer | undefined;
   /** Monotonic ms at which it ends unless it is resumed; undefined while connected. */
   expiresAt: number | undefined;
@@ -523,8 +520,8 @@ export class Session {
       expiry: this.expiry,
       awaySince: this.awaySince,
       subscriptions: [...this.subscriptions.values()],
-      will: this.will,
-      willDue: this.willDue,
+      will: this.will.armed,
+      willDue: this.will.due,
       window: this.storedWindow(this.window.receiveMaximum),
     };
   }

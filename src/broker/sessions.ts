@@ -177,7 +177,7 @@ export class Sessions {
     }
     // What an ended session of this id left goes first, or nothing is begun.
     if (!await this.endings.remains.settle(clientId)) return REMAINS;
-    await held?.willFiring;
+    await held?.will.firing;
     if (held !== undefined && held.durable && !request.cleanStart) {
       await this.#joinStored(held);
       const passed = this.#passedPositions(held);
@@ -238,7 +238,7 @@ export class Sessions {
         session.expiresAt = undefined;
         session.expiry = expiry;
         session.awaySince = 0n;
-        session.will = request.will;
+        this.parts.wills.arm(session, request.will);
         session.window.receiveMaximum = request.receiveMaximum;
         session.user = request.user;
         session.access = request.access;
@@ -279,7 +279,7 @@ export class Sessions {
     session.access = request.access;
     session.level = request.level;
     session.window.receiveMaximum = request.receiveMaximum;
-    session.will = request.will;
+    this.parts.wills.arm(session, request.will);
     session.expiry = requestedExpiry;
     const replacing = old === undefined
       ? undefined
@@ -366,7 +366,7 @@ export class Sessions {
         return;
       } catch (error) {
         const full = error instanceof StorageFailure && error.kind === "full";
-        if (!full || session.will !== undefined) throw error;
+        if (!full || session.will.armed !== undefined) throw error;
         // No room for the record: the session is granted for the connection only.
         session.expiry = 0;
         this.context.counters.sessionsDropped.add("storage_full");

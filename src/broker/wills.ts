@@ -1,6 +1,6 @@
 import type { AccessControl } from "../auth/acl/access.ts";
 import type { ClientRules } from "../auth/acl/client_rules.ts";
-import { fromMilliseconds } from "../platform/clock.ts";
+import { fromMilliseconds, type Nanoseconds } from "../platform/clock.ts";
 import type { StoredWill } from "../storage/contract.ts";
 import type { Context } from "./context.ts";
 import type { WillCause } from "./counters.ts";
@@ -43,34 +43,40 @@ export class Wills {
     return { ...refusal, code, reason: `the Will is refused: ${refusal.reason}` };
   }
 
+  /** `due`: of one that waited out its delay when the broker stopped. */
+  arm(session: Session, will: StoredWill | undefined, due: Nanoseconds = 0n): void {
+    session.will.armed = will;
+    session.will.due = due;
+  }
+
   /** The connection ended and the session goes on: `due` runs when the delay is over. */
   wait(session: Session, delayMs: number, due: () => void): void {
-    session.willDue = this.context.clock.wall() + fromMilliseconds(delayMs);
-    session.willTimer = this.context.timers.after(delayMs, due);
+    session.will.due = this.context.clock.wall() + fromMilliseconds(delayMs);
+    session.will.timer = this.context.timers.after(delayMs, due);
     this.waiting++;
   }
 
   #stopWaiting(session: Session): void {
-    if (session.willTimer === undefined) return;
-    session.willTimer.cancel();
-    session.willTimer = undefined;
+    if (session.will.timer === undefined) return;
+    session.will.timer.cancel();
+    session.will.timer = undefined;
     this.waiting--;
   }
 
   /**
    * Publishes the session's Will, if it has one, and forgets it. Resolves once it is stored or
-   * refused; `session.willFiring` is the same promise meanwhile.
+   * refused; `session.will.firing` is the same promise meanwhile.
    */
   publish(session: Session, cause: WillCause): Promise<void> {
-    const { will } = session;
+    const { armed: will } = session.will;
     this.#stopWaiting(session);
-    session.will = undefined;
-    session.willDue = 0n;
-    if (will === undefined) return session.willFiring ?? Promise.resolve();
+    session.will.armed = undefined;
+    session.will.due = 0n;
+    if (will === undefined) return session.will.firing ?? Promise.resolve();
     const firing = this.fire(session.clientId, will, cause).finally(() => {
-      if (session.willFiring === firing) session.willFiring = undefined;
+      if (session.will.firing === firing) session.will.firing = undefined;
     });
-    session.willFiring = firing;
+    session.will.firing = firing;
     return firing;
   }
 
@@ -107,16 +113,16 @@ export class Wills {
    * gives way to the new CONNECT's.
    */
   resumed(session: Session, takenOver: boolean): void {
-    if (session.will === undefined) return;
-    if (takenOver && session.will.delay === 0) return void this.publish(session, "immediate");
-    if (session.willTimer !== undefined) this.context.counters.willsCancelled++;
+    if (session.will.armed === undefined) return;
+    if (takenOver && session.will.armed.delay === 0) return void this.publish(session, "immediate");
+    if (session.will.timer !== undefined) this.context.counters.willsCancelled++;
     this.discard(session);
   }
 
   discard(session: Session): void {
     this.#stopWaiting(session);
-    session.will = undefined;
-    session.willDue = 0n;
+    session.will.armed = undefined;
+    session.will.due = 0n;
   }
 }
 

@@ -312,7 +312,7 @@ overBoth(
     await until("the Will at the store", () => gate.waiting === 1);
     assert.ok(will() !== null, "still there while it is being published");
     await using killed = await house.killed();
-    assert.equal(killed.broker.sessions.get("a")!.will?.topic, "log/x");
+    assert.equal(killed.broker.sessions.get("a")!.will.armed?.topic, "log/x");
     gate.open();
     await until("the Will to leave the record", () => will() === null);
   },
@@ -414,7 +414,7 @@ overBoth(
     // And at the stop.
     house.faults.relent("sessions.save");
     await house.restart();
-    assert.equal(house.broker.sessions.get("a")!.will, undefined);
+    assert.equal(house.broker.sessions.get("a")!.will.armed, undefined);
   },
   ["sqlite"],
 );

@@ -1,0 +1,13 @@
+import type { Nanoseconds } from "../platform/clock.ts";
+import type { Timer } from "../platform/timers.ts";
+import type { StoredWill } from "../storage/contract.ts";
+
+/** The Will of one session and what has become of it. `Wills` alone writes it. */
+export class SessionWill {
+  armed: StoredWill | undefined;
+  /** When it is published, while it waits out its delay; else 0. */
+  due: Nanoseconds = 0n;
+  timer: Timer | undefined;
+  /** Its publication, while that is under way. */
+  firing: Promise<void> | undefined;
+}
