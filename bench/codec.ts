@@ -8,7 +8,7 @@
 
 import { Buffer } from "node:buffer";
 import mqttPacket from "mqtt-packet";
-import type { Delivery } from "../src/broker/link.ts";
+import type { Delivery } from "../src/broker/session/link.ts";
 import { Decoder } from "../src/mqtt/codec/decoder.ts";
 import { PacketWriter } from "../src/mqtt/codec/encode.ts";
 import type { InboundPacket } from "../src/mqtt/packet.ts";

@@ -19,14 +19,14 @@ import type { Context } from "./context.ts";
 import { ControlTopics } from "./control.ts";
 import { VERBS } from "./control/request.ts";
 import { ExactlyOnce, type HoldPlace } from "./exactly_once.ts";
-import type { ClientLink } from "./link.ts";
+import type { ClientLink } from "./session/link.ts";
 import { BroadcastLog } from "./log.ts";
 import { Publisher, type PublishRequest } from "./publish.ts";
 import { Reason, type ReasonCode, type Refusal, refusalName } from "./reason.ts";
 import type { Parts } from "./parts.ts";
 import { Restoration } from "./restore.ts";
 import { type Channel, type Placement, Routes } from "./routes.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "./session/session.ts";
 import {
   type Claim,
   type ConnectRequest,

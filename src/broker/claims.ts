@@ -6,7 +6,7 @@ import { type LatestStore, type PublishRow, StorageFailure } from "../storage/co
 import { type Message, recordSize } from "../storage/record.ts";
 import type { LatestChannel } from "./channels/latest.ts";
 import type { Context } from "./context.ts";
-import { isExpired, publishedHeaders } from "./delivery.ts";
+import { isExpired, publishedHeaders } from "./session/delivery.ts";
 import type { Channel, Routes } from "./routes.ts";
 
 /** Topics looked at at a time; almost none of them are anybody's. */

@@ -3,7 +3,7 @@ import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { Log } from "../platform/log.ts";
 import { Reason, type Refusal } from "./reason.ts";
 import type { Routes } from "./routes.ts";
-import { SessionAccess } from "./session_access.ts";
+import { SessionAccess } from "./session/access.ts";
 import type { ConnectRequest } from "./sessions.ts";
 
 /** The same words as for a wrong password: which of the two it was, only the log says. */

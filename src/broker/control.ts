@@ -6,11 +6,11 @@ import { get } from "./control/get.ts";
 import { type ControlParts, type ControlRequest, VERBS, type Verbs } from "./control/request.ts";
 import { response } from "./control/response.ts";
 import { seek } from "./control/seek.ts";
-import type { ClientLink } from "./link.ts";
+import type { ClientLink } from "./session/link.ts";
 import type { PublishRequest } from "./publish.ts";
 import type { Refusal } from "./reason.ts";
 import type { ControlTopic, Routes } from "./routes.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "./session/session.ts";
 
 /**
  * The five request topics under `$saguin/`. Each verb is a file of `control/`;

@@ -5,10 +5,10 @@ import type { WillCause } from "./counters.ts";
 import type { Parts } from "./parts.ts";
 import type { SessionRegistry } from "./registry.ts";
 import { Remains } from "./remains.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "./session/session.ts";
 import { type HandedAtEnd, handedAtEnd, type Returning } from "./share/group.ts";
 import { Member } from "./share/member.ts";
-import type { WindowEntry } from "./window.ts";
+import type { WindowEntry } from "./session/window.ts";
 
 const NOTHING_HANDED: HandedAtEnd = { returning: [], dropped: [], delivered: [] };
 

@@ -13,7 +13,7 @@ import { type Copies, NO_COPIES } from "./copies.ts";
 import type { Answerer, Publisher, PublishRequest } from "./publish.ts";
 import { Reason, type ReasonCode, type Refusal } from "./reason.ts";
 import type { Channel } from "./routes.ts";
-import { InboundExchanges, type Session } from "./session.ts";
+import { InboundExchanges, type Session } from "./session/session.ts";
 
 /** Where a held publish goes when it is released: where its PUBLISH placed it. */
 export interface HoldPlace {

@@ -12,7 +12,7 @@ import type { BroadcastLog, Debt } from "./log.ts";
 import type { Answerer, Publisher } from "./publish.ts";
 import { SENT_AT_ONCE } from "./reach.ts";
 import type { Channel } from "./routes.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "./session/session.ts";
 import type { ShareGroup } from "./share/group.ts";
 
 type Row = Extract<PublishRow, { kind: "append" | "set" | "retain" | "enqueue" }>;

@@ -22,7 +22,7 @@ import {
 import type { Broadcast } from "./broadcast.ts";
 import type { Context } from "./context.ts";
 import { type Copies, type Copying, NO_COPIES } from "./copies.ts";
-import { publishedHeaders, RESERVED_PREFIX } from "./delivery.ts";
+import { publishedHeaders, RESERVED_PREFIX } from "./session/delivery.ts";
 import { LiveOrder } from "./live_order.ts";
 import type { BroadcastLog } from "./log.ts";
 import {

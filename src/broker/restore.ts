@@ -5,14 +5,14 @@ import { matches } from "../topics/filter.ts";
 import { inSlices } from "../topics/partition.ts";
 import type { Context } from "./context.ts";
 import type { SessionDropCause } from "./counters.ts";
-import { channelLabels } from "./delivery.ts";
+import { channelLabels } from "./session/delivery.ts";
 import { LogReader } from "./log_reader.ts";
 import { LOG_ENTRY_BYTES } from "./log_window.ts";
 import type { Parts } from "./parts.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "./session/session.ts";
 import type { Sessions } from "./sessions.ts";
 import type { ShareGroup } from "./share/group.ts";
-import { ENTRY_BYTES, type WindowEntry } from "./window.ts";
+import { ENTRY_BYTES, type WindowEntry } from "./session/window.ts";
 
 const READ_RECORDS = 512;
 const READ_BYTES = 4 * 1024 * 1024;

@@ -11,15 +11,15 @@ import { ConnectTurns, type Owned, type Turn } from "./connect_turns.ts";
 import type { Context } from "./context.ts";
 import { type Departure, Departures } from "./departures.ts";
 import { Endings } from "./endings.ts";
-import type { ClientLink } from "./link.ts";
+import type { ClientLink } from "./session/link.ts";
 import { LogReader } from "./log_reader.ts";
 import type { Parts } from "./parts.ts";
 import { Reason, type Refusal } from "./reason.ts";
 import { SessionRegistry } from "./registry.ts";
 import { RETRY_MS } from "./remains.ts";
 import { Replacing } from "./replacing.ts";
-import type { Session } from "./session.ts";
-import type { SessionAccess } from "./session_access.ts";
+import type { Session } from "./session/session.ts";
+import type { SessionAccess } from "./session/access.ts";
 
 export type { Departure } from "./departures.ts";
 

@@ -24,7 +24,7 @@ import type { BroadcastLog } from "./log.ts";
 import { Reason, type ReasonCode, type Refusal } from "./reason.ts";
 import { type RetainedParts, RetainedPass } from "./retained.ts";
 import type { Routes } from "./routes.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "./session/session.ts";
 import { sharedInner, type Shares } from "./share/shares.ts";
 
 export { type FilterRequest, SubscribeProtocolError } from "./filter_admission.ts";

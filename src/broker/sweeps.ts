@@ -5,7 +5,7 @@ import type { Timer } from "../platform/timers.ts";
 import type { LatestStore, Removed } from "../storage/contract.ts";
 import type { AppendChannel } from "./channels/append.ts";
 import type { Context } from "./context.ts";
-import { isExpired } from "./delivery.ts";
+import { isExpired } from "./session/delivery.ts";
 import type { Channel } from "./routes.ts";
 
 /** How often channels over `retention_bytes` are trimmed. */

@@ -7,7 +7,7 @@ import type { WillCause } from "./counters.ts";
 import { deniedWill } from "./denials.ts";
 import type { Publisher } from "./publish.ts";
 import { Reason, type Refusal } from "./reason.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "./session/session.ts";
 
 /**
  * Publishes Wills through the ordinary pipeline and says when one failed.

@@ -1,4 +1,4 @@
-import { unreadProperty } from "../broker/delivery.ts";
+import { unreadProperty } from "../broker/session/delivery.ts";
 import { Reason, type Refusal } from "../broker/reason.ts";
 import type { ConnectRequest } from "../broker/sessions.ts";
 import type { StoredWill } from "../storage/contract.ts";

@@ -2,9 +2,9 @@ import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { Claimed, Identification } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";
 import { BAD_CREDENTIALS } from "../broker/connect_access.ts";
-import type { Delivery, Ending } from "../broker/link.ts";
+import type { Delivery, Ending } from "../broker/session/link.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/reason.ts";
-import type { Session } from "../broker/session.ts";
+import type { Session } from "../broker/session/session.ts";
 import type { Departure } from "../broker/sessions.ts";
 import { errorText } from "../platform/log.ts";
 import { Answers } from "./answers.ts";
@@ -73,7 +73,7 @@ const TURN_MS = 10;
 
 /**
  * What may wait unread beside one message of the largest size. More than deliveries reach by themselves,
- * which pause at half of it (broker/session.ts): only answers that the client asks for and never reads do.
+ * which pause at half of it (broker/session/session.ts): only answers that the client asks for and never reads do.
  */
 const MOST_ANSWER_BYTES = 512 * 1024;
 

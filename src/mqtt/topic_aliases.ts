@@ -1,4 +1,4 @@
-import type { Ending } from "../broker/link.ts";
+import type { Ending } from "../broker/session/link.ts";
 import { Reason } from "../broker/reason.ts";
 import type { PublishPacket } from "./packet.ts";
 

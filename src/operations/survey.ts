@@ -5,7 +5,7 @@
 import type { Broker } from "../broker/broker.ts";
 import type { Counters } from "../broker/counters.ts";
 import type { Channel, Routes } from "../broker/routes.ts";
-import type { Session } from "../broker/session.ts";
+import type { Session } from "../broker/session/session.ts";
 import type { Channel as Settings, Configuration } from "../config/configuration.ts";
 import type { ProviderStatistics } from "../storage/contract.ts";
 import type { Pace } from "./pace.ts";

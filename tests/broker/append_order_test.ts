@@ -1,7 +1,7 @@
 /** Records that an append channel is told of in another order than they were stored in. */
 import assert from "node:assert/strict";
 import { AppendChannel } from "../../src/broker/channels/append.ts";
-import type { Session } from "../../src/broker/session.ts";
+import type { Session } from "../../src/broker/session/session.ts";
 import { Random } from "../support/random.ts";
 import { linkOf, quiet, Rig, text } from "./rig.ts";
 

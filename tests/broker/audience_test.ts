@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Broadcast } from "../../src/broker/broadcast.ts";
 import type { LogReader } from "../../src/broker/log_reader.ts";
-import { Session } from "../../src/broker/session.ts";
+import { Session } from "../../src/broker/session/session.ts";
 import type { StoredSubscription } from "../../src/storage/contract.ts";
 import type { Message, QoS } from "../../src/storage/record.ts";
 import { Random } from "../support/random.ts";

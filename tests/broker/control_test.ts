@@ -8,7 +8,7 @@ import type { Verb } from "../../src/broker/control/request.ts";
 import type { PublishRequest } from "../../src/broker/publish.ts";
 import type { Refusal } from "../../src/broker/reason.ts";
 import { type Placement, Routes } from "../../src/broker/routes.ts";
-import type { Session } from "../../src/broker/session.ts";
+import type { Session } from "../../src/broker/session/session.ts";
 import { sessionReader, StorageFailure } from "../../src/storage/contract.ts";
 import { NO_PROPERTIES, type PublishProperties } from "../../src/storage/record.ts";
 import { bytes, linkOf, quiet, RecordingLink, Rig, START, text } from "./rig.ts";

@@ -9,7 +9,7 @@ import { Broker } from "../../src/broker/broker.ts";
 import type { Context } from "../../src/broker/context.ts";
 import { Counters } from "../../src/broker/counters.ts";
 import { AckDrain } from "../../src/broker/drain.ts";
-import { pumpTurns } from "../../src/broker/pump_turns.ts";
+import { pumpTurns } from "../../src/broker/session/pump_turns.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";

@@ -1,5 +1,5 @@
 /** Deliveries by chance: what the broker asks of a connection, and the PUBLISH a client must see. */
-import type { Delivery } from "../../src/broker/link.ts";
+import type { Delivery } from "../../src/broker/session/link.ts";
 import type { PacketWriter } from "../../src/mqtt/codec/encode.ts";
 import type { Headers, QoS } from "../../src/storage/record.ts";
 import { generateText, generateTopic, present } from "./generate_packets.ts";

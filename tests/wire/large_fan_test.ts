@@ -1,7 +1,7 @@
 /** Publishes that are owed to tens of thousands of sessions, and everybody else (01 invariant 16). */
 import assert from "node:assert/strict";
-import type { Session } from "../../src/broker/session.ts";
-import type { Grant } from "../../src/broker/session_filters.ts";
+import type { Session } from "../../src/broker/session/session.ts";
+import type { Grant } from "../../src/broker/session/filters.ts";
 import { type House, overBoth, text } from "../support/house.ts";
 import { encodePublish, join } from "../support/mqtt_bytes.ts";
 import { until } from "../support/wait.ts";

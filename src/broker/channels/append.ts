@@ -13,12 +13,12 @@ import {
 } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Flushable } from "../drain.ts";
-import { channelExpiry, channelLabels } from "../delivery.ts";
-import type { Delivery } from "../link.ts";
+import { channelExpiry, channelLabels } from "../session/delivery.ts";
+import type { Delivery } from "../session/link.ts";
 import { FEW_READERS, SENT_AT_ONCE } from "../reach.ts";
 import { Reason } from "../reason.ts";
-import { type Grant, QUANTUM, type Session, type Source } from "../session.ts";
-import type { WindowEntry } from "../window.ts";
+import { type Grant, QUANTUM, type Session, type Source } from "../session/session.ts";
+import type { WindowEntry } from "../session/window.ts";
 import { Tail } from "./tail.ts";
 
 /** One read of a consumer that is behind: records and bytes. */

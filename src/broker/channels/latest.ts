@@ -9,7 +9,7 @@ import {
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { Context } from "../context.ts";
 import { FEW_READERS, SENT_AT_ONCE } from "../reach.ts";
-import type { Session } from "../session.ts";
+import type { Session } from "../session/session.ts";
 import { Arrivals } from "./arrivals.ts";
 import { LatestView, type ViewRequest } from "./latest_view.ts";
 

@@ -7,12 +7,12 @@ import {
   type StoredRecord,
 } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import { channelExpiry, channelLabels } from "../delivery.ts";
-import type { ClientLink } from "../link.ts";
+import { channelExpiry, channelLabels } from "../session/delivery.ts";
+import type { ClientLink } from "../session/link.ts";
 import { Reason } from "../reason.ts";
-import { type Grant, QUANTUM, type Session, type Source } from "../session.ts";
-import { shedForRoom } from "../shed.ts";
-import type { WindowEntry } from "../window.ts";
+import { type Grant, QUANTUM, type Session, type Source } from "../session/session.ts";
+import { shedForRoom } from "../session/shed.ts";
+import type { WindowEntry } from "../session/window.ts";
 import type { LatestChannel } from "./latest.ts";
 import {
   NOTHING,

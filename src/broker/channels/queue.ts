@@ -4,8 +4,8 @@ import type { Timer } from "../../platform/timers.ts";
 import type { Backoff, Offer, Provider, QueueStore } from "../../storage/contract.ts";
 import { type Message, type Offset, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import type { Session } from "../session.ts";
-import type { WindowEntry } from "../window.ts";
+import type { Session } from "../session/session.ts";
+import type { WindowEntry } from "../session/window.ts";
 import type { AppendChannel } from "./append.ts";
 import { DeadLetterMoves } from "./dead_letter.ts";
 import {

@@ -1,8 +1,8 @@
 /** A job on its way to an MQTT session, and the answer on its way back. */
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Offer } from "../../storage/contract.ts";
-import { channelExpiry, channelLabels } from "../delivery.ts";
-import type { Session } from "../session.ts";
+import { channelExpiry, channelLabels } from "../session/delivery.ts";
+import type { Session } from "../session/session.ts";
 
 /** Random bytes of a Delivery ID; as text twice as many, the most that is allowed. */
 export const DELIVERY_ID_BYTES = 16;

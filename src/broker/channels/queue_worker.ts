@@ -1,9 +1,9 @@
 import type { Timer } from "../../platform/timers.ts";
 import type { Offer } from "../../storage/contract.ts";
-import type { ClientLink, Delivery } from "../link.ts";
+import type { ClientLink, Delivery } from "../session/link.ts";
 import { Reason } from "../reason.ts";
-import type { Session, Source } from "../session.ts";
-import type { WindowEntry } from "../window.ts";
+import type { Session, Source } from "../session/session.ts";
+import type { WindowEntry } from "../session/window.ts";
 
 /** A job with a worker: from its offer until an answer, the timeout, or the connection's end. */
 export interface Held {

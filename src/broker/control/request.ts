@@ -1,11 +1,11 @@
 import type { Channel as ChannelConfiguration } from "../../config/configuration.ts";
 import { type Headers, type Message, NO_HEADERS, NO_PROPERTIES } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import type { ClientLink } from "../link.ts";
+import type { ClientLink } from "../session/link.ts";
 import type { PublishRequest } from "../publish.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import type { Channel, Routes } from "../routes.ts";
-import type { Session } from "../session.ts";
+import type { Session } from "../session/session.ts";
 
 /** One request as it arrived: who asks, on which connection, and what. */
 export interface ControlRequest {

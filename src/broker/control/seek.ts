@@ -4,7 +4,7 @@ import { type AppendStore, sessionReader, StorageFailure } from "../../storage/c
 import type { Headers, Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import type { Refusal } from "../reason.ts";
-import type { Session } from "../session.ts";
+import type { Session } from "../session/session.ts";
 import {
   type ControlParts,
   type ControlRequest,

@@ -3,7 +3,7 @@ import type { Urgency } from "../../storage/contract.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { ShareDropCause } from "../counters.ts";
-import { isExpired } from "../delivery.ts";
+import { isExpired } from "../session/delivery.ts";
 import type { Flushable } from "../drain.ts";
 import type { BroadcastLog } from "../log.ts";
 import { LogPages } from "../log_pages.ts";

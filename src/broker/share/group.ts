@@ -7,13 +7,13 @@ import {
   recordSize,
 } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import { channelExpiry, channelLabels, isExpired, remainingExpiry } from "../delivery.ts";
-import type { Delivery } from "../link.ts";
+import { channelExpiry, channelLabels, isExpired, remainingExpiry } from "../session/delivery.ts";
+import type { Delivery } from "../session/link.ts";
 import type { BroadcastLog, Debt } from "../log.ts";
 import type { HandingGroup, LogWindow } from "../log_window.ts";
 import type { Owed } from "../owed.ts";
-import type { Session } from "../session.ts";
-import type { WindowEntry } from "../window.ts";
+import type { Session } from "../session/session.ts";
+import type { WindowEntry } from "../session/window.ts";
 import { Backlog, type BacklogOwner, type Due } from "./backlog.ts";
 import { Member } from "./member.ts";
 

@@ -1,8 +1,8 @@
 import type { StoredSubscription } from "../../storage/contract.ts";
 import type { Message, QoS } from "../../storage/record.ts";
-import type { Delivery } from "../link.ts";
-import type { Session, Source } from "../session.ts";
-import type { WindowEntry } from "../window.ts";
+import type { Delivery } from "../session/link.ts";
+import type { Session, Source } from "../session/session.ts";
+import type { WindowEntry } from "../session/window.ts";
 import type { ShareGroup } from "./group.ts";
 
 /**

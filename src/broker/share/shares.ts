@@ -4,7 +4,7 @@ import { SubscriptionTree } from "../../topics/tree.ts";
 import type { Context } from "../context.ts";
 import { KeyedLocks } from "../locks.ts";
 import type { BroadcastLog } from "../log.ts";
-import type { Session } from "../session.ts";
+import type { Session } from "../session/session.ts";
 import { ShareGroup } from "./group.ts";
 
 /** Topics whose groups are remembered between two changes of any membership. */

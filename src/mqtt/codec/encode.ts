@@ -1,6 +1,6 @@
 import type { ConnackPacket } from "../packet.ts";
 import { PacketType } from "../packet.ts";
-import type { Delivery } from "../../broker/link.ts";
+import type { Delivery } from "../../broker/session/link.ts";
 import type { Headers } from "../../storage/record.ts";
 import { NO_HEADERS } from "../../storage/record.ts";
 import { binaryFieldSize, Output, SHARED_PAYLOAD_BYTES, textFieldSize } from "./output.ts";

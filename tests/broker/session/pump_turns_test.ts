@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { pumpTurns } from "../../src/broker/pump_turns.ts";
+import { pumpTurns } from "../../../src/broker/session/pump_turns.ts";
 
 const PUMP_MS = 5;
 

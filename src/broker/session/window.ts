@@ -1,4 +1,4 @@
-import type { Offset } from "../storage/record.ts";
+import type { Offset } from "../../storage/record.ts";
 import type { Delivery } from "./link.ts";
 
 /** Where a QoS 1 or 2 delivery came from; hears of its end. All calls return within the turn. */

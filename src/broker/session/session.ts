@@ -1,20 +1,20 @@
-import type { Nanoseconds } from "../platform/clock.ts";
-import type { Timer } from "../platform/timers.ts";
-import type { SessionRecord, StoredSubscription } from "../storage/contract.ts";
-import type { Message, Offset } from "../storage/record.ts";
-import type { AppendChannel } from "./channels/append.ts";
-import type { Exchange } from "./exactly_once.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
+import type { Timer } from "../../platform/timers.ts";
+import type { SessionRecord, StoredSubscription } from "../../storage/contract.ts";
+import type { Message, Offset } from "../../storage/record.ts";
+import type { AppendChannel } from "../channels/append.ts";
+import type { Exchange } from "../exactly_once.ts";
 import type { ClientLink, Delivery, Ending } from "./link.ts";
-import type { LiveQueue } from "./live_queue.ts";
-import type { LogReader } from "./log_reader.ts";
+import type { LiveQueue } from "../live_queue.ts";
+import type { LogReader } from "../log_reader.ts";
 import { pumpTurns } from "./pump_turns.ts";
-import { Reason } from "./reason.ts";
-import type { SessionAccess } from "./session_access.ts";
-import { type Grant, SessionFilters, type TopicGrants } from "./session_filters.ts";
-import { SessionWill } from "./session_will.ts";
+import { Reason } from "../reason.ts";
+import type { SessionAccess } from "./access.ts";
+import { type Grant, SessionFilters, type TopicGrants } from "./filters.ts";
+import { SessionWill } from "../session_will.ts";
 import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./window.ts";
 
-export type { Grant } from "./session_filters.ts";
+export type { Grant } from "./filters.ts";
 
 /** A part of a session that delivers: an append consumer, a latest view, the log reader, ... */
 export interface Source extends WindowSource {

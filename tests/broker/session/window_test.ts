@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import type { Delivery } from "../../src/broker/link.ts";
-import { Window, type WindowEntry, type WindowSource } from "../../src/broker/window.ts";
-import { seeded } from "../support/random.ts";
+import type { Delivery } from "../../../src/broker/session/link.ts";
+import { Window, type WindowEntry, type WindowSource } from "../../../src/broker/session/window.ts";
+import { seeded } from "../../support/random.ts";
 
 const SOURCE = {} as WindowSource;
 const DELIVERY = {} as Delivery;

@@ -1,7 +1,7 @@
-import type { AccessControl, ClientAccess } from "../auth/acl/access.ts";
-import type { ClientRules } from "../auth/acl/client_rules.ts";
-import type { PublishRates } from "../auth/publish_rates.ts";
-import type { Routes } from "./routes.ts";
+import type { AccessControl, ClientAccess } from "../../auth/acl/access.ts";
+import type { ClientRules } from "../../auth/acl/client_rules.ts";
+import type { PublishRates } from "../../auth/publish_rates.ts";
+import type { Routes } from "../routes.ts";
 
 /**
  * What an ACL file lets one session do, as it is whenever it is asked. Made for brokers that have

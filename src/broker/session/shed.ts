@@ -1,5 +1,5 @@
 /** Deliveries that a session gives up for want of room: counted, and said where operators look. */
-import type { Context } from "./context.ts";
+import type { Context } from "../context.ts";
 import type { Session } from "./session.ts";
 
 /** How often one session is said to be full, however much it drops. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import type { WindowEntry } from "../../src/broker/window.ts";
-import type { Session, Source } from "../../src/broker/session.ts";
-import { quiet, Rig } from "./rig.ts";
+import type { WindowEntry } from "../../../src/broker/session/window.ts";
+import type { Session, Source } from "../../../src/broker/session/session.ts";
+import { quiet, Rig } from "../rig.ts";
 
 /** Has `left` deliveries to make at QoS 1, `quantum` of them a pump. */
 class Backlog implements Source {

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { SessionFilters } from "../../src/broker/session_filters.ts";
-import type { StoredSubscription } from "../../src/storage/contract.ts";
-import type { QoS } from "../../src/storage/record.ts";
-import { matches } from "../../src/topics/filter.ts";
-import { Random } from "../support/random.ts";
+import { SessionFilters } from "../../../src/broker/session/filters.ts";
+import type { StoredSubscription } from "../../../src/storage/contract.ts";
+import type { QoS } from "../../../src/storage/record.ts";
+import { matches } from "../../../src/topics/filter.ts";
+import { Random } from "../../support/random.ts";
 
 const LEVELS = ["a", "b", "", "$c"];
 

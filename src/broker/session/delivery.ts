@@ -1,5 +1,5 @@
-import { type Nanoseconds, NANOSECONDS_PER_MS, toMilliseconds } from "../platform/clock.ts";
-import { type Headers, type Message, NO_HEADERS, type StoredRecord } from "../storage/record.ts";
+import { type Nanoseconds, NANOSECONDS_PER_MS, toMilliseconds } from "../../platform/clock.ts";
+import { type Headers, type Message, NO_HEADERS, type StoredRecord } from "../../storage/record.ts";
 
 export const RESERVED_PREFIX = "saguin-";
 export const ID_HEADER = "saguin-id";

@@ -1,8 +1,8 @@
-import type { StoredSubscription } from "../storage/contract.ts";
-import type { QoS } from "../storage/record.ts";
-import { matches } from "../topics/filter.ts";
-import { inSlices } from "../topics/partition.ts";
-import { SubscriptionTree } from "../topics/tree.ts";
+import type { StoredSubscription } from "../../storage/contract.ts";
+import type { QoS } from "../../storage/record.ts";
+import { matches } from "../../topics/filter.ts";
+import { inSlices } from "../../topics/partition.ts";
+import { SubscriptionTree } from "../../topics/tree.ts";
 
 /** What a session's subscriptions say of one topic: one copy, whatever number of them match. */
 export interface Grant {
