@@ -9,7 +9,7 @@ import {
   StorageFailure,
   type StoreSpec,
 } from "../storage/contract.ts";
-import { Broadcast } from "./broadcast.ts";
+import { Broadcast } from "./broadcast/broadcast.ts";
 import { settleClaims } from "./claims.ts";
 import { AppendChannel } from "./channels/append.ts";
 import { LatestChannel } from "./channels/latest.ts";
@@ -20,7 +20,7 @@ import { ControlTopics } from "./control.ts";
 import { VERBS } from "./control/request.ts";
 import { ExactlyOnce, type HoldPlace } from "./exactly_once.ts";
 import type { ClientLink } from "./session/link.ts";
-import { BroadcastLog } from "./log.ts";
+import { BroadcastLog } from "./broadcast/log.ts";
 import { Publisher, type PublishRequest } from "./publish.ts";
 import { Reason, type ReasonCode, type Refusal, refusalName } from "./reason.ts";
 import type { Parts } from "./parts.ts";

@@ -6,9 +6,9 @@ import type {
   StorageFailure,
 } from "../storage/contract.ts";
 import { type Message, type Offset, ownedMessage, recordSize } from "../storage/record.ts";
-import type { Audience } from "./broadcast.ts";
+import type { Audience } from "./broadcast/broadcast.ts";
 import type { Copies } from "./copies.ts";
-import type { BroadcastLog, Debt } from "./log.ts";
+import type { BroadcastLog, Debt } from "./broadcast/log.ts";
 import type { Answerer, Publisher } from "./publish.ts";
 import { SENT_AT_ONCE } from "./reach.ts";
 import type { Channel } from "./routes.ts";

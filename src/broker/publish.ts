@@ -19,12 +19,12 @@ import {
   recordSize,
   utf8Length,
 } from "../storage/record.ts";
-import type { Broadcast } from "./broadcast.ts";
+import type { Broadcast } from "./broadcast/broadcast.ts";
 import type { Context } from "./context.ts";
 import { type Copies, type Copying, NO_COPIES } from "./copies.ts";
 import { publishedHeaders, RESERVED_PREFIX } from "./session/delivery.ts";
 import { LiveOrder } from "./live_order.ts";
-import type { BroadcastLog } from "./log.ts";
+import type { BroadcastLog } from "./broadcast/log.ts";
 import {
   BroadcastPublication,
   ChannelPublication,

@@ -1,5 +1,5 @@
 import type { Context } from "./context.ts";
-import { LiveQueue } from "./live_queue.ts";
+import { LiveQueue } from "./broadcast/live_queue.ts";
 import { KeyedLocks } from "./locks.ts";
 import { Session } from "./session/session.ts";
 

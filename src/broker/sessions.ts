@@ -12,7 +12,7 @@ import type { Context } from "./context.ts";
 import { type Departure, Departures } from "./departures.ts";
 import { Endings } from "./endings.ts";
 import type { ClientLink } from "./session/link.ts";
-import { LogReader } from "./log_reader.ts";
+import { LogReader } from "./broadcast/log_reader.ts";
 import type { Parts } from "./parts.ts";
 import { Reason, type Refusal } from "./reason.ts";
 import { SessionRegistry } from "./registry.ts";

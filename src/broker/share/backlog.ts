@@ -5,10 +5,10 @@ import type { Context } from "../context.ts";
 import type { ShareDropCause } from "../counters.ts";
 import { isExpired } from "../session/delivery.ts";
 import type { Flushable } from "../drain.ts";
-import type { BroadcastLog } from "../log.ts";
-import { LogPages } from "../log_pages.ts";
-import type { LogWindow } from "../log_window.ts";
-import { type Owed, OwedList } from "../owed.ts";
+import type { BroadcastLog } from "../broadcast/log.ts";
+import { LogPages } from "../broadcast/log_pages.ts";
+import type { LogWindow } from "../broadcast/log_window.ts";
+import { type Owed, OwedList } from "../broadcast/owed.ts";
 
 /** A client id that nobody has: what is written under it concerns no session. */
 const NO_SESSION = "";

@@ -9,9 +9,9 @@ import {
 import type { Context } from "../context.ts";
 import { channelExpiry, channelLabels, isExpired, remainingExpiry } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
-import type { BroadcastLog, Debt } from "../log.ts";
-import type { HandingGroup, LogWindow } from "../log_window.ts";
-import type { Owed } from "../owed.ts";
+import type { BroadcastLog, Debt } from "../broadcast/log.ts";
+import type { HandingGroup, LogWindow } from "../broadcast/log_window.ts";
+import type { Owed } from "../broadcast/owed.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { Backlog, type BacklogOwner, type Due } from "./backlog.ts";

@@ -3,7 +3,7 @@ import { isFault, splitShared } from "../../topics/filter.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { Context } from "../context.ts";
 import { KeyedLocks } from "../locks.ts";
-import type { BroadcastLog } from "../log.ts";
+import type { BroadcastLog } from "../broadcast/log.ts";
 import type { Session } from "../session/session.ts";
 import { ShareGroup } from "./group.ts";
 

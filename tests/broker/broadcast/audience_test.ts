@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { Broadcast } from "../../src/broker/broadcast.ts";
-import type { LogReader } from "../../src/broker/log_reader.ts";
-import { Session } from "../../src/broker/session/session.ts";
-import type { StoredSubscription } from "../../src/storage/contract.ts";
-import type { Message, QoS } from "../../src/storage/record.ts";
-import { Random } from "../support/random.ts";
+import { Broadcast } from "../../../src/broker/broadcast/broadcast.ts";
+import type { LogReader } from "../../../src/broker/broadcast/log_reader.ts";
+import { Session } from "../../../src/broker/session/session.ts";
+import type { StoredSubscription } from "../../../src/storage/contract.ts";
+import type { Message, QoS } from "../../../src/storage/record.ts";
+import { Random } from "../../support/random.ts";
 
 const TOPICS = ["a", "a/b", "a/b/c", "b", "b/c", "c"];
 const FILTERS = ["#", "a/#", "+", "a/b", "+/c", "b/#", "c"];

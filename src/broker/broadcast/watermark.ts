@@ -1,4 +1,4 @@
-import type { Offset } from "../storage/record.ts";
+import type { Offset } from "../../storage/record.ts";
 
 /** Reports remembered while an earlier one is still to come. */
 const EARLY_REPORTS = 4_096;

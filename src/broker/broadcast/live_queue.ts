@@ -1,9 +1,9 @@
-import { type Message, NO_HEADERS, recordSize } from "../storage/record.ts";
-import type { Context } from "./context.ts";
-import { isExpired, remainingExpiry } from "./session/delivery.ts";
-import { type Grant, QUANTUM, type Session, type Source } from "./session/session.ts";
-import { shedAtOnce, shedForRoom } from "./session/shed.ts";
-import { ENTRY_BYTES, type WindowEntry } from "./session/window.ts";
+import { type Message, NO_HEADERS, recordSize } from "../../storage/record.ts";
+import type { Context } from "../context.ts";
+import { isExpired, remainingExpiry } from "../session/delivery.ts";
+import { type Grant, QUANTUM, type Session, type Source } from "../session/session.ts";
+import { shedAtOnce, shedForRoom } from "../session/shed.ts";
+import { ENTRY_BYTES, type WindowEntry } from "../session/window.ts";
 
 /** A broadcast that waits in memory for room. */
 interface Waiting {

@@ -1,16 +1,16 @@
-import type { Message, Offset } from "../storage/record.ts";
-import { NO_HEADERS } from "../storage/record.ts";
-import type { Context } from "./context.ts";
-import type { DropCause } from "./counters.ts";
-import { isExpired, remainingExpiry } from "./session/delivery.ts";
-import type { Delivery } from "./session/link.ts";
+import type { Message, Offset } from "../../storage/record.ts";
+import { NO_HEADERS } from "../../storage/record.ts";
+import type { Context } from "../context.ts";
+import type { DropCause } from "../counters.ts";
+import { isExpired, remainingExpiry } from "../session/delivery.ts";
+import type { Delivery } from "../session/link.ts";
 import type { BroadcastLog, Debt } from "./log.ts";
 import { LogPages } from "./log_pages.ts";
 import { LogWindow } from "./log_window.ts";
 import { charged, type Owed, OwedList } from "./owed.ts";
-import { QUANTUM, type Session, type Source } from "./session/session.ts";
-import { shedForRoom } from "./session/shed.ts";
-import type { WindowEntry } from "./session/window.ts";
+import { QUANTUM, type Session, type Source } from "../session/session.ts";
+import { shedForRoom } from "../session/shed.ts";
+import type { WindowEntry } from "../session/window.ts";
 
 /** What the sources of a session that read the log wait for. */
 type Outcome = "handed" | "blocked" | "later";

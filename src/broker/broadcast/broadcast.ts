@@ -1,7 +1,7 @@
-import { type Message, ownedMessage } from "../storage/record.ts";
-import { SubscriptionTree } from "../topics/tree.ts";
+import { type Message, ownedMessage } from "../../storage/record.ts";
+import { SubscriptionTree } from "../../topics/tree.ts";
 import type { Debt } from "./log.ts";
-import type { Grant, Session } from "./session/session.ts";
+import type { Grant, Session } from "../session/session.ts";
 
 /** Topics whose subscribers are remembered between two changes of any subscription... */
 const CACHED_TOPICS = 8_192;

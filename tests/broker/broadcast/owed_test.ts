@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { charged, type Owed, OwedList } from "../../src/broker/owed.ts";
-import { Random } from "../support/random.ts";
+import { charged, type Owed, OwedList } from "../../../src/broker/broadcast/owed.ts";
+import { Random } from "../../support/random.ts";
 
 const BYTES = 10;
 

@@ -1,5 +1,5 @@
-import { errorText } from "../platform/log.ts";
-import type { Message, Offset, StoredRecord } from "../storage/record.ts";
+import { errorText } from "../../platform/log.ts";
+import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 import type { BroadcastLog } from "./log.ts";
 
 /** One read of somebody who is behind: records and bytes. */

@@ -1,13 +1,13 @@
-import { errorText } from "../platform/log.ts";
-import type { InFlight, Urgency, WindowChange } from "../storage/contract.ts";
-import type { Offset } from "../storage/record.ts";
-import type { Flushable } from "./drain.ts";
-import type { Delivery } from "./session/link.ts";
+import { errorText } from "../../platform/log.ts";
+import type { InFlight, Urgency, WindowChange } from "../../storage/contract.ts";
+import type { Offset } from "../../storage/record.ts";
+import type { Flushable } from "../drain.ts";
+import type { Delivery } from "../session/link.ts";
 import type { BroadcastLog } from "./log.ts";
 import { OWED_BYTES } from "./owed.ts";
-import { Reason } from "./reason.ts";
-import type { Session } from "./session/session.ts";
-import type { WindowEntry, WindowSource } from "./session/window.ts";
+import { Reason } from "../reason.ts";
+import type { Session } from "../session/session.ts";
+import type { WindowEntry, WindowSource } from "../session/window.ts";
 
 /** Charged for a log message on the wire beside `ENTRY_BYTES` and its size. */
 export const LOG_ENTRY_BYTES = OWED_BYTES + 192;

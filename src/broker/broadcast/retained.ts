@@ -1,12 +1,12 @@
-import { errorText } from "../platform/log.ts";
-import type { LatestStore, Provider, PublishRow } from "../storage/contract.ts";
-import { Pass } from "./channels/latest_pass.ts";
-import { type Message, NO_HEADERS, recordSize, type StoredRecord } from "../storage/record.ts";
-import type { Context } from "./context.ts";
-import { isExpired, remainingExpiry } from "./session/delivery.ts";
+import { errorText } from "../../platform/log.ts";
+import type { LatestStore, Provider, PublishRow } from "../../storage/contract.ts";
+import { Pass } from "../channels/latest_pass.ts";
+import { type Message, NO_HEADERS, recordSize, type StoredRecord } from "../../storage/record.ts";
+import type { Context } from "../context.ts";
+import { isExpired, remainingExpiry } from "../session/delivery.ts";
 import type { BroadcastLog } from "./log.ts";
-import { QUANTUM, type Session, type Source } from "./session/session.ts";
-import type { WindowEntry } from "./session/window.ts";
+import { QUANTUM, type Session, type Source } from "../session/session.ts";
+import type { WindowEntry } from "../session/window.ts";
 
 /** Part of `limits.session_queue_bytes` that copies of one page may take, so that none is shed. */
 const COPIED_SHARE = 1 / 4;

@@ -1,4 +1,4 @@
-import type { Offset } from "../storage/record.ts";
+import type { Offset } from "../../storage/record.ts";
 
 /** A log message that is owed and not on a wire. */
 export interface Owed {
