@@ -1,6 +1,6 @@
 import type { AccessControl, ClientAccess } from "../auth/acl/access.ts";
-import type { Copies, Copying, Origin } from "../broker/copies.ts";
-import type { Publisher, PublishRequest } from "../broker/publish.ts";
+import type { Copies, Copying, Origin } from "../broker/publishing/copies.ts";
+import type { Publisher, PublishRequest } from "../broker/publishing/publish.ts";
 import { type Message, NO_PROPERTIES, utf8Length } from "../storage/record.ts";
 import { levels } from "../topics/filter.ts";
 import type { Limits } from "../config/configuration.ts";

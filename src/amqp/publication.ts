@@ -1,6 +1,6 @@
 import type { AmqpRow, AmqpStore } from "../storage/amqp.ts";
-import type { Copies } from "../broker/copies.ts";
-import type { Answerer } from "../broker/publish.ts";
+import type { Copies } from "../broker/publishing/copies.ts";
+import type { Answerer } from "../broker/publishing/publish.ts";
 import type { Refusal as MqttRefusal } from "../broker/reason.ts";
 import type { Provider, PublishEntry, StorageFailure } from "../storage/contract.ts";
 import type { AmqpMessage } from "./message.ts";

@@ -10,7 +10,7 @@ import {
   type StoreSpec,
 } from "../storage/contract.ts";
 import { Broadcast } from "./broadcast/broadcast.ts";
-import { settleClaims } from "./claims.ts";
+import { settleClaims } from "./publishing/claims.ts";
 import { AppendChannel } from "./channels/append.ts";
 import { LatestChannel } from "./channels/latest.ts";
 import { QueueChannel } from "./channels/queue.ts";
@@ -18,10 +18,10 @@ import { permit } from "./connect_access.ts";
 import type { Context } from "./context.ts";
 import { ControlTopics } from "./control.ts";
 import { VERBS } from "./control/request.ts";
-import { ExactlyOnce, type HoldPlace } from "./exactly_once.ts";
+import { ExactlyOnce, type HoldPlace } from "./publishing/exactly_once.ts";
 import type { ClientLink } from "./session/link.ts";
 import { BroadcastLog } from "./broadcast/log.ts";
-import { Publisher, type PublishRequest } from "./publish.ts";
+import { Publisher, type PublishRequest } from "./publishing/publish.ts";
 import { Reason, type ReasonCode, type Refusal, refusalName } from "./reason.ts";
 import type { Parts } from "./parts.ts";
 import { Restoration } from "./restore.ts";

@@ -7,7 +7,7 @@ import { type ControlParts, type ControlRequest, VERBS, type Verbs } from "./con
 import { response } from "./control/response.ts";
 import { seek } from "./control/seek.ts";
 import type { ClientLink } from "./session/link.ts";
-import type { PublishRequest } from "./publish.ts";
+import type { PublishRequest } from "./publishing/publish.ts";
 import type { Refusal } from "./reason.ts";
 import type { ControlTopic, Routes } from "./routes.ts";
 import type { Session } from "./session/session.ts";

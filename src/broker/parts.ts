@@ -1,6 +1,6 @@
 import type { AppendChannel } from "./channels/append.ts";
 import type { QueueChannel } from "./channels/queue.ts";
-import type { ExactlyOnce } from "./exactly_once.ts";
+import type { ExactlyOnce } from "./publishing/exactly_once.ts";
 import type { BroadcastLog } from "./broadcast/log.ts";
 import type { Shares } from "./share/shares.ts";
 import type { Subscriptions } from "./subscribe.ts";

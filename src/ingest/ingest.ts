@@ -1,6 +1,6 @@
 import type { Context } from "../broker/context.ts";
-import type { Copies, Copying, Origin } from "../broker/copies.ts";
-import type { Publisher } from "../broker/publish.ts";
+import type { Copies, Copying, Origin } from "../broker/publishing/copies.ts";
+import type { Publisher } from "../broker/publishing/publish.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { IngestRow, IngestStore } from "../storage/ingest.ts";

@@ -1,4 +1,4 @@
-import type { Answerer } from "../broker/publish.ts";
+import type { Answerer } from "../broker/publishing/publish.ts";
 import type { Refusal } from "../broker/reason.ts";
 
 /** What a publish is answered with: nothing at QoS 0, PUBACK at 1, PUBREC at 2. */

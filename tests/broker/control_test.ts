@@ -5,7 +5,7 @@ import { LatestChannel } from "../../src/broker/channels/latest.ts";
 import { QueueChannel } from "../../src/broker/channels/queue.ts";
 import { ControlTopics } from "../../src/broker/control.ts";
 import type { Verb } from "../../src/broker/control/request.ts";
-import type { PublishRequest } from "../../src/broker/publish.ts";
+import type { PublishRequest } from "../../src/broker/publishing/publish.ts";
 import type { Refusal } from "../../src/broker/reason.ts";
 import { type Placement, Routes } from "../../src/broker/routes.ts";
 import type { Session } from "../../src/broker/session/session.ts";

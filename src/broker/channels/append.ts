@@ -15,7 +15,7 @@ import type { Context } from "../context.ts";
 import type { Flushable } from "../drain.ts";
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
-import { FEW_READERS, SENT_AT_ONCE } from "../reach.ts";
+import { FEW_READERS, SENT_AT_ONCE } from "../publishing/reach.ts";
 import { Reason } from "../reason.ts";
 import { type Grant, QUANTUM, type Session, type Source } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";

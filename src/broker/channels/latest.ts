@@ -8,7 +8,7 @@ import {
 } from "../../storage/record.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { Context } from "../context.ts";
-import { FEW_READERS, SENT_AT_ONCE } from "../reach.ts";
+import { FEW_READERS, SENT_AT_ONCE } from "../publishing/reach.ts";
 import type { Session } from "../session/session.ts";
 import { Arrivals } from "./arrivals.ts";
 import { LatestView, type ViewRequest } from "./latest_view.ts";

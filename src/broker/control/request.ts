@@ -2,7 +2,7 @@ import type { Channel as ChannelConfiguration } from "../../config/configuration
 import { type Headers, type Message, NO_HEADERS, NO_PROPERTIES } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { ClientLink } from "../session/link.ts";
-import type { PublishRequest } from "../publish.ts";
+import type { PublishRequest } from "../publishing/publish.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import type { Channel, Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";

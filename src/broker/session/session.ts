@@ -3,7 +3,7 @@ import type { Timer } from "../../platform/timers.ts";
 import type { SessionRecord, StoredSubscription } from "../../storage/contract.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append.ts";
-import type { Exchange } from "../exactly_once.ts";
+import type { Exchange } from "../publishing/exactly_once.ts";
 import type { ClientLink, Delivery, Ending } from "./link.ts";
 import type { LiveQueue } from "../broadcast/live_queue.ts";
 import type { LogReader } from "../broadcast/log_reader.ts";

@@ -2,12 +2,12 @@
  * What other filters than those of the last run leave to be done at the start:
  * retained values of topics that a channel claims now, and values of `latest` channels out of reach.
  */
-import { type LatestStore, type PublishRow, StorageFailure } from "../storage/contract.ts";
-import { type Message, recordSize } from "../storage/record.ts";
-import type { LatestChannel } from "./channels/latest.ts";
-import type { Context } from "./context.ts";
-import { isExpired, publishedHeaders } from "./session/delivery.ts";
-import type { Channel, Routes } from "./routes.ts";
+import { type LatestStore, type PublishRow, StorageFailure } from "../../storage/contract.ts";
+import { type Message, recordSize } from "../../storage/record.ts";
+import type { LatestChannel } from "../channels/latest.ts";
+import type { Context } from "../context.ts";
+import { isExpired, publishedHeaders } from "../session/delivery.ts";
+import type { Channel, Routes } from "../routes.ts";
 
 /** Topics looked at at a time; almost none of them are anybody's. */
 const PAGE = 4_096;

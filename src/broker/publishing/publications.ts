@@ -4,16 +4,16 @@ import type {
   PublishEntry,
   PublishRow,
   StorageFailure,
-} from "../storage/contract.ts";
-import { type Message, type Offset, ownedMessage, recordSize } from "../storage/record.ts";
-import type { Audience } from "./broadcast/broadcast.ts";
+} from "../../storage/contract.ts";
+import { type Message, type Offset, ownedMessage, recordSize } from "../../storage/record.ts";
+import type { Audience } from "../broadcast/broadcast.ts";
 import type { Copies } from "./copies.ts";
-import type { BroadcastLog, Debt } from "./broadcast/log.ts";
+import type { BroadcastLog, Debt } from "../broadcast/log.ts";
 import type { Answerer, Publisher } from "./publish.ts";
 import { SENT_AT_ONCE } from "./reach.ts";
-import type { Channel } from "./routes.ts";
-import type { Session } from "./session/session.ts";
-import type { ShareGroup } from "./share/group.ts";
+import type { Channel } from "../routes.ts";
+import type { Session } from "../session/session.ts";
+import type { ShareGroup } from "../share/group.ts";
 
 type Row = Extract<PublishRow, { kind: "append" | "set" | "retain" | "enqueue" }>;
 type LogRow = Extract<PublishRow, { kind: "append" }>;

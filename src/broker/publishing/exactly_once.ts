@@ -1,19 +1,19 @@
-import { type Nanoseconds, NANOSECONDS_PER_MS } from "../platform/clock.ts";
-import type { Timer } from "../platform/timers.ts";
+import { type Nanoseconds, NANOSECONDS_PER_MS } from "../../platform/clock.ts";
+import type { Timer } from "../../platform/timers.ts";
 import {
   type HoldStore,
   type Provider,
   type PublishEntry,
   type PublishRow,
   StorageFailure,
-} from "../storage/contract.ts";
-import { type Message, recordSize, type StoredRecord } from "../storage/record.ts";
-import type { Context } from "./context.ts";
+} from "../../storage/contract.ts";
+import { type Message, recordSize, type StoredRecord } from "../../storage/record.ts";
+import type { Context } from "../context.ts";
 import { type Copies, NO_COPIES } from "./copies.ts";
 import type { Answerer, Publisher, PublishRequest } from "./publish.ts";
-import { Reason, type ReasonCode, type Refusal } from "./reason.ts";
-import type { Channel } from "./routes.ts";
-import { InboundExchanges, type Session } from "./session/session.ts";
+import { Reason, type ReasonCode, type Refusal } from "../reason.ts";
+import type { Channel } from "../routes.ts";
+import { InboundExchanges, type Session } from "../session/session.ts";
 
 /** Where a held publish goes when it is released: where its PUBLISH placed it. */
 export interface HoldPlace {

@@ -1,12 +1,12 @@
-import type { ClientRules } from "../auth/acl/client_rules.ts";
-import type { Nanoseconds } from "../platform/clock.ts";
+import type { ClientRules } from "../../auth/acl/client_rules.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
 import type {
   LatestStore,
   Provider,
   PublishEntry,
   PublishRow,
   StorageFailure,
-} from "../storage/contract.ts";
+} from "../../storage/contract.ts";
 import {
   type Headers,
   type Message,
@@ -18,13 +18,13 @@ import {
   type QoS,
   recordSize,
   utf8Length,
-} from "../storage/record.ts";
-import type { Broadcast } from "./broadcast/broadcast.ts";
-import type { Context } from "./context.ts";
+} from "../../storage/record.ts";
+import type { Broadcast } from "../broadcast/broadcast.ts";
+import type { Context } from "../context.ts";
 import { type Copies, type Copying, NO_COPIES } from "./copies.ts";
-import { publishedHeaders, RESERVED_PREFIX } from "./session/delivery.ts";
+import { publishedHeaders, RESERVED_PREFIX } from "../session/delivery.ts";
 import { LiveOrder } from "./live_order.ts";
-import type { BroadcastLog } from "./broadcast/log.ts";
+import type { BroadcastLog } from "../broadcast/log.ts";
 import {
   BroadcastPublication,
   ChannelPublication,
@@ -32,10 +32,10 @@ import {
   GroupedPublication,
   reportRecord,
 } from "./publications.ts";
-import { Reason, type Refusal, refusalName } from "./reason.ts";
-import type { Channel, Route, Routes } from "./routes.ts";
-import type { ShareGroup } from "./share/group.ts";
-import type { Shares } from "./share/shares.ts";
+import { Reason, type Refusal, refusalName } from "../reason.ts";
+import type { Channel, Route, Routes } from "../routes.ts";
+import type { ShareGroup } from "../share/group.ts";
+import type { Shares } from "../share/shares.ts";
 
 /** Of a topic that is what it should be: the client may not write there. */
 export const NO_GRANT: Refusal = {

@@ -1,5 +1,5 @@
-import type { ExtensionRow, Provider } from "../storage/contract.ts";
-import type { Message } from "../storage/record.ts";
+import type { ExtensionRow, Provider } from "../../storage/contract.ts";
+import type { Message } from "../../storage/record.ts";
 
 /**
  * What one publish writes beside the record, the log entry and the retained value it is: copies in AMQP
