@@ -16,7 +16,7 @@ import { LatestChannel } from "./channels/latest.ts";
 import { QueueChannel } from "./channels/queue.ts";
 import { permit } from "./connect_access.ts";
 import type { Context } from "./context.ts";
-import { ControlTopics } from "./control.ts";
+import { ControlTopics } from "./control/control.ts";
 import { VERBS } from "./control/request.ts";
 import { ExactlyOnce, type HoldPlace } from "./publishing/exactly_once.ts";
 import type { ClientLink } from "./session/link.ts";

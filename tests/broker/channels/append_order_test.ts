@@ -1,9 +1,9 @@
 /** Records that an append channel is told of in another order than they were stored in. */
 import assert from "node:assert/strict";
-import { AppendChannel } from "../../src/broker/channels/append.ts";
-import type { Session } from "../../src/broker/session/session.ts";
-import { Random } from "../support/random.ts";
-import { linkOf, quiet, Rig, text } from "./rig.ts";
+import { AppendChannel } from "../../../src/broker/channels/append.ts";
+import type { Session } from "../../../src/broker/session/session.ts";
+import { Random } from "../../support/random.ts";
+import { linkOf, quiet, Rig, text } from "../rig.ts";
 
 /** A channel with one reader that has everything, and how to store a record without telling of it. */
 async function rigOf() {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import type { StoredRecord } from "../../src/storage/record.ts";
+import type { StoredRecord } from "../../../src/storage/record.ts";
 import { acknowledgeAll, LatestRig, offsetOf, shown, taken } from "./latest_rig.ts";
-import { linkOf, quiet, RecordingLink, START } from "./rig.ts";
+import { linkOf, quiet, RecordingLink, START } from "../rig.ts";
 
 // ------------------------------------------------------------------------- values and deletions
 

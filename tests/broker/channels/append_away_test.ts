@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { AppendChannel } from "../../src/broker/channels/append.ts";
-import type { AppendStore, Provider } from "../../src/storage/contract.ts";
-import type { StoredRecord } from "../../src/storage/record.ts";
-import { linkOf, quiet, RecordingLink, Rig } from "./rig.ts";
+import { AppendChannel } from "../../../src/broker/channels/append.ts";
+import type { AppendStore, Provider } from "../../../src/storage/contract.ts";
+import type { StoredRecord } from "../../../src/storage/record.ts";
+import { linkOf, quiet, RecordingLink, Rig } from "../rig.ts";
 
 /** A channel of five records, and from where they were read. */
 function channelOf(rig: Rig) {

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { AppendChannel } from "../../src/broker/channels/append.ts";
-import { QueueChannel, type QueuePolicy } from "../../src/broker/channels/queue.ts";
-import type { Sent } from "../support/generate_deliveries.ts";
-import type { Session } from "../../src/broker/session/session.ts";
-import { StorageFailure } from "../../src/storage/contract.ts";
-import type { Message, StoredRecord } from "../../src/storage/record.ts";
-import { bytes, linkOf, quiet, RecordingLink, Rig, START, text } from "./rig.ts";
+import { AppendChannel } from "../../../src/broker/channels/append.ts";
+import { QueueChannel, type QueuePolicy } from "../../../src/broker/channels/queue.ts";
+import type { Sent } from "../../support/generate_deliveries.ts";
+import type { Session } from "../../../src/broker/session/session.ts";
+import { StorageFailure } from "../../../src/storage/contract.ts";
+import type { Message, StoredRecord } from "../../../src/storage/record.ts";
+import { bytes, linkOf, quiet, RecordingLink, Rig, START, text } from "../rig.ts";
 
 const TICK = 200;
 

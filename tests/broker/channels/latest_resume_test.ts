@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { acknowledgeAll, LatestRig, shown, taken } from "./latest_rig.ts";
-import { linkOf, quiet, RecordingLink } from "./rig.ts";
+import { linkOf, quiet, RecordingLink } from "../rig.ts";
 
 Deno.test("D13.14 D13.21 a resumed session gets what changed while it was away, both protocols", async () => {
   for (const level of [4, 5] as const) {

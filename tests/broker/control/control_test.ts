@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
-import type { Channel as ChannelConfiguration } from "../../src/config/configuration.ts";
-import { AppendChannel } from "../../src/broker/channels/append.ts";
-import { LatestChannel } from "../../src/broker/channels/latest.ts";
-import { QueueChannel } from "../../src/broker/channels/queue.ts";
-import { ControlTopics } from "../../src/broker/control.ts";
-import type { Verb } from "../../src/broker/control/request.ts";
-import type { PublishRequest } from "../../src/broker/publishing/publish.ts";
-import type { Refusal } from "../../src/broker/reason.ts";
-import { type Placement, Routes } from "../../src/broker/routes.ts";
-import type { Session } from "../../src/broker/session/session.ts";
-import { sessionReader, StorageFailure } from "../../src/storage/contract.ts";
-import { NO_PROPERTIES, type PublishProperties } from "../../src/storage/record.ts";
-import { bytes, linkOf, quiet, RecordingLink, Rig, START, text } from "./rig.ts";
+import type { Channel as ChannelConfiguration } from "../../../src/config/configuration.ts";
+import { AppendChannel } from "../../../src/broker/channels/append.ts";
+import { LatestChannel } from "../../../src/broker/channels/latest.ts";
+import { QueueChannel } from "../../../src/broker/channels/queue.ts";
+import { ControlTopics } from "../../../src/broker/control/control.ts";
+import type { Verb } from "../../../src/broker/control/request.ts";
+import type { PublishRequest } from "../../../src/broker/publishing/publish.ts";
+import type { Refusal } from "../../../src/broker/reason.ts";
+import { type Placement, Routes } from "../../../src/broker/routes.ts";
+import type { Session } from "../../../src/broker/session/session.ts";
+import { sessionReader, StorageFailure } from "../../../src/storage/contract.ts";
+import { NO_PROPERTIES, type PublishProperties } from "../../../src/storage/record.ts";
+import { bytes, linkOf, quiet, RecordingLink, Rig, START, text } from "../rig.ts";
 
 /** `events` (append), `state` (latest) and `work` with its dead letters, and the control topics. */
 class ControlRig extends Rig {

@@ -4,12 +4,12 @@
  * no topic goes backwards, and in the end the client knows what the store knows.
  */
 import assert from "node:assert/strict";
-import type { Delivery } from "../../src/broker/session/link.ts";
-import type { Session } from "../../src/broker/session/session.ts";
-import type { Offset, QoS } from "../../src/storage/record.ts";
-import { type Random, seeded } from "../support/random.ts";
+import type { Delivery } from "../../../src/broker/session/link.ts";
+import type { Session } from "../../../src/broker/session/session.ts";
+import type { Offset, QoS } from "../../../src/storage/record.ts";
+import { type Random, seeded } from "../../support/random.ts";
 import { acknowledgeAll, LatestRig, offsetOf, turn } from "./latest_rig.ts";
-import { RecordingLink } from "./rig.ts";
+import { RecordingLink } from "../rig.ts";
 
 const ROUNDS = 40;
 const STEPS = 300;

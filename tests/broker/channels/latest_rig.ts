@@ -1,13 +1,13 @@
 /** One `latest` channel over the memory provider, with sessions that look at it. */
 import { setImmediate } from "node:timers";
-import { LatestChannel, type LatestPolicy } from "../../src/broker/channels/latest.ts";
-import type { Delivery } from "../../src/broker/session/link.ts";
-import { pumpTurns } from "../../src/broker/session/pump_turns.ts";
-import { Session } from "../../src/broker/session/session.ts";
-import type { LatestStore, Scan } from "../../src/storage/contract.ts";
-import type { Message, Offset, QoS, StoredRecord } from "../../src/storage/record.ts";
-import type { WindowEntry } from "../../src/broker/session/window.ts";
-import { linkOf, quiet, RecordingLink, Rig, text } from "./rig.ts";
+import { LatestChannel, type LatestPolicy } from "../../../src/broker/channels/latest.ts";
+import type { Delivery } from "../../../src/broker/session/link.ts";
+import { pumpTurns } from "../../../src/broker/session/pump_turns.ts";
+import { Session } from "../../../src/broker/session/session.ts";
+import type { LatestStore, Scan } from "../../../src/storage/contract.ts";
+import type { Message, Offset, QoS, StoredRecord } from "../../../src/storage/record.ts";
+import type { WindowEntry } from "../../../src/broker/session/window.ts";
+import { linkOf, quiet, RecordingLink, Rig, text } from "../rig.ts";
 
 export interface Subscribing {
   readonly qos?: QoS;

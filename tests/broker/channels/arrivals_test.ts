@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Arrivals } from "../../src/broker/channels/arrivals.ts";
+import { Arrivals } from "../../../src/broker/channels/arrivals.ts";
 
 Deno.test("D13.12 reports in order are all news, and all known afterwards", () => {
   const arrivals = new Arrivals(5);

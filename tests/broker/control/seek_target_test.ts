@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { parseSeekTarget } from "../../src/broker/control/seek_target.ts";
-import { bytes } from "./rig.ts";
+import { parseSeekTarget } from "../../../src/broker/control/seek_target.ts";
+import { bytes } from "../rig.ts";
 
 const NOW = 1_800_000_000_000_000_000n;
 const HOUR = 3_600_000_000_000n;

@@ -1,16 +1,16 @@
-import type { Channel as ChannelConfiguration } from "../config/configuration.ts";
-import type { Context } from "./context.ts";
-import { catalogue } from "./control/catalogue.ts";
-import { disconnect } from "./control/disconnect.ts";
-import { get } from "./control/get.ts";
-import { type ControlParts, type ControlRequest, VERBS, type Verbs } from "./control/request.ts";
-import { response } from "./control/response.ts";
-import { seek } from "./control/seek.ts";
-import type { ClientLink } from "./session/link.ts";
-import type { PublishRequest } from "./publishing/publish.ts";
-import type { Refusal } from "./reason.ts";
-import type { ControlTopic, Routes } from "./routes.ts";
-import type { Session } from "./session/session.ts";
+import type { Channel as ChannelConfiguration } from "../../config/configuration.ts";
+import type { Context } from "../context.ts";
+import { catalogue } from "./catalogue.ts";
+import { disconnect } from "./disconnect.ts";
+import { get } from "./get.ts";
+import { type ControlParts, type ControlRequest, VERBS, type Verbs } from "./request.ts";
+import { response } from "./response.ts";
+import { seek } from "./seek.ts";
+import type { ClientLink } from "../session/link.ts";
+import type { PublishRequest } from "../publishing/publish.ts";
+import type { Refusal } from "../reason.ts";
+import type { ControlTopic, Routes } from "../routes.ts";
+import type { Session } from "../session/session.ts";
 
 /**
  * The five request topics under `$saguin/`. Each verb is a file of `control/`;
