@@ -35,7 +35,11 @@ import {
   Sessions,
 } from "./sessions.ts";
 import { Shares } from "./share/shares.ts";
-import { type SubscribeAnswer, type SubscribeRequest, Subscriptions } from "./subscribe.ts";
+import {
+  type SubscribeAnswer,
+  type SubscribeRequest,
+  Subscriptions,
+} from "./subscribing/subscribe.ts";
 import { Sweeps } from "./sweeps.ts";
 import { Wills } from "./wills.ts";
 

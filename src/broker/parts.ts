@@ -3,7 +3,7 @@ import type { QueueChannel } from "./channels/queue.ts";
 import type { ExactlyOnce } from "./publishing/exactly_once.ts";
 import type { BroadcastLog } from "./broadcast/log.ts";
 import type { Shares } from "./share/shares.ts";
-import type { Subscriptions } from "./subscribe.ts";
+import type { Subscriptions } from "./subscribing/subscribe.ts";
 import type { Wills } from "./wills.ts";
 
 /** The parts of the broker that the beginning and ending of a session touches. */

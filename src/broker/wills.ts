@@ -4,7 +4,7 @@ import { fromMilliseconds, type Nanoseconds } from "../platform/clock.ts";
 import type { StoredWill } from "../storage/contract.ts";
 import type { Context } from "./context.ts";
 import type { WillCause } from "./counters.ts";
-import { deniedWill } from "./denials.ts";
+import { deniedWill } from "./subscribing/denials.ts";
 import type { Publisher } from "./publishing/publish.ts";
 import { Reason, type Refusal } from "./reason.ts";
 import type { Session } from "./session/session.ts";

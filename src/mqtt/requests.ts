@@ -1,11 +1,11 @@
 import type { Exceeded, PublishRates } from "../auth/publish_rates.ts";
 import type { Broker } from "../broker/broker.ts";
-import { deniedPublish } from "../broker/denials.ts";
+import { deniedPublish } from "../broker/subscribing/denials.ts";
 import { unreadProperty } from "../broker/session/delivery.ts";
 import type { ClientLink } from "../broker/session/link.ts";
 import { Reason, type Refusal } from "../broker/reason.ts";
 import type { Session } from "../broker/session/session.ts";
-import { SubscribeProtocolError } from "../broker/subscribe.ts";
+import { SubscribeProtocolError } from "../broker/subscribing/subscribe.ts";
 import { errorText } from "../platform/log.ts";
 import type { AnswerKind, Answers } from "./answers.ts";
 import type { OutputQueue } from "./output_queue.ts";

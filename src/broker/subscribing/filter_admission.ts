@@ -1,13 +1,13 @@
-import type { Limits } from "../config/configuration.ts";
-import type { StoredSubscription } from "../storage/contract.ts";
-import type { Headers, QoS } from "../storage/record.ts";
-import { filterFault, isFault, levels, splitShared } from "../topics/filter.ts";
-import { parseDeclaration, type Partitions } from "../topics/partition.ts";
-import { unreadProperty } from "./session/delivery.ts";
-import { Reason, type Refusal } from "./reason.ts";
-import type { Routes } from "./routes.ts";
-import type { Session } from "./session/session.ts";
-import { sharedInner } from "./share/shares.ts";
+import type { Limits } from "../../config/configuration.ts";
+import type { StoredSubscription } from "../../storage/contract.ts";
+import type { Headers, QoS } from "../../storage/record.ts";
+import { filterFault, isFault, levels, splitShared } from "../../topics/filter.ts";
+import { parseDeclaration, type Partitions } from "../../topics/partition.ts";
+import { unreadProperty } from "../session/delivery.ts";
+import { Reason, type Refusal } from "../reason.ts";
+import type { Routes } from "../routes.ts";
+import type { Session } from "../session/session.ts";
+import { sharedInner } from "../share/shares.ts";
 
 export interface FilterRequest {
   readonly filter: string;

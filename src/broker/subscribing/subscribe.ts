@@ -4,14 +4,14 @@ import {
   type SessionStore,
   StorageFailure,
   type StoredSubscription,
-} from "../storage/contract.ts";
-import type { Headers, Offset } from "../storage/record.ts";
-import { intersects } from "../topics/filter.ts";
-import type { Broadcast } from "./broadcast/broadcast.ts";
-import type { AppendChannel } from "./channels/append.ts";
-import type { LatestChannel } from "./channels/latest.ts";
-import type { QueueChannel } from "./channels/queue.ts";
-import type { Context } from "./context.ts";
+} from "../../storage/contract.ts";
+import type { Headers, Offset } from "../../storage/record.ts";
+import { intersects } from "../../topics/filter.ts";
+import type { Broadcast } from "../broadcast/broadcast.ts";
+import type { AppendChannel } from "../channels/append.ts";
+import type { LatestChannel } from "../channels/latest.ts";
+import type { QueueChannel } from "../channels/queue.ts";
+import type { Context } from "../context.ts";
 import { DeclaredSlices } from "./declared_slices.ts";
 import {
   FilterAdmission,
@@ -20,12 +20,12 @@ import {
   isShared,
   QUEUE_FORM,
 } from "./filter_admission.ts";
-import type { BroadcastLog } from "./broadcast/log.ts";
-import { Reason, type ReasonCode, type Refusal } from "./reason.ts";
-import { type RetainedParts, RetainedPass } from "./broadcast/retained.ts";
-import type { Routes } from "./routes.ts";
-import type { Session } from "./session/session.ts";
-import { sharedInner, type Shares } from "./share/shares.ts";
+import type { BroadcastLog } from "../broadcast/log.ts";
+import { Reason, type ReasonCode, type Refusal } from "../reason.ts";
+import { type RetainedParts, RetainedPass } from "../broadcast/retained.ts";
+import type { Routes } from "../routes.ts";
+import type { Session } from "../session/session.ts";
+import { sharedInner, type Shares } from "../share/shares.ts";
 
 export { type FilterRequest, SubscribeProtocolError } from "./filter_admission.ts";
 

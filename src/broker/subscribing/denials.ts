@@ -1,9 +1,9 @@
 /** Features that roles withhold, as MQTT says it. They are denied broker-wide, never per topic. */
-import type { ClientRules } from "../auth/acl/client_rules.ts";
-import type { StoredWill } from "../storage/contract.ts";
-import type { PublishRequest } from "./publishing/publish.ts";
-import { Reason, type Refusal } from "./reason.ts";
-import type { Route } from "./routes.ts";
+import type { ClientRules } from "../../auth/acl/client_rules.ts";
+import type { StoredWill } from "../../storage/contract.ts";
+import type { PublishRequest } from "../publishing/publish.ts";
+import { Reason, type Refusal } from "../reason.ts";
+import type { Route } from "../routes.ts";
 
 const WILL: Refusal = {
   code: Reason.NotAuthorized,
