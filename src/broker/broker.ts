@@ -14,7 +14,7 @@ import { settleClaims } from "./publishing/claims.ts";
 import { AppendChannel } from "./channels/append.ts";
 import { LatestChannel } from "./channels/latest.ts";
 import { QueueChannel } from "./channels/queue.ts";
-import { permit } from "./connect_access.ts";
+import { permit } from "./lifecycle/connect_access.ts";
 import type { Context } from "./context.ts";
 import { ControlTopics } from "./control/control.ts";
 import { VERBS } from "./control/request.ts";
@@ -23,8 +23,8 @@ import type { ClientLink } from "./session/link.ts";
 import { BroadcastLog } from "./broadcast/log.ts";
 import { Publisher, type PublishRequest } from "./publishing/publish.ts";
 import { Reason, type ReasonCode, type Refusal, refusalName } from "./reason.ts";
-import type { Parts } from "./parts.ts";
-import { Restoration } from "./restore.ts";
+import type { Parts } from "./lifecycle/parts.ts";
+import { Restoration } from "./lifecycle/restore.ts";
 import { type Channel, type Placement, Routes } from "./routes.ts";
 import type { Session } from "./session/session.ts";
 import {
@@ -33,15 +33,15 @@ import {
   type Departure,
   type PassedOver,
   Sessions,
-} from "./sessions.ts";
+} from "./lifecycle/sessions.ts";
 import { Shares } from "./share/shares.ts";
 import {
   type SubscribeAnswer,
   type SubscribeRequest,
   Subscriptions,
 } from "./subscribing/subscribe.ts";
-import { Sweeps } from "./sweeps.ts";
-import { Wills } from "./wills.ts";
+import { Sweeps } from "./lifecycle/sweeps.ts";
+import { Wills } from "./lifecycle/wills.ts";
 
 /**
  * The broker core: what front doors talk to. It knows sessions, channels and stores, and no socket.

@@ -1,6 +1,6 @@
 import { unreadProperty } from "../broker/session/delivery.ts";
 import { Reason, type Refusal } from "../broker/reason.ts";
-import type { ConnectRequest } from "../broker/sessions.ts";
+import type { ConnectRequest } from "../broker/lifecycle/sessions.ts";
 import type { StoredWill } from "../storage/contract.ts";
 import { NO_HEADERS, NO_PROPERTIES, utf8Length } from "../storage/record.ts";
 import type { ConnectPacket, WillPacket } from "./packet.ts";

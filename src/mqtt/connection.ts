@@ -1,11 +1,11 @@
 import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { Claimed, Identification } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";
-import { BAD_CREDENTIALS } from "../broker/connect_access.ts";
+import { BAD_CREDENTIALS } from "../broker/lifecycle/connect_access.ts";
 import type { Delivery, Ending } from "../broker/session/link.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/reason.ts";
 import type { Session } from "../broker/session/session.ts";
-import type { Departure } from "../broker/sessions.ts";
+import type { Departure } from "../broker/lifecycle/sessions.ts";
 import { errorText } from "../platform/log.ts";
 import { Answers } from "./answers.ts";
 import { acceptance, type Granted, keepAliveSeconds } from "./connack.ts";

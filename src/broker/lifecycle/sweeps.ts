@@ -1,12 +1,12 @@
-import type { Configuration } from "../config/configuration.ts";
-import { fromMilliseconds, type Nanoseconds } from "../platform/clock.ts";
-import { errorText } from "../platform/log.ts";
-import type { Timer } from "../platform/timers.ts";
-import type { LatestStore, Removed } from "../storage/contract.ts";
-import type { AppendChannel } from "./channels/append.ts";
-import type { Context } from "./context.ts";
-import { isExpired } from "./session/delivery.ts";
-import type { Channel } from "./routes.ts";
+import type { Configuration } from "../../config/configuration.ts";
+import { fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
+import { errorText } from "../../platform/log.ts";
+import type { Timer } from "../../platform/timers.ts";
+import type { LatestStore, Removed } from "../../storage/contract.ts";
+import type { AppendChannel } from "../channels/append.ts";
+import type { Context } from "../context.ts";
+import { isExpired } from "../session/delivery.ts";
+import type { Channel } from "../routes.ts";
 
 /** How often channels over `retention_bytes` are trimmed. */
 const SIZE_SWEEP_MS = 1_000;

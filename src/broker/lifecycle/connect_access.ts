@@ -1,9 +1,9 @@
-import type { AccessControl } from "../auth/acl/access.ts";
-import type { ClientRules } from "../auth/acl/client_rules.ts";
-import type { Log } from "../platform/log.ts";
-import { Reason, type Refusal } from "./reason.ts";
-import type { Routes } from "./routes.ts";
-import { SessionAccess } from "./session/access.ts";
+import type { AccessControl } from "../../auth/acl/access.ts";
+import type { ClientRules } from "../../auth/acl/client_rules.ts";
+import type { Log } from "../../platform/log.ts";
+import { Reason, type Refusal } from "../reason.ts";
+import type { Routes } from "../routes.ts";
+import { SessionAccess } from "../session/access.ts";
 import type { ConnectRequest } from "./sessions.ts";
 
 /** The same words as for a wrong password: which of the two it was, only the log says. */

@@ -1,14 +1,14 @@
-import { sessionReader, type SessionStore, StorageFailure } from "../storage/contract.ts";
-import type { AppendChannel } from "./channels/append.ts";
-import type { Context } from "./context.ts";
-import type { WillCause } from "./counters.ts";
+import { sessionReader, type SessionStore, StorageFailure } from "../../storage/contract.ts";
+import type { AppendChannel } from "../channels/append.ts";
+import type { Context } from "../context.ts";
+import type { WillCause } from "../counters.ts";
 import type { Parts } from "./parts.ts";
 import type { SessionRegistry } from "./registry.ts";
 import { Remains } from "./remains.ts";
-import type { Session } from "./session/session.ts";
-import { type HandedAtEnd, handedAtEnd, type Returning } from "./share/group.ts";
-import { Member } from "./share/member.ts";
-import type { WindowEntry } from "./session/window.ts";
+import type { Session } from "../session/session.ts";
+import { type HandedAtEnd, handedAtEnd, type Returning } from "../share/group.ts";
+import { Member } from "../share/member.ts";
+import type { WindowEntry } from "../session/window.ts";
 
 const NOTHING_HANDED: HandedAtEnd = { returning: [], dropped: [], delivered: [] };
 

@@ -1,13 +1,13 @@
-import type { AccessControl } from "../auth/acl/access.ts";
-import type { ClientRules } from "../auth/acl/client_rules.ts";
-import { fromMilliseconds, type Nanoseconds } from "../platform/clock.ts";
-import type { StoredWill } from "../storage/contract.ts";
-import type { Context } from "./context.ts";
-import type { WillCause } from "./counters.ts";
-import { deniedWill } from "./subscribing/denials.ts";
-import type { Publisher } from "./publishing/publish.ts";
-import { Reason, type Refusal } from "./reason.ts";
-import type { Session } from "./session/session.ts";
+import type { AccessControl } from "../../auth/acl/access.ts";
+import type { ClientRules } from "../../auth/acl/client_rules.ts";
+import { fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
+import type { StoredWill } from "../../storage/contract.ts";
+import type { Context } from "../context.ts";
+import type { WillCause } from "../counters.ts";
+import { deniedWill } from "../subscribing/denials.ts";
+import type { Publisher } from "../publishing/publish.ts";
+import { Reason, type Refusal } from "../reason.ts";
+import type { Session } from "../session/session.ts";
 
 /**
  * Publishes Wills through the ordinary pipeline and says when one failed.

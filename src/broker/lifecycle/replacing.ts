@@ -1,7 +1,7 @@
-import { type GroupImage, type SessionStore, StorageFailure } from "../storage/contract.ts";
+import { type GroupImage, type SessionStore, StorageFailure } from "../../storage/contract.ts";
 import type { Parts } from "./parts.ts";
-import type { Session } from "./session/session.ts";
-import { handedAtEnd, type Returning } from "./share/group.ts";
+import type { Session } from "../session/session.ts";
+import { handedAtEnd, type Returning } from "../share/group.ts";
 
 /** A client id that nobody has: what is written under it concerns no session. */
 const NO_SESSION = "";

@@ -1,14 +1,14 @@
-import { errorText } from "../platform/log.ts";
-import type { SessionStore } from "../storage/contract.ts";
-import type { Context } from "./context.ts";
-import type { WillCause } from "./counters.ts";
+import { errorText } from "../../platform/log.ts";
+import type { SessionStore } from "../../storage/contract.ts";
+import type { Context } from "../context.ts";
+import type { WillCause } from "../counters.ts";
 import type { Endings } from "./endings.ts";
-import type { ClientLink } from "./session/link.ts";
+import type { ClientLink } from "../session/link.ts";
 import type { Parts } from "./parts.ts";
-import { Reason } from "./reason.ts";
+import { Reason } from "../reason.ts";
 import type { SessionRegistry } from "./registry.ts";
 import { RETRY_MS } from "./remains.ts";
-import type { Session } from "./session/session.ts";
+import type { Session } from "../session/session.ts";
 
 /** How a connection ended. */
 export type Departure =

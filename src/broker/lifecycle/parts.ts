@@ -1,9 +1,9 @@
-import type { AppendChannel } from "./channels/append.ts";
-import type { QueueChannel } from "./channels/queue.ts";
-import type { ExactlyOnce } from "./publishing/exactly_once.ts";
-import type { BroadcastLog } from "./broadcast/log.ts";
-import type { Shares } from "./share/shares.ts";
-import type { Subscriptions } from "./subscribing/subscribe.ts";
+import type { AppendChannel } from "../channels/append.ts";
+import type { QueueChannel } from "../channels/queue.ts";
+import type { ExactlyOnce } from "../publishing/exactly_once.ts";
+import type { BroadcastLog } from "../broadcast/log.ts";
+import type { Shares } from "../share/shares.ts";
+import type { Subscriptions } from "../subscribing/subscribe.ts";
 import type { Wills } from "./wills.ts";
 
 /** The parts of the broker that the beginning and ending of a session touches. */

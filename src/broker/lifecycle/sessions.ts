@@ -4,22 +4,22 @@ import {
   type SessionStore,
   StorageFailure,
   type StoredWill,
-} from "../storage/contract.ts";
-import type { Offset } from "../storage/record.ts";
-import type { AppendChannel } from "./channels/append.ts";
+} from "../../storage/contract.ts";
+import type { Offset } from "../../storage/record.ts";
+import type { AppendChannel } from "../channels/append.ts";
 import { ConnectTurns, type Owned, type Turn } from "./connect_turns.ts";
-import type { Context } from "./context.ts";
+import type { Context } from "../context.ts";
 import { type Departure, Departures } from "./departures.ts";
 import { Endings } from "./endings.ts";
-import type { ClientLink } from "./session/link.ts";
-import { LogReader } from "./broadcast/log_reader.ts";
+import type { ClientLink } from "../session/link.ts";
+import { LogReader } from "../broadcast/log_reader.ts";
 import type { Parts } from "./parts.ts";
-import { Reason, type Refusal } from "./reason.ts";
+import { Reason, type Refusal } from "../reason.ts";
 import { SessionRegistry } from "./registry.ts";
 import { RETRY_MS } from "./remains.ts";
 import { Replacing } from "./replacing.ts";
-import type { Session } from "./session/session.ts";
-import type { SessionAccess } from "./session/access.ts";
+import type { Session } from "../session/session.ts";
+import type { SessionAccess } from "../session/access.ts";
 
 export type { Departure } from "./departures.ts";
 

@@ -1,7 +1,7 @@
-import type { Context } from "./context.ts";
-import { LiveQueue } from "./broadcast/live_queue.ts";
-import { KeyedLocks } from "./locks.ts";
-import { Session } from "./session/session.ts";
+import type { Context } from "../context.ts";
+import { LiveQueue } from "../broadcast/live_queue.ts";
+import { KeyedLocks } from "../locks.ts";
+import { Session } from "../session/session.ts";
 
 /** Every session, connected or away, by client id, and the order of what is done to one of them. */
 export class SessionRegistry {

@@ -1,5 +1,5 @@
-import { errorText } from "../platform/log.ts";
-import type { Context } from "./context.ts";
+import { errorText } from "../../platform/log.ts";
+import type { Context } from "../context.ts";
 
 /** How long a refused write waits before it is tried again. */
 export const RETRY_MS = 1_000;
