@@ -7,7 +7,7 @@ import { Deliveries, type DeliveryLink } from "./deliveries.ts";
 import { ChannelMethods } from "./channel_methods.ts";
 import type { AmqpMessage } from "./message.ts";
 import { Publication } from "./publication.ts";
-import type { Outbound } from "./outbound.ts";
+import type { Outbound } from "./connection/outbound.ts";
 import type { Publishing } from "./publishing.ts";
 import type { QueueItem } from "./queues/source.ts";
 import { endsChannelOnly, isRefusal, type Refusal, refuse, Reply, replyText } from "./reply.ts";

@@ -7,8 +7,8 @@ import { Handshakes } from "../doors/handshakes.ts";
 import type { Accepted } from "../doors/layers.ts";
 import { Listener, type Renewal } from "../doors/listener.ts";
 import type { Amqp } from "./amqp.ts";
-import { AmqpConnection } from "./connection.ts";
-import type { Access } from "./login.ts";
+import { AmqpConnection } from "./connection/connection.ts";
+import type { Access } from "./connection/login.ts";
 
 /** One AMQP listener, AMQPS where it has a `tls` block, and the connections that came in by it. */
 export class AmqpDoor {

@@ -1,6 +1,6 @@
 /** AMQP as the process runs it: files, doors, what is stored, and the order of their start and stop. */
 import { Amqp } from "../amqp/amqp.ts";
-import { DoorLogins } from "../amqp/access.ts";
+import { DoorLogins } from "../amqp/connection/access.ts";
 import { AmqpDoor } from "../amqp/door.ts";
 import type { DoorAccess } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";

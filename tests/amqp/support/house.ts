@@ -2,7 +2,7 @@
 import { DatabaseSync } from "node:sqlite";
 import type { Amqp } from "../../../src/amqp/amqp.ts";
 import { AmqpDoor } from "../../../src/amqp/door.ts";
-import type { Access } from "../../../src/amqp/login.ts";
+import type { Access } from "../../../src/amqp/connection/login.ts";
 import { Admission } from "../../../src/doors/admission.ts";
 import type { Provider } from "../../../src/storage/contract.ts";
 import type { Parts } from "../../support/broker_process.ts";

@@ -1,4 +1,4 @@
-import type { Provider } from "../storage/contract.ts";
+import type { Provider } from "../../storage/contract.ts";
 
 /** Publishes and methods of one connection that may wait for a store, in batches of `publish_batch`. */
 const WAITING_BATCHES = 4;

@@ -1,8 +1,8 @@
-import { type Refusal, refuse, Reply } from "./reply.ts";
-import { FRAME_MIN_BYTES } from "./wire/frames.ts";
-import type { FieldTable, FieldValue } from "./wire/table.ts";
-import { textField } from "./wire/table.ts";
-import type { MethodOf } from "./wire/methods.ts";
+import { type Refusal, refuse, Reply } from "../reply.ts";
+import { FRAME_MIN_BYTES } from "../wire/frames.ts";
+import type { FieldTable, FieldValue } from "../wire/table.ts";
+import { textField } from "../wire/table.ts";
+import type { MethodOf } from "../wire/methods.ts";
 
 /** What a door offers in connection.tune. */
 export interface TuneOffer {

@@ -1,5 +1,5 @@
-import type { Clock } from "../platform/clock.ts";
-import type { Timer, Timers } from "../platform/timers.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { Timer, Timers } from "../../platform/timers.ts";
 
 export interface HeartbeatEvents {
   /** Monotonic ms of the last write. */

@@ -1,7 +1,7 @@
-import type { ByteLink } from "../doors/byte_link.ts";
+import type { ByteLink } from "../../doors/byte_link.ts";
 import { ReadBuffer } from "./read_buffer.ts";
-import { WireFault } from "./wire/fault.ts";
-import { FRAME_END, FrameDecoder, type FrameSink, WrongProtocol } from "./wire/frames.ts";
+import { WireFault } from "../wire/fault.ts";
+import { FRAME_END, FrameDecoder, type FrameSink, WrongProtocol } from "../wire/frames.ts";
 
 /** What a connection does with what is read, and what keeps it from being read. */
 export interface Reading extends FrameSink {

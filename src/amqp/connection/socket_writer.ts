@@ -1,6 +1,6 @@
-import type { ByteLink } from "../doors/byte_link.ts";
-import type { Clock } from "../platform/clock.ts";
-import { FrameWriter } from "./wire/frame_writer.ts";
+import type { ByteLink } from "../../doors/byte_link.ts";
+import type { Clock } from "../../platform/clock.ts";
+import { FrameWriter } from "../wire/frame_writer.ts";
 
 /** What a connection does around its writes. */
 export interface WriteEvents {

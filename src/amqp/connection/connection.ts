@@ -1,31 +1,31 @@
-import type { ByteLink } from "../doors/byte_link.ts";
-import { errorText } from "../platform/log.ts";
-import type { Timer } from "../platform/timers.ts";
+import type { ByteLink } from "../../doors/byte_link.ts";
+import { errorText } from "../../platform/log.ts";
+import type { Timer } from "../../platform/timers.ts";
 import { BlockedPublisher } from "./blocked_publisher.ts";
-import type { Channel, ChannelLink } from "./channel.ts";
-import { Channels } from "./channels.ts";
-import type { PartialBytes } from "./content.ts";
-import type { ConnectionContext } from "./connection_context.ts";
-import type { Declarations } from "./declarations.ts";
+import type { Channel, ChannelLink } from "../channel.ts";
+import { Channels } from "../channels.ts";
+import type { PartialBytes } from "../content.ts";
+import type { ConnectionContext } from "./context.ts";
+import type { Declarations } from "../declarations.ts";
 import { Heartbeats } from "./heartbeats.ts";
 import { Handshake, type HandshakeEvents } from "./handshake.ts";
 import { Inbound, type Reading } from "./inbound.ts";
 import { Intake } from "./intake.ts";
-import type { Publishing } from "./publishing.ts";
-import { type Refusal, refuse, Reply, replyText } from "./reply.ts";
+import type { Publishing } from "../publishing.ts";
+import { type Refusal, refuse, Reply, replyText } from "../reply.ts";
 import { Outbound } from "./outbound.ts";
 import type { TuneOffer } from "./tuning.ts";
-import type { VirtualHost } from "./virtual_host.ts";
-import { WireFault } from "./wire/fault.ts";
-import { FrameType } from "./wire/frames.ts";
+import type { VirtualHost } from "../virtual_host.ts";
+import { WireFault } from "../wire/fault.ts";
+import { FrameType } from "../wire/frames.ts";
 import {
   type Arguments,
   formOf,
   type Method,
   type MethodName,
   readMethod,
-} from "./wire/methods.ts";
-import { Reader } from "./wire/reader.ts";
+} from "../wire/methods.ts";
+import { Reader } from "../wire/reader.ts";
 
 /** Unfinished contents of one connection: several of the largest at once, or many small ones. */
 const LARGEST_CONTENTS_AT_ONCE = 4;

@@ -1,7 +1,7 @@
-import { type Refusal, refuse, Reply } from "./reply.ts";
-import type { MethodOf } from "./wire/methods.ts";
-import type { FieldTable } from "./wire/table.ts";
-import { decodeText } from "./wire/text.ts";
+import { type Refusal, refuse, Reply } from "../reply.ts";
+import type { MethodOf } from "../wire/methods.ts";
+import type { FieldTable } from "../wire/table.ts";
+import { decodeText } from "../wire/text.ts";
 
 /** The one SASL mechanism. */
 export const MECHANISM = "PLAIN";

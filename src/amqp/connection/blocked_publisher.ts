@@ -1,4 +1,4 @@
-import type { Alarm, AlarmListener } from "./alarm.ts";
+import type { Alarm, AlarmListener } from "../alarm.ts";
 
 /** One client under the alarm: told once that it is blocked, and once that it is not, if it asked. */
 export class BlockedPublisher implements AlarmListener {

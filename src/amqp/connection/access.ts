@@ -1,5 +1,5 @@
-import { type DoorAccess, identify } from "../auth/identity.ts";
-import type { PasswordChecker } from "../auth/password_checker.ts";
+import { type DoorAccess, identify } from "../../auth/identity.ts";
+import type { PasswordChecker } from "../../auth/password_checker.ts";
 import type { Access, Credentials, LoginOutcome } from "./login.ts";
 
 /** Logins of one door: its password file, and whether the name may come in by AMQP at all. */

@@ -1,5 +1,5 @@
-import { Fifo } from "../platform/fifo.ts";
-import type { QueueItem } from "./queues/source.ts";
+import { Fifo } from "../../platform/fifo.ts";
+import type { QueueItem } from "../queues/source.ts";
 
 /** Deliveries that need no acknowledgement, until the socket has taken them. */
 export class Unwritten {

@@ -1,5 +1,5 @@
-import type { Timers } from "../platform/timers.ts";
-import { VERSION } from "../version.ts";
+import type { Timers } from "../../platform/timers.ts";
+import { VERSION } from "../../version.ts";
 import {
   type Access,
   type Capabilities,
@@ -9,11 +9,11 @@ import {
   MECHANISM,
   NO_CAPABILITIES,
 } from "./login.ts";
-import { isRefusal, type Refusal, refuse, Reply } from "./reply.ts";
+import { isRefusal, type Refusal, refuse, Reply } from "../reply.ts";
 import { agree, serverProperties, type TuneOffer } from "./tuning.ts";
-import { WireFault } from "./wire/fault.ts";
-import type { Arguments, Method, MethodName, MethodOf } from "./wire/methods.ts";
-import { encodeText } from "./wire/text.ts";
+import { WireFault } from "../wire/fault.ts";
+import type { Arguments, Method, MethodName, MethodOf } from "../wire/methods.ts";
+import { encodeText } from "../wire/text.ts";
 
 /** How long a wrong password waits for its end where the client cannot be told. */
 const WRONG_PASSWORD_MS = 1_000;

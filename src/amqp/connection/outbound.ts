@@ -1,9 +1,9 @@
-import type { ByteLink } from "../doors/byte_link.ts";
-import type { Clock } from "../platform/clock.ts";
-import type { QueueItem } from "./queues/source.ts";
+import type { ByteLink } from "../../doors/byte_link.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { QueueItem } from "../queues/source.ts";
 import { SocketWriter, type WriteEvents } from "./socket_writer.ts";
 import { Unwritten } from "./unwritten.ts";
-import type { FrameWriter } from "./wire/frame_writer.ts";
+import type { FrameWriter } from "../wire/frame_writer.ts";
 
 /** A channel that collects confirms until the next write. */
 export interface Confirming {
