@@ -1,9 +1,9 @@
-import type { AmqpMessage } from "./message.ts";
-import { NO_DIRECT_REPLY, type Refusal, refuse, Reply } from "./reply.ts";
-import { WireFault } from "./wire/fault.ts";
-import type { MethodOf } from "./wire/methods.ts";
-import { type PropertyNotes, readProperties } from "./wire/properties.ts";
-import type { Reader } from "./wire/reader.ts";
+import type { AmqpMessage } from "../message.ts";
+import { NO_DIRECT_REPLY, type Refusal, refuse, Reply } from "../reply.ts";
+import { WireFault } from "../wire/fault.ts";
+import type { MethodOf } from "../wire/methods.ts";
+import { type PropertyNotes, readProperties } from "../wire/properties.ts";
+import type { Reader } from "../wire/reader.ts";
 
 /** The class of every content of the standard. */
 const BASIC = 60;

@@ -1,4 +1,4 @@
-import { Fifo } from "../platform/fifo.ts";
+import { Fifo } from "../../platform/fifo.ts";
 
 /** A publish of a channel: begun as soon as only publishes are before it, ended in its turn. */
 export interface PublishStep {

@@ -1,8 +1,8 @@
 import type { Channel } from "./channel.ts";
-import { unsupportedArgument } from "./declarations.ts";
-import type { QueueItem, Source } from "./queues/source.ts";
-import { isRefusal, type Refusal, refuse, Reply } from "./reply.ts";
-import type { Method, MethodName, MethodOf } from "./wire/methods.ts";
+import { unsupportedArgument } from "../declarations.ts";
+import type { QueueItem, Source } from "../queues/source.ts";
+import { isRefusal, type Refusal, refuse, Reply } from "../reply.ts";
+import type { Method, MethodName, MethodOf } from "../wire/methods.ts";
 
 /** Random bytes of a consumer tag we make. */
 const GENERATED_TAG_BYTES = 16;

@@ -1,27 +1,27 @@
-import { StorageFailure } from "../storage/contract.ts";
-import { Reason } from "../broker/reason.ts";
+import { StorageFailure } from "../../storage/contract.ts";
+import { Reason } from "../../broker/reason.ts";
 import { Confirms } from "./confirms.ts";
 import { type Content, IncomingContent, type PartialBytes } from "./content.ts";
-import type { Declarations } from "./declarations.ts";
+import type { Declarations } from "../declarations.ts";
 import { Deliveries, type DeliveryLink } from "./deliveries.ts";
-import { ChannelMethods } from "./channel_methods.ts";
-import type { AmqpMessage } from "./message.ts";
-import { Publication } from "./publication.ts";
-import type { Outbound } from "./connection/outbound.ts";
-import type { Publishing } from "./publishing.ts";
-import type { QueueItem } from "./queues/source.ts";
-import { endsChannelOnly, isRefusal, type Refusal, refuse, Reply, replyText } from "./reply.ts";
+import { ChannelMethods } from "./methods.ts";
+import type { AmqpMessage } from "../message.ts";
+import { Publication } from "../publication.ts";
+import type { Outbound } from "../connection/outbound.ts";
+import type { Publishing } from "../publishing.ts";
+import type { QueueItem } from "../queues/source.ts";
+import { endsChannelOnly, isRefusal, type Refusal, refuse, Reply, replyText } from "../reply.ts";
 import { type PublishStep, Steps } from "./steps.ts";
-import type { VirtualHost } from "./virtual_host.ts";
-import { WireFault } from "./wire/fault.ts";
+import type { VirtualHost } from "../virtual_host.ts";
+import { WireFault } from "../wire/fault.ts";
 import {
   type Arguments,
   formOf,
   type Method,
   type MethodName,
   type MethodOf,
-} from "./wire/methods.ts";
-import type { Reader } from "./wire/reader.ts";
+} from "../wire/methods.ts";
+import type { Reader } from "../wire/reader.ts";
 
 /** What a connection is to its channels. */
 export interface ChannelLink {

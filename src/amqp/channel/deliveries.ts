@@ -1,6 +1,6 @@
-import type { AmqpMessage } from "./message.ts";
-import type { QueueItem, Source, Taker } from "./queues/source.ts";
-import { type Refusal, refuse, Reply } from "./reply.ts";
+import type { AmqpMessage } from "../message.ts";
+import type { QueueItem, Source, Taker } from "../queues/source.ts";
+import { type Refusal, refuse, Reply } from "../reply.ts";
 
 /** Consumers of one connection, all of its channels together: more than any pool of workers has. */
 export const MOST_CONSUMERS = 10_000;

@@ -1,6 +1,6 @@
 import { Channel, type ChannelLink } from "./channel.ts";
-import { Reply } from "./reply.ts";
-import { WireFault } from "./wire/fault.ts";
+import { Reply } from "../reply.ts";
+import { WireFault } from "../wire/fault.ts";
 
 /** The open channels of one connection, by number. */
 export class Channels {
