@@ -8,7 +8,7 @@ import type { StoreSpec } from "../../src/storage/contract.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "../../src/storage/record.ts";
 import { FileDirectory } from "../../src/storage/snapshot/directory.ts";
-import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
+import { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
 import { createSchema } from "../../src/storage/sqlite/schema.ts";
 
 export const PAYLOAD_BYTES = 128;

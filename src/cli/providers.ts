@@ -6,7 +6,7 @@ import type { Timers } from "../platform/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import { MemoryProvider } from "../storage/memory/provider.ts";
 import { FileDirectory } from "../storage/snapshot/directory.ts";
-import { SqliteProvider, type SqliteProviderOptions } from "../storage/sqlite/provider.ts";
+import { SqliteProvider, type SqliteProviderOptions } from "../storage/sqlite/loop/provider.ts";
 
 export interface ProviderSurroundings {
   readonly clock: Clock;

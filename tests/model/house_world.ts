@@ -16,7 +16,7 @@ import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";
 import { type ConnectionContext, MqttConnection } from "../../src/mqtt/connection.ts";
 import type { Provider } from "../../src/storage/contract.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
-import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
+import { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
 import { ForgetfulDirectory } from "../storage/snapshot/forgetful_directory.ts";
 import { configurationText } from "../support/broker_process.ts";
 import { LastLines } from "./last_lines.ts";

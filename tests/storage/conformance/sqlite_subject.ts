@@ -1,7 +1,7 @@
 import { systemClock } from "../../../src/platform/clock.ts";
 import { LogfmtLog } from "../../../src/platform/log.ts";
 import { HeapTimers } from "../../../src/platform/timers.ts";
-import { SqliteProvider } from "../../../src/storage/sqlite/provider.ts";
+import { SqliteProvider } from "../../../src/storage/sqlite/loop/provider.ts";
 import { type Bound, type Opened, STORES, type Subject } from "./subject.ts";
 
 function discard(): void {}

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { HeapTimers } from "../../../src/platform/timers.ts";
 import type { StorageFailure } from "../../../src/storage/contract.ts";
-import { LogFlusher } from "../../../src/storage/sqlite/log_flusher.ts";
+import { LogFlusher } from "../../../src/storage/sqlite/loop/log_flusher.ts";
 import { RecordedLog } from "./support/provider.ts";
 
 const INTERVAL_MS = 150;

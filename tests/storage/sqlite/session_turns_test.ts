@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Urgency } from "../../../src/storage/contract.ts";
 import type { Write } from "../../../src/storage/sqlite/messages.ts";
-import { SessionTurns } from "../../../src/storage/sqlite/session_turns.ts";
+import { SessionTurns } from "../../../src/storage/sqlite/loop/session_turns.ts";
 
 /** Groups before a connected write: four answering before each of four departed, four more before its own. */
 const MOST_BEFORE = 24;

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { PublishCommit } from "../../../src/config/configuration.ts";
 import { HeapTimers } from "../../../src/platform/timers.ts";
 import { type PublishEntry, StorageFailure } from "../../../src/storage/contract.ts";
-import { ChannelState } from "../../../src/storage/sqlite/channel_state.ts";
+import { ChannelState } from "../../../src/storage/sqlite/loop/channel_state.ts";
 import type {
   PublishAnswer,
   Write,
@@ -10,12 +10,12 @@ import type {
   WriterRequest,
 } from "../../../src/storage/sqlite/messages.ts";
 import { Unpacker } from "../../../src/storage/sqlite/packing.ts";
-import type { WorkerLink } from "../../../src/storage/sqlite/worker_link.ts";
+import type { WorkerLink } from "../../../src/storage/sqlite/loop/worker_link.ts";
 import {
   MOST_WAITING_ENTRIES,
   type WriteClass,
   WriteQueue,
-} from "../../../src/storage/sqlite/write_queue.ts";
+} from "../../../src/storage/sqlite/loop/write_queue.ts";
 import { until } from "../../support/wait.ts";
 import { message } from "./support/provider.ts";
 

@@ -3,7 +3,7 @@ import type { AmqpStore } from "../../../../src/storage/amqp.ts";
 import type {
   SqliteProvider,
   SqliteProviderOptions,
-} from "../../../../src/storage/sqlite/provider.ts";
+} from "../../../../src/storage/sqlite/loop/provider.ts";
 import { type TestProvider, testProvider } from "./provider.ts";
 
 /** A provider with the AMQP tables on a real disk, over any number of openings. */

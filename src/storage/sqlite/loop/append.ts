@@ -1,4 +1,4 @@
-import type { Nanoseconds } from "../../platform/clock.ts";
+import type { Nanoseconds } from "../../../platform/clock.ts";
 import {
   type AppendStore,
   type BelowFloor,
@@ -6,9 +6,9 @@ import {
   type Removed,
   type Urgency,
   type Window,
-} from "../contract.ts";
-import type { Offset } from "../record.ts";
-import type { WindowAnswer } from "./messages.ts";
+} from "../../contract.ts";
+import type { Offset } from "../../record.ts";
+import type { WindowAnswer } from "../messages.ts";
 import { SqliteRecordStore } from "./record_store.ts";
 
 /** Offsets one removal takes in one transaction. */

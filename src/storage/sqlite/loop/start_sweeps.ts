@@ -1,8 +1,8 @@
-import type { Nanoseconds } from "../../platform/clock.ts";
-import { BROADCAST_LOG, type Hold } from "../contract.ts";
-import { readerEnded } from "../readers.ts";
+import type { Nanoseconds } from "../../../platform/clock.ts";
+import { BROADCAST_LOG, type Hold } from "../../contract.ts";
+import { readerEnded } from "../../readers.ts";
 import { SqliteAppend } from "./append.ts";
-import type { StoredHold, StoredPosition } from "./messages.ts";
+import type { StoredHold, StoredPosition } from "../messages.ts";
 import type { ReadPool } from "./read_pool.ts";
 import type { WriteQueue } from "./write_queue.ts";
 

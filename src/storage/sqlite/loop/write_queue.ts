@@ -1,8 +1,8 @@
-import type { PublishCommit } from "../../config/configuration.ts";
-import type { Timer, Timers } from "../../platform/timers.ts";
-import { type ClosedBy, type PublishEntry, StorageFailure, type Urgency } from "../contract.ts";
+import type { PublishCommit } from "../../../config/configuration.ts";
+import type { Timer, Timers } from "../../../platform/timers.ts";
+import { type ClosedBy, type PublishEntry, StorageFailure, type Urgency } from "../../contract.ts";
 import { applyCounters, type ChannelState } from "./channel_state.ts";
-import { Fifo } from "../../platform/fifo.ts";
+import { Fifo } from "../../../platform/fifo.ts";
 import type {
   Answer,
   Failure,
@@ -12,9 +12,9 @@ import type {
   Write,
   WriteAnswer,
   WriterRequest,
-} from "./messages.ts";
+} from "../messages.ts";
 import { Outcomes } from "./outcomes.ts";
-import { Packer } from "./packing.ts";
+import { Packer } from "../packing.ts";
 import { PublishGroup } from "./publish_group.ts";
 import { type QueuedWrite, SessionTurns } from "./session_turns.ts";
 import type { WorkerLink } from "./worker_link.ts";

@@ -1,4 +1,4 @@
-import type { Clock } from "../../platform/clock.ts";
+import type { Clock } from "../../../platform/clock.ts";
 import {
   type GroupImage,
   type SessionImage,
@@ -7,10 +7,10 @@ import {
   type SessionStore,
   type Urgency,
   type WindowChange,
-} from "../contract.ts";
-import type { Offset } from "../record.ts";
+} from "../../contract.ts";
+import type { Offset } from "../../record.ts";
 import type { SqliteAppend } from "./append.ts";
-import type { LoadedSessions } from "./session_writes.ts";
+import type { LoadedSessions } from "../session_writes.ts";
 import type { WriteQueue } from "./write_queue.ts";
 
 /** The sessions kept in a sqlite file. */

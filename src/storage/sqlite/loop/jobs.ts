@@ -1,10 +1,10 @@
-import type { Nanoseconds } from "../../platform/clock.ts";
-import type { AppendStore, Job, JobSketch } from "../contract.ts";
-import type { JobRows } from "../queue_leases.ts";
-import { type Message, type Offset, recordSize, type StoredRecord } from "../record.ts";
+import type { Nanoseconds } from "../../../platform/clock.ts";
+import type { AppendStore, Job, JobSketch } from "../../contract.ts";
+import type { JobRows } from "../../queue_leases.ts";
+import { type Message, type Offset, recordSize, type StoredRecord } from "../../record.ts";
 import { SqliteAppend } from "./append.ts";
-import type { JobsAnswer } from "./messages.ts";
-import { Packer } from "./packing.ts";
+import type { JobsAnswer } from "../messages.ts";
+import { Packer } from "../packing.ts";
 import { SqliteRecordStore } from "./record_store.ts";
 
 /** The stored half of a queue in a sqlite file; who holds a job is for `QueueLeases`. */

@@ -1,8 +1,8 @@
-import type { Nanoseconds } from "../../platform/clock.ts";
-import type { LatestStore, Removed, Scan, TopicScan } from "../contract.ts";
-import type { Offset, StoredRecord } from "../record.ts";
-import type { TopicsAnswer, ValuesAnswer } from "./messages.ts";
-import type { PackedRecords } from "./packing.ts";
+import type { Nanoseconds } from "../../../platform/clock.ts";
+import type { LatestStore, Removed, Scan, TopicScan } from "../../contract.ts";
+import type { Offset, StoredRecord } from "../../record.ts";
+import type { TopicsAnswer, ValuesAnswer } from "../messages.ts";
+import type { PackedRecords } from "../packing.ts";
 import { SqliteRecordStore } from "./record_store.ts";
 
 /** Values one removal takes in one transaction. */

@@ -1,6 +1,6 @@
-import type { Urgency } from "../contract.ts";
-import { Fifo } from "../../platform/fifo.ts";
-import type { Outcome, Write } from "./messages.ts";
+import type { Urgency } from "../../contract.ts";
+import { Fifo } from "../../../platform/fifo.ts";
+import type { Outcome, Write } from "../messages.ts";
 
 /** Writes of one session transaction. */
 const WRITES_PER_GROUP = 8;

@@ -6,9 +6,9 @@ import type {
   StoredAmqpMessage,
   StoredAmqpObjects,
   StoredMessageIndex,
-} from "../amqp.ts";
-import type { Urgency } from "../contract.ts";
-import { type AmqpMessagesAnswer, unpackMessages } from "./amqp_reads.ts";
+} from "../../amqp.ts";
+import type { Urgency } from "../../contract.ts";
+import { type AmqpMessagesAnswer, unpackMessages } from "../amqp_reads.ts";
 import type { ReadPool } from "./read_pool.ts";
 import type { WriteQueue } from "./write_queue.ts";
 

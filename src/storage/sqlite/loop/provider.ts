@@ -1,7 +1,7 @@
-import type { PublishCommit } from "../../config/configuration.ts";
-import type { Clock, Nanoseconds } from "../../platform/clock.ts";
-import { errorText, type Log } from "../../platform/log.ts";
-import type { Timers } from "../../platform/timers.ts";
+import type { PublishCommit } from "../../../config/configuration.ts";
+import type { Clock, Nanoseconds } from "../../../platform/clock.ts";
+import { errorText, type Log } from "../../../platform/log.ts";
+import type { Timers } from "../../../platform/timers.ts";
 import {
   type AppendStore,
   BROADCAST_LOG,
@@ -14,9 +14,9 @@ import {
   type SessionStore,
   StorageFailure,
   type StoreSpec,
-} from "../contract.ts";
-import { ProviderLock } from "../lock.ts";
-import { QueueLeases } from "../queue_leases.ts";
+} from "../../contract.ts";
+import { ProviderLock } from "../../lock.ts";
+import { QueueLeases } from "../../queue_leases.ts";
 import { SqliteAppend } from "./append.ts";
 import { applyCounters, ChannelState } from "./channel_state.ts";
 import { SqliteJobs } from "./jobs.ts";
@@ -32,16 +32,16 @@ import type {
   ReaderRequest,
   StoredHold,
   WriterRequest,
-} from "./messages.ts";
+} from "../messages.ts";
 import { ReadPool } from "./read_pool.ts";
 import { SqliteSessions } from "./sessions.ts";
 import { recoverHolds, sweepPositions } from "./start_sweeps.ts";
-import { sayUnclaimed } from "./unclaimed.ts";
-import { workerName, type WorkerRole } from "./worker_name.ts";
+import { sayUnclaimed } from "../unclaimed.ts";
+import { workerName, type WorkerRole } from "../worker_name.ts";
 import { WorkerLink } from "./worker_link.ts";
 import { WriteQueue } from "./write_queue.ts";
-import type { AmqpStore } from "../amqp.ts";
-import type { IngestStore, IngestTable } from "../ingest.ts";
+import type { AmqpStore } from "../../amqp.ts";
+import type { IngestStore, IngestTable } from "../../ingest.ts";
 import { SqliteAmqp } from "./amqp_store.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 

@@ -1,6 +1,6 @@
-import type { Log } from "../../platform/log.ts";
-import type { Timer, Timers } from "../../platform/timers.ts";
-import { StorageFailure } from "../contract.ts";
+import type { Log } from "../../../platform/log.ts";
+import type { Timer, Timers } from "../../../platform/timers.ts";
+import { StorageFailure } from "../../contract.ts";
 import type { SyncedFile } from "./log_flusher.ts";
 
 /** Between two looks while nothing is flushed; every flush looks too. */

@@ -1,7 +1,7 @@
-import { errorText, type Log } from "../../platform/log.ts";
-import type { Clock } from "../../platform/clock.ts";
-import type { Timer, Timers } from "../../platform/timers.ts";
-import { StorageFailure } from "../contract.ts";
+import { errorText, type Log } from "../../../platform/log.ts";
+import type { Clock } from "../../../platform/clock.ts";
+import type { Timer, Timers } from "../../../platform/timers.ts";
+import { StorageFailure } from "../../contract.ts";
 
 /** The part of an open file the flusher uses. */
 export interface SyncedFile {

@@ -1,6 +1,6 @@
-import { StorageFailure } from "../contract.ts";
-import { Fifo } from "../../platform/fifo.ts";
-import type { Answer, Read, ReaderRequest, ReadRequest } from "./messages.ts";
+import { StorageFailure } from "../../contract.ts";
+import { Fifo } from "../../../platform/fifo.ts";
+import type { Answer, Read, ReaderRequest, ReadRequest } from "../messages.ts";
 import type { WorkerLink } from "./worker_link.ts";
 
 interface QueuedRead {

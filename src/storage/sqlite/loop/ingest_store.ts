@@ -1,13 +1,13 @@
-import { columnIndex, columnName } from "../../config/ingest_names.ts";
-import type { Clock } from "../../platform/clock.ts";
+import { columnIndex, columnName } from "../../../config/ingest_names.ts";
+import type { Clock } from "../../../platform/clock.ts";
 import type {
   IngestAnswer,
   IngestedRow,
   IngestQuery,
   IngestStore,
   IngestTable,
-} from "../ingest.ts";
-import type { IngestPiece } from "./ingest_reads.ts";
+} from "../../ingest.ts";
+import type { IngestPiece } from "../ingest_reads.ts";
 import type { ReadPool } from "./read_pool.ts";
 import type { WriteQueue } from "./write_queue.ts";
 

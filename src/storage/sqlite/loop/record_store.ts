@@ -4,11 +4,11 @@ import {
   type RecordStore,
   StorageFailure,
   type Urgency,
-} from "../contract.ts";
-import { type Message, type Offset, type StoredRecord } from "../record.ts";
+} from "../../contract.ts";
+import { type Message, type Offset, type StoredRecord } from "../../record.ts";
 import type { ChannelState } from "./channel_state.ts";
 import { packExtensionRows } from "./extension_packing.ts";
-import { type PackedRecords, unpackRecords } from "./packing.ts";
+import { type PackedRecords, unpackRecords } from "../packing.ts";
 import type { StateHolder } from "./publish_group.ts";
 import type { ReadPool } from "./read_pool.ts";
 import type { WriteQueue } from "./write_queue.ts";
