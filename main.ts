@@ -13,7 +13,7 @@ if (isStorageWorker(role)) {
   const early: MessageEvent[] = [];
   const scope = globalThis as unknown as { onmessage: (event: MessageEvent) => void };
   scope.onmessage = (event) => early.push(event);
-  const { runStorageWorker } = await import("./src/storage/sqlite/worker.ts");
+  const { runStorageWorker } = await import("./src/storage/sqlite/workers/worker.ts");
   runStorageWorker(early);
 } else {
   const { run } = await import("./src/cli/run.ts");

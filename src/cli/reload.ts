@@ -5,7 +5,7 @@ import type { Settings } from "../config/settings.ts";
 import { REAL_SURROUNDINGS } from "../config/walk.ts";
 import type { Door } from "../mqtt/doors/door.ts";
 import { errorText, type Log, type LogfmtLog } from "../platform/log.ts";
-import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/schema.ts";
+import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts";
 
 /** Keys that one line names; how many there are stands beside them. */
 const MOST_KEYS = 5;

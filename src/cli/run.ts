@@ -1,4 +1,4 @@
-import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/schema.ts";
+import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts";
 import { main, realDependencies } from "./main.ts";
 import { startBroker } from "./start.ts";
 

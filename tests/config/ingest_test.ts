@@ -1,7 +1,7 @@
 /** The keys of ingest: what they resolve to, and what is refused (07 section 1, N1, N2). */
 import assert from "node:assert/strict";
 import { BROKER_TABLES } from "../../src/config/checks/ingest.ts";
-import { TABLE_NAMES } from "../../src/storage/sqlite/schema.ts";
+import { TABLE_NAMES } from "../../src/storage/sqlite/workers/schema.ts";
 import { accepted, findings, LEAST, load } from "./support.ts";
 
 /** `LEAST` with `ingest`; the first of `routes` is on line 12. */

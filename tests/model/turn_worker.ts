@@ -1,7 +1,7 @@
 /** The writer and the keeper of a SQLite provider, without their threads. */
-import { Keeper } from "../../src/storage/sqlite/keeper.ts";
+import { Keeper } from "../../src/storage/sqlite/workers/keeper.ts";
 import { roleOf } from "../../src/storage/sqlite/worker_name.ts";
-import { Writer } from "../../src/storage/sqlite/writer.ts";
+import { Writer } from "../../src/storage/sqlite/workers/writer.ts";
 
 type Handler = { handle(request: never): unknown };
 

@@ -4,7 +4,7 @@ import { sqliteCode } from "../lock.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import type { EncodedChannel, Listed } from "../snapshot/encode.ts";
 import { STORE_KINDS } from "../snapshot/format.ts";
-import { arraysOf, openToLook } from "../sqlite/connection.ts";
+import { arraysOf, openToLook } from "../sqlite/workers/connection.ts";
 import {
   FLAGS_SQL,
   messageColumns,
@@ -13,7 +13,7 @@ import {
   RECORD_FLAGS_SQL,
   unpackRecords,
 } from "../sqlite/packing.ts";
-import { schemaFault, TABLE_NAMES } from "../sqlite/schema.ts";
+import { schemaFault, TABLE_NAMES } from "../sqlite/workers/schema.ts";
 import { BESIDE_DATABASE, lookAt, refusal, removeIfThere } from "./places.ts";
 import { ENTRIES_PER_REPORT } from "./report.ts";
 

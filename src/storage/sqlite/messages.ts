@@ -12,7 +12,7 @@ import type { IngestTable } from "../ingest.ts";
 import type { Offset } from "../record.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { AmqpRead, AmqpWrite } from "./amqp_messages.ts";
-import type { IngestRead } from "./ingest_reads.ts";
+import type { IngestRead } from "./workers/ingest_reads.ts";
 import type { Unclaimed } from "./unclaimed.ts";
 import type { Pack, PackedRecords } from "./packing.ts";
 

@@ -80,5 +80,5 @@ for (const name of ["run", "get", "all", "iterate"]) {
   };
 }
 
-const { runStorageWorker } = await import("../../../src/storage/sqlite/worker.ts");
+const { runStorageWorker } = await import("../../../src/storage/sqlite/workers/worker.ts");
 runStorageWorker(early);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { BROADCAST_LOG, RETAINED, type StoreSpec } from "../../../src/storage/contract.ts";
-import { createSchema } from "../../../src/storage/sqlite/schema.ts";
+import { createSchema } from "../../../src/storage/sqlite/workers/schema.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
 
 const SPECS: StoreSpec[] = [

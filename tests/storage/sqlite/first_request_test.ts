@@ -5,7 +5,7 @@ const here = (path: string) => new URL(path, import.meta.url).href;
 Deno.test("a storage worker answers what it was asked while its module was still loading", async () => {
   const directory = Deno.makeTempDirSync();
   const map = directory + "/imports.json";
-  const worker = here("../../../src/storage/sqlite/worker.ts");
+  const worker = here("../../../src/storage/sqlite/workers/worker.ts");
   Deno.writeTextFileSync(
     map,
     JSON.stringify({ imports: { [worker]: here("./support/slow_worker.ts") } }),

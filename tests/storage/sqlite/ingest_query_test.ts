@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { type Provider, StorageFailure } from "../../../src/storage/contract.ts";
-import { openForReading } from "../../../src/storage/sqlite/connection.ts";
-import { readIngested } from "../../../src/storage/sqlite/ingest_reads.ts";
+import { openForReading } from "../../../src/storage/sqlite/workers/connection.ts";
+import { readIngested } from "../../../src/storage/sqlite/workers/ingest_reads.ts";
 import { type AmqpHouse, openProvider } from "./support/amqp_provider.ts";
 import { filled, PLAIN, rowOf, stored, WITH_COLUMNS } from "./support/ingest.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { BROADCAST_LOG, StorageFailure, type StoreSpec } from "../../../src/storage/contract.ts";
-import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../../../src/storage/sqlite/schema.ts";
+import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../../../src/storage/sqlite/workers/schema.ts";
 import {
   appendRow,
   inTempDir,

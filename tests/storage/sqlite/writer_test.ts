@@ -9,7 +9,7 @@ import type {
 } from "../../../src/storage/sqlite/messages.ts";
 import { FIRST_OF_ENTRY, RowKind } from "../../../src/storage/sqlite/messages.ts";
 import { Packer } from "../../../src/storage/sqlite/packing.ts";
-import { Writer } from "../../../src/storage/sqlite/writer.ts";
+import { Writer } from "../../../src/storage/sqlite/workers/writer.ts";
 import { inTempDir, message } from "./support/provider.ts";
 
 const SPECS: StoreSpec[] = [{ channel: "readings", kind: "append" }];

@@ -1,3 +1,3 @@
-import { runStorageWorker } from "../../../../src/storage/sqlite/worker.ts";
+import { runStorageWorker } from "../../../../src/storage/sqlite/workers/worker.ts";
 
 runStorageWorker();

@@ -1,6 +1,6 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import type { StoreKind, StoreSpec } from "../contract.ts";
-import { FIRST_OFFSET, type Offset } from "../record.ts";
+import type { StoreKind, StoreSpec } from "../../contract.ts";
+import { FIRST_OFFSET, type Offset } from "../../record.ts";
 
 /**
  * The writer's counters of one store: what the running transaction has made of them, and what was

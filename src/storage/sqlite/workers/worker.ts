@@ -1,6 +1,6 @@
 import { Keeper } from "./keeper.ts";
 import { Reader } from "./reader.ts";
-import { roleOf } from "./worker_name.ts";
+import { roleOf } from "../worker_name.ts";
 import { Writer } from "./writer.ts";
 
 /** The part of a worker's global scope that this room uses. */

@@ -6,10 +6,10 @@ import {
   type StoredAmqpQueue,
   type StoredBinding,
   type StoredExchange,
-} from "../amqp.ts";
-import type { AmqpWrite } from "./amqp_messages.ts";
-import { RowKind } from "./messages.ts";
-import type { Unpacker } from "./packing.ts";
+} from "../../amqp.ts";
+import type { AmqpWrite } from "../amqp_messages.ts";
+import { RowKind } from "../messages.ts";
+import type { Unpacker } from "../packing.ts";
 
 /** Every write to the AMQP tables. The transaction is the caller's. */
 export class AmqpRows {

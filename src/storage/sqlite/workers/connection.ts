@@ -1,7 +1,7 @@
 import { DatabaseSync, type StatementSync } from "node:sqlite";
-import { errorText } from "../../platform/log.ts";
-import { sqliteCode } from "../lock.ts";
-import type { Failure } from "./messages.ts";
+import { errorText } from "../../../platform/log.ts";
+import { sqliteCode } from "../../lock.ts";
+import type { Failure } from "../messages.ts";
 import { PAGE_SIZE } from "./schema.ts";
 
 /** How long a statement waits for an outside program that holds the write lock. */

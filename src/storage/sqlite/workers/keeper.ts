@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { failureOf, openForKeeping, pragma } from "./connection.ts";
-import type { Answer, KeeperRequest } from "./messages.ts";
+import type { Answer, KeeperRequest } from "../messages.ts";
 
 /** What one pass of the keeper found and did, in frames of the log. */
 export interface Copied {

@@ -1,6 +1,6 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import { INDEX_NUMBERS, type StoredAmqpMessage, type StoredMessageIndex } from "../amqp.ts";
-import type { AmqpRead } from "./amqp_messages.ts";
+import { INDEX_NUMBERS, type StoredAmqpMessage, type StoredMessageIndex } from "../../amqp.ts";
+import type { AmqpRead } from "../amqp_messages.ts";
 import { arraysOf } from "./connection.ts";
 
 /** What a read hands to the loop: bodies one after another in one buffer. */

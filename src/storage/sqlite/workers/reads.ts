@@ -1,7 +1,7 @@
 import type { DatabaseSync, SQLOutputValue, StatementSync } from "node:sqlite";
-import { matches } from "../../topics/filter.ts";
-import type { JobSketch, Position } from "../contract.ts";
-import type { Offset } from "../record.ts";
+import { matches } from "../../../topics/filter.ts";
+import type { JobSketch, Position } from "../../contract.ts";
+import type { Offset } from "../../record.ts";
 import type {
   JobsAnswer,
   Read,
@@ -10,7 +10,7 @@ import type {
   TopicsAnswer,
   ValuesAnswer,
   WindowAnswer,
-} from "./messages.ts";
+} from "../messages.ts";
 import { AmqpReads } from "./amqp_reads.ts";
 import { arraysOf } from "./connection.ts";
 import { readIngested } from "./ingest_reads.ts";
@@ -21,7 +21,7 @@ import {
   type PackedRecords,
   packRows,
   RECORD_FLAGS_SQL,
-} from "./packing.ts";
+} from "../packing.ts";
 
 /** Rows of one pass over values, matching or not: what one read may take of a read worker's time. */
 const VALUES_PER_PASS = 4096;

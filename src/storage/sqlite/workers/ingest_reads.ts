@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
-import { quoted, timeIndex, topicIndex } from "../../config/ingest_names.ts";
-import type { IngestCondition, IngestedRow, IngestPlace, IngestQuery } from "../ingest.ts";
+import { quoted, timeIndex, topicIndex } from "../../../config/ingest_names.ts";
+import type { IngestCondition, IngestedRow, IngestPlace, IngestQuery } from "../../ingest.ts";
 import { arraysOf } from "./connection.ts";
 
 /** So many rows of a column's index are looked at, and sorted, in one piece. */

@@ -6,9 +6,9 @@ import {
   quoted,
   timeIndex,
   topicIndex,
-} from "../../config/ingest_names.ts";
-import { sqliteCode } from "../lock.ts";
-import type { IngestTable } from "../ingest.ts";
+} from "../../../config/ingest_names.ts";
+import { sqliteCode } from "../../lock.ts";
+import type { IngestTable } from "../../ingest.ts";
 
 /**
  * Makes the ingest tables what the configuration says, in one transaction: creates what is missing, and

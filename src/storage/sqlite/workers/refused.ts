@@ -1,4 +1,4 @@
-import type { FailureKind } from "../contract.ts";
+import type { FailureKind } from "../../contract.ts";
 
 /**
  * A write turned away by what it read, before anything of it was written: its own answer, while the

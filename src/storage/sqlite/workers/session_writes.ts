@@ -8,10 +8,10 @@ import {
   type StoredSubscription,
   type StoredWill,
   type WindowChange,
-} from "../contract.ts";
-import type { Offset } from "../record.ts";
-import { decodeBase64, encodeBase64 } from "./base64.ts";
-import type { Write } from "./messages.ts";
+} from "../../contract.ts";
+import type { Offset } from "../../record.ts";
+import { decodeBase64, encodeBase64 } from "../base64.ts";
+import type { Write } from "../messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 import { exact } from "./reads.ts";
 import type { StoredChannels } from "./stored_channels.ts";

@@ -1,6 +1,6 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import { BROADCAST_LOG } from "../contract.ts";
-import type { Offset } from "../record.ts";
+import { BROADCAST_LOG } from "../../contract.ts";
+import type { Offset } from "../../record.ts";
 import { type SizedRow, storedSize } from "./opening.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 

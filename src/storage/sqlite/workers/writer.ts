@@ -1,5 +1,5 @@
 import type { DatabaseSync } from "node:sqlite";
-import { BROADCAST_LOG } from "../contract.ts";
+import { BROADCAST_LOG } from "../../contract.ts";
 import { AmqpRows } from "./amqp_rows.ts";
 import { createAmqpTables } from "./amqp_schema.ts";
 import {
@@ -24,12 +24,12 @@ import {
   type WriteAnswer,
   type WriteGroup,
   type WriterRequest,
-} from "./messages.ts";
+} from "../messages.ts";
 import { IngestRows } from "./ingest_rows.ts";
 import { createIngestTables } from "./ingest_schema.ts";
 import { LogRoom } from "./log_room.ts";
 import { openStore } from "./opening.ts";
-import { type Pack, Unpacker } from "./packing.ts";
+import { type Pack, Unpacker } from "../packing.ts";
 import { PublishRows } from "./publish_rows.ts";
 import { Reads } from "./reads.ts";
 import { Refused } from "./refused.ts";

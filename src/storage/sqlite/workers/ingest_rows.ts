@@ -1,8 +1,8 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import type { IngestTable } from "../ingest.ts";
+import type { IngestTable } from "../../ingest.ts";
 import { documentOf, textDocument } from "./ingest_document.ts";
-import { quoted } from "../../config/ingest_names.ts";
-import type { Unpacker } from "./packing.ts";
+import { quoted } from "../../../config/ingest_names.ts";
+import type { Unpacker } from "../packing.ts";
 
 /** Rows one trim takes in one transaction. */
 const TRIM_ROWS = 1000;

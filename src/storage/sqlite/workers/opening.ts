@@ -1,12 +1,12 @@
 import { DatabaseSync } from "node:sqlite";
-import { createPrivate, sqliteCode } from "../lock.ts";
-import { type Message, recordSize } from "../record.ts";
+import { createPrivate, sqliteCode } from "../../lock.ts";
+import { type Message, recordSize } from "../../record.ts";
 import { openForWriting, pragma, sizeOf } from "./connection.ts";
-import type { Opened, OpenWriter } from "./messages.ts";
-import { parseHeaders } from "./message_text.ts";
+import type { Opened, OpenWriter } from "../messages.ts";
+import { parseHeaders } from "../message_text.ts";
 import { createSchema, schemaFault } from "./schema.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./stored_channels.ts";
-import { unclaimedIn } from "./unclaimed.ts";
+import { unclaimedIn } from "../unclaimed.ts";
 
 const SQLITE_NOTADB = 26;
 
