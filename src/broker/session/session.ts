@@ -11,7 +11,7 @@ import { pumpTurns } from "./pump_turns.ts";
 import { Reason } from "../reason.ts";
 import type { SessionAccess } from "./access.ts";
 import { type Grant, SessionFilters, type TopicGrants } from "./filters.ts";
-import { SessionWill } from "../session_will.ts";
+import { SessionWill } from "./will.ts";
 import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./window.ts";
 
 export type { Grant } from "./filters.ts";

@@ -1,6 +1,6 @@
-import type { Nanoseconds } from "../platform/clock.ts";
-import type { Timer } from "../platform/timers.ts";
-import type { StoredWill } from "../storage/contract.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
+import type { Timer } from "../../platform/timers.ts";
+import type { StoredWill } from "../../storage/contract.ts";
 
 /** The Will of one session and what has become of it. `Wills` alone writes it. */
 export class SessionWill {
