@@ -68,8 +68,7 @@ check: dependencies
 
 # Unmodified clients against a running broker; the first run installs the clients.
 interop: bin/saguin
-	tests/interop/clients.sh
-	tests/interop/operations_tools.sh
+	set -e; for script in tests/interop/install/*.sh; do $$script; done
 	$(DENO) test --allow-all --cached-only --no-check tests/interop/*.ts
 
 # The tables of bench/RESULTS.md. Narrow it with ARGS, see bench/publish.ts --help.

@@ -3,21 +3,13 @@
 # playwright-core, and promtool out of Debian's prometheus, without installing the server that comes with
 # it. What is there is left alone; what cannot be installed is an error, never a reason to test less.
 set -eu
-cd "$(dirname "$0")/../.."
+cd "$(dirname "$0")/../../.."
 
 PLAYWRIGHT=1.65.1
 HERE=.interop/operations
 
 mkdir -p "$HERE"
-if ! command -v chromium >/dev/null; then
-  if [ "$(id -u)" -ne 0 ] || ! command -v apt-get >/dev/null; then
-    echo "missing: chromium; install with: apt-get install chromium" >&2
-    exit 1
-  fi
-  apt-get update -qq || true
-  DEBIAN_FRONTEND=noninteractive \
-    apt-get install -qq -y --no-install-recommends chromium >/dev/null
-fi
+command -v chromium >/dev/null || tests/support/debian_packages.sh chromium
 
 if ! command -v promtool >/dev/null && [ ! -x "$HERE/prometheus/usr/bin/promtool" ]; then
   apt-get update -qq || true
