@@ -23,15 +23,19 @@ endif
 export NO_COLOR := 1
 export DENO_NO_UPDATE_CHECK := 1
 
-# What counts as a test is a file that declares one, whatever it is called. They run as two halves side by
-# side: most of a test's time is waiting, and one after another they take half an hour.
-HALF_A := tests/crash tests/storage tests/model tests/config tests/auth tests/topics tests/platform \
-	tests/packaging
-DECLARE_TESTS = grep -rl --include='*.ts' --exclude-dir=support --exclude-dir=interop \
-	--exclude-dir=built 'Deno\.test'
-TESTS_A = $(shell $(DECLARE_TESTS) $(HALF_A))
-TESTS_B = $(filter-out $(TESTS_A),$(shell $(DECLARE_TESTS) tests))
+# Every *_test.ts is run by one of `test`, `interop` and `test-built`; `check` sees to that.
+ALL_TESTS := $(sort $(shell find tests -name '*_test.ts'))
+INTEROP_TESTS := $(filter tests/interop/%,$(ALL_TESTS))
+BUILT_TESTS := $(filter tests/packaging/built/%,$(ALL_TESTS))
+TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS),$(ALL_TESTS))
+CAMPAIGNS = $(shell grep -l 'support/campaign\.ts' $(TESTS) $(INTEROP_TESTS))
+BENCHES := $(wildcard bench/*.ts)
 TYPED = $(wildcard main.ts) $(shell find src tests bench packaging -name '*.ts')
+
+# Types are what `check` is for; the tests would only check them twice.
+TEST := test --allow-all --cached-only --no-check
+SIDE_BY_SIDE = $(DENO) run --allow-all --cached-only tests/side_by_side.ts $(TEST)
+BENCH = $(DENO) run --allow-all --cached-only --v8-flags=--expose-gc
 
 # What `build` and `deb` are of: names of packaging/targets.ts with commas. KIND is compiled or portable;
 # empty is what the machine has the base for (packaging/build.ts).
@@ -44,70 +48,45 @@ VERSION := $(shell sed -n 's/^export const VERSION = "\(.*\)";/\1/p' src/version
 HOST := $(shell uname -sm | sed "s/Linux /linux-/; s/Darwin /macos-/; s/aarch64/arm64/")
 BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
-.PHONY: run test test-a test-b check interop bench bench-smoke campaign build deb test-executable \
+.PHONY: run test check peers interop bench bench-smoke campaign build deb test-executable \
 	test-built release-check ci clean dependencies
 
 run: bin/saguin run/saguin.yaml
 	exec bin/saguin --config run/saguin.yaml
 
-# Types are what `check` is for; here they would only be checked twice.
+# Some files alone: make test TESTS='tests/topics/tree_test.ts'
 test: bin/saguin
-	$(MAKE) --no-print-directory --keep-going --jobs=2 --output-sync=target test-a test-b
-
-# Each half takes its ports from its own half of the range (tests/support/ports.ts).
-test-a:
-	SAGUIN_PORTS=20000-26000 $(DENO) test --allow-all --cached-only --no-check $(TESTS_A)
-test-b:
-	SAGUIN_PORTS=26000-32000 $(DENO) test --allow-all --cached-only --no-check $(TESTS_B)
+	$(SIDE_BY_SIDE) $(TESTS)
 
 check: dependencies
 	$(DENO) check --cached-only $(TYPED)
 	$(DENO) lint --quiet
 	$(DENO) fmt --check --quiet
+	tests/every_test_runs.sh
 	$(DENO) run --allow-read=tests --cached-only tests/coverage_of_rules.ts
 
-# Unmodified clients against a running broker; the first run installs the clients.
-interop: bin/saguin
-	set -e; for script in tests/interop/install/*.sh; do $$script; done
-	$(DENO) test --allow-all --cached-only --no-check tests/interop/*.ts
+# The clients and servers that `interop`, the benches and the campaigns drive; installs what is missing.
+peers:
+	set -e; for script in tests/interop/install/*.sh bench/support/*.sh; do $$script; done
 
-# The tables of bench/RESULTS.md. Narrow it with ARGS, see bench/publish.ts --help.
-bench: bin/saguin
-	bench/support/peers.sh
-	$(DENO) run --allow-all --cached-only bench/publish.ts $(ARGS)
-	$(DENO) run --allow-all --cached-only bench/idle.ts $(ARGS)
-	$(DENO) run --allow-all --cached-only bench/doors.ts
-	$(DENO) run --allow-all --cached-only bench/amqp.ts
-	$(DENO) run --allow-all --cached-only bench/topics.ts
-	$(DENO) run --allow-all --cached-only bench/fanout.ts
-	$(DENO) run --allow-all --cached-only bench/queue.ts
-	$(DENO) run --allow-all --cached-only bench/reconnect_storm.ts
-	$(DENO) run --allow-all --cached-only bench/login.ts
-	$(DENO) run --allow-all --cached-only --v8-flags=--expose-gc bench/storage.ts
-	$(DENO) run --allow-all --cached-only bench/startup.ts
+# Unmodified clients against a running broker.
+interop: bin/saguin peers
+	$(SIDE_BY_SIDE) $(INTEROP_TESTS)
+
+# The tables of bench/RESULTS.md. One of them, narrowed: make bench BENCHES=bench/publish.ts ARGS=--help
+bench: bin/saguin peers
+	@failed=; for bench in $(BENCHES); do \
+	  echo "$$bench $(ARGS)"; $(BENCH) $$bench $(ARGS) || failed="$$failed $$bench"; \
+	done; [ -z "$$failed" ] || { echo "FAILED:$$failed" >&2; exit 1; }
 
 # Seconds instead of minutes: shows that the benches still run, not how fast anything is.
-bench-smoke: bin/saguin
-	bench/support/peers.sh
-	$(DENO) run --allow-all --cached-only bench/publish.ts --smoke
-	$(DENO) run --allow-all --cached-only bench/idle.ts --smoke
-	$(DENO) run --allow-all --cached-only bench/doors.ts --smoke
-	$(DENO) run --allow-all --cached-only bench/amqp.ts --smoke
-	$(DENO) run --allow-all --cached-only bench/topics.ts --smoke
-	$(DENO) run --allow-all --cached-only bench/fanout.ts --smoke
-	$(DENO) run --allow-all --cached-only bench/queue.ts --smoke
-	$(DENO) run --allow-all --cached-only bench/reconnect_storm.ts --smoke
-	$(DENO) run --allow-all --cached-only bench/login.ts --smoke
-	$(DENO) run --allow-all --cached-only --v8-flags=--expose-gc bench/storage.ts --smoke
-	$(DENO) run --allow-all --cached-only bench/startup.ts --smoke
+bench-smoke:
+	$(MAKE) --no-print-directory bench ARGS=--smoke
 
 # The seeded campaigns (kills under load, malformed streams, fuzzing, random steps) at ten times their
 # length in CI. Their seeds are printed; SAGUIN_SEED repeats one.
-campaign: bin/saguin
-	SAGUIN_CAMPAIGN=10 $(DENO) test --allow-all --cached-only --no-check tests/crash/ \
-	tests/wire/malformed_streams_test.ts tests/mqtt/codec/fuzz_test.ts \
-	tests/storage/conformance/random_test.ts tests/model/ tests/amqp/hostile_test.ts \
-	tests/amqp/job_contest_test.ts tests/amqp/wire/
+campaign: bin/saguin peers
+	SAGUIN_CAMPAIGN=10 $(SIDE_BY_SIDE) $(sort $(CAMPAIGNS) $(filter tests/crash/%,$(TESTS)))
 
 build: dependencies
 	packaging/tools.sh $(subst $(comma), ,$(TARGETS))
@@ -120,12 +99,11 @@ deb: build
 
 # The executables of `deb`, where people bring them: alone in a small Debian, installed as a package, on
 # arm64 under an emulator. Takes root, for users and mounts of their own.
-SMOKE = $(DENO) test --allow-all --cached-only --no-check tests/packaging/built/smoke_test.ts
+SMOKE = $(DENO) $(TEST) tests/packaging/built/smoke_test.ts
 test-built: deb
 	packaging/tools.sh test
 	packaging/debian/root.sh .packaging/debian.tar
-	$(DENO) test --allow-all --cached-only --no-check $(addprefix tests/packaging/built/, \
-	  archive_test.ts launcher_test.ts inflate_test.ts debian_test.ts image_test.ts)
+	$(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
 	rm -rf run/debian && mkdir -p run/debian run/tests
 	tar -xf .packaging/debian.tar -C run/debian
 	install -D -m 0755 $(BUILT)-$(HOST)/saguin run/debian/srv/alone/saguin

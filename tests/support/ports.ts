@@ -3,7 +3,7 @@
  * outgoing connections, so that a port found free here stays free until the broker opens it. Runs beside
  * each other are given a part of it each in SAGUIN_PORTS, "20000-26000": lowest, and the first above.
  */
-const [LOWEST, HIGHEST] = range(Deno.env.get("SAGUIN_PORTS") ?? "20000-32000");
+export const [LOWEST, HIGHEST] = range(Deno.env.get("SAGUIN_PORTS") ?? "20000-32000");
 
 const given = new Set<number>();
 

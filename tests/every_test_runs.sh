@@ -1,0 +1,18 @@
+#!/bin/sh
+# Fails when a test file is on no command line of the targets that CI runs, or when a file declares tests
+# under a name that no target looks for and nothing imports it.
+set -eu
+
+plan=$(MAKEFLAGS='' make --dry-run test interop test-built | grep ' test ')
+status=0
+for file in $(find bench packaging src tests -name '*_test.ts'); do
+  case "$plan" in
+    *" $file"*) ;;
+    *) echo "$file is run by no target of the Makefile" >&2 && status=1 ;;
+  esac
+done
+for file in $(grep -rl --include='*.ts' --exclude='*_test.ts' '^ *Deno\.test(' tests); do
+  grep -rqF "/$(basename "$file")\"" tests ||
+    { echo "$file declares tests that nothing runs; call it *_test.ts" >&2 && status=1; }
+done
+exit "$status"
