@@ -217,3 +217,13 @@ Deno.test("stopping a door ends its connections and frees its address", async ()
   assert.equal(await http.closed(), "");
   Deno.listen(door.where).close();
 });
+
+Deno.test("connections that have ended leave their places to others, however many came before", async () => {
+  using door = openDoor();
+  for (let i = 0; i < 2 * MOST_CONNECTIONS; i++) {
+    using http = await RawHttp.open(door.where);
+    await http.write("GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+    assert.equal((await http.answer()).status, 200);
+    await http.closed();
+  }
+});

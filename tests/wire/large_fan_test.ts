@@ -28,9 +28,16 @@ overBoth(
   "I16 a client is answered between the publishes of another that are owed to very many",
   {},
   async (house, provider) => {
-    crowd(house, () => house.time.begin(house.time.monotonic() + PUBLISH_MS));
     using publisher = await house.client({ clientId: "publisher" });
     using other = await house.client({ clientId: "other" });
+    // The question leaves with the first publish that is served, so no turn of the test's is in the race.
+    let answered: Promise<number> | undefined;
+    let owed = 0;
+    crowd(house, () => {
+      owed++;
+      house.time.begin(house.time.monotonic() + PUBLISH_MS);
+      answered ??= other.pingreq().then(() => other.expect("pingresp")).then(() => owed);
+    });
     // One read takes all of them from then on.
     for (let i = 1; i <= 4; i++) {
       await publisher.publish({ topic: "t", payload: "x".repeat(9_000), qos: 1, packetId: i });
@@ -51,9 +58,7 @@ overBoth(
       gate.open();
     }
     await publisher.expectPuback(1);
-    await other.pingreq();
-    await other.expect("pingresp");
-    const served = house.logLength();
+    const served = await answered!;
     assert.ok(served < PUBLISHES, `${served} of ${PUBLISHES} publishes went before the PINGRESP`);
     for (const packetId of numbers.slice(1)) await publisher.expectPuback(packetId);
     assert.equal(house.logLength(), PUBLISHES);
