@@ -1,5 +1,6 @@
 import type { AccessControl, ClientAccess } from "../auth/acl/access.ts";
 import type { Copies, Copying, Origin } from "../broker/publishing/copies.ts";
+import { LiveOrder } from "../broker/publishing/live_order.ts";
 import type { Publisher, PublishRequest } from "../broker/publishing/publish.ts";
 import { type Message, NO_PROPERTIES, utf8Length } from "../storage/record.ts";
 import { levels } from "../topics/filter.ts";
@@ -36,8 +37,8 @@ export interface CrossingSurroundings {
  */
 export class Crossing implements Copying, Elsewhere {
   readonly #topics: Exchange<AmqpQueue>;
-  /** What came over and is not decided, by topic: copies are delivered in the order of publishing. */
-  readonly #underWay = new Map<string, Crossed[]>();
+  /** By topic: what was published first to one is delivered first. */
+  readonly #order = new LiveOrder();
   #logins = new Map<string, ClientAccess>();
 
   /** @param crosses false: only jobs are taken over (`broker.amqp.crossing`) */
@@ -61,35 +62,20 @@ export class Crossing implements Copying, Elsewhere {
     const queues = this.#topics.route(routingKey);
     if (queues.length === 0) return undefined;
     const persistent = message.qos > 0;
-    const crossed = new Crossed(
-      this,
-      topic,
-      new Publication(
-        amqpMessage(routingKey, persistent ? PERSISTENT : TRANSIENT, message.payload),
-        host.provider,
-        () => {},
-      ),
+    const publication = new Publication(
+      amqpMessage(routingKey, persistent ? PERSISTENT : TRANSIENT, message.payload),
+      host.provider,
+      () => {},
     );
-    const { publication } = crossed;
     for (const queue of queues) {
       publication.enter(queue, host.nextSeq(), persistent, host.store);
     }
-    const before = this.#underWay.get(topic);
-    if (before === undefined) this.#underWay.set(topic, [crossed]);
-    else before.push(crossed);
-    return crossed;
+    return new Crossed(publication, this.#order.enter(topic));
   }
 
   #skipFromMqtt(cause: SkipCause): undefined {
     this.host.counters.skippedFromMqtt.add(cause);
     return undefined;
-  }
-
-  /** What was published first to a topic is delivered first. @internal */
-  decided(topic: string): void {
-    const underWay = this.#underWay.get(topic);
-    while (underWay !== undefined && underWay.length > 0 && underWay[0].finish()) underWay.shift();
-    if (underWay?.length === 0) this.#underWay.delete(topic);
   }
 
   // -------------------------------------------------------------------------------- to MQTT
@@ -171,14 +157,11 @@ export class Crossing implements Copying, Elsewhere {
   }
 }
 
-/** One MQTT publish on its way into AMQP queues, in the order of its topic. */
+/** One MQTT publish on its way into AMQP queues. */
 class Crossed implements Copies {
-  #outcome: "accepted" | "refused" | undefined;
-
   constructor(
-    private readonly crossing: Crossing,
-    private readonly topic: string,
-    readonly publication: Publication,
+    private readonly publication: Publication,
+    private readonly inTurn: (work: () => void) => void,
   ) {}
 
   get provider() {
@@ -192,22 +175,12 @@ class Crossed implements Copies {
   }
 
   accepted(): void {
-    this.#outcome = "accepted";
-    this.crossing.decided(this.topic);
+    this.inTurn(() => this.publication.enqueue());
   }
 
   refused(written: boolean): void {
-    this.#outcome = "refused";
     this.publication.refused(written);
-    this.crossing.decided(this.topic);
-  }
-
-  /** Carries out what was decided; false while nothing is. */
-  finish(): boolean {
-    if (this.#outcome === undefined) return false;
-    if (this.#outcome === "accepted") this.publication.enqueue();
-    else this.publication.withdraw();
-    return true;
+    this.inTurn(() => this.publication.withdraw());
   }
 }
 
