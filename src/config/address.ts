@@ -1,6 +1,14 @@
 /** `host:port` of a door: reading it, and telling whether two doors would want one socket. */
 import { isIPv4, isIPv6 } from "node:net";
-import type { Address } from "./configuration.ts";
+
+export interface Address {
+  /** Empty for all interfaces; IPv6 without brackets, with its zone. */
+  readonly host: string;
+  /** 0 to 65535; 0 lets the system choose. */
+  readonly port: number;
+  /** As written in the file, for messages. */
+  readonly text: string;
+}
 
 /** Ports that may be written by name: the ones a door of this broker could want. */
 const SERVICES: ReadonlyMap<string, number> = new Map([

@@ -4,7 +4,11 @@
  * bytes; `undefined` where the file said `none` or where absence means that there is no bound.
  */
 import type { LogLevel } from "../platform/log.ts";
+import type { Address } from "./address.ts";
+import type { Place } from "./finding.ts";
 import type { NamedFiles } from "./named_files.ts";
+
+export type { Address, Place };
 
 export interface Configuration {
   /** The path given on the command line. */
@@ -32,16 +36,6 @@ export interface Configuration {
    * its derived dead-letter channel. The order carries no meaning for routing.
    */
   readonly channels: readonly Channel[];
-}
-
-/**
- * Where something is written: one-based, columns in UTF-16 code units; line 0 is a file of which nothing
- * could be read.
- */
-export interface Place {
-  readonly file: string;
-  readonly line: number;
-  readonly column: number;
 }
 
 // ------------------------------------------------------------------------------------------- doors
@@ -119,15 +113,6 @@ export interface OperationsUnixDoor extends OperationsDoorBase {
   readonly socket: string;
   readonly mode: number;
   readonly proxyProtocol: boolean;
-}
-
-export interface Address {
-  /** Empty for all interfaces; IPv6 without brackets, with its zone. */
-  readonly host: string;
-  /** 0 to 65535; 0 lets the system choose. */
-  readonly port: number;
-  /** As written in the file, for messages. */
-  readonly text: string;
 }
 
 export interface TlsConfiguration {

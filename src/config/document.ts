@@ -17,8 +17,7 @@ import {
   type YAMLMap,
   type YAMLParseError,
 } from "yaml";
-import type { Place } from "./configuration.ts";
-import type { Findings } from "./finding.ts";
+import type { Findings, Place } from "./finding.ts";
 
 /** Largest file that is read; a hundred thousand channels take about half of it. */
 export const LARGEST_FILE_BYTES = 16 * 1024 * 1024;

@@ -1,4 +1,12 @@
-import type { Place } from "./configuration.ts";
+/**
+ * Where something is written: one-based, columns in UTF-16 code units; line 0 is a file of which nothing
+ * could be read.
+ */
+export interface Place {
+  readonly file: string;
+  readonly line: number;
+  readonly column: number;
+}
 
 /** Longest value quoted in a message, in UTF-16 code units: it only has to be recognised. */
 const LONGEST_QUOTE = 120;

@@ -1,7 +1,6 @@
 /** Reads one written text as the table says, or says what is wrong with it and what to write. */
-import { addressFault } from "./address.ts";
-import type { ScalarNode } from "./document.ts";
-import { type Key, type Kind, NONE, type Value } from "./table/key.ts";
+import type { Node, ScalarNode } from "./document.ts";
+import { type Key, type KindOf, NONE, type Value } from "./table/key.ts";
 import { readDuration, readSize, writeDuration, writeSize } from "./units.ts";
 
 export type Reading = { readonly value: Value } | { readonly fault: string };
@@ -10,94 +9,61 @@ export type Reading = { readonly value: Value } | { readonly fault: string };
 const EXAMPLE_MS = 90_000;
 const EXAMPLE_BYTES = 64 * 1024 ** 2;
 
-type KindOf<Of extends Kind["of"]> = Extract<Kind, { of: Of }>;
+export type Written = Pick<ScalarNode, "text" | "quoted">;
 
-/** Reads `node` as a value of `key`. The fault is the end of a sentence: what is wrong; what to write. */
-export function read(key: Key, node: Pick<ScalarNode, "text" | "quoted">): Reading {
-  const { kind, why } = key;
-  const { text, quoted } = node;
-  switch (kind.of) {
-    case "text":
-      return checked(text, kind.fault?.(text));
-    case "word":
-      if (kind.words.includes(text)) return { value: text };
-      return fault(`is not ${kind.noun}`, why, `write ${list(kind.words)}${orLeaveOut(key)}`);
-    case "flag":
-      if (!quoted && (text === "true" || text === "false")) return { value: text === "true" };
-      return fault(
-        quoted && /^(true|false)$/.test(text) ? "is a text in quotes" : "is neither true nor false",
-        why,
-        "write true or false",
-      );
-    case "count":
-      return readCount(kind, text, quoted, why);
-    case "size":
-      return readBytes(kind, text, why);
-    case "duration":
-      return readMs(kind, text, why);
-    case "path":
-      return readPath(kind, text);
-    case "address":
-      return checked(text, addressFault(text));
-    case "filter":
-    case "provider":
-      return checked(text, text === "" ? `is empty; write ${wanted(kind)}` : undefined);
-    case "mode":
-      return readMode(text, quoted);
-    case "words":
-    case "texts":
-    case "block":
-    case "doors":
-    case "named":
-    case "rows":
-      throw new TypeError(`${key.path} holds no single text`);
-  }
+/** Refuses one item of a list, or the one called `name` of a mapping. */
+export type RefuseItem = (item: Node, says: string, name?: string) => void;
+
+export function readWord(kind: KindOf<"word">, { text }: Written, key: Key): Reading {
+  if (kind.words.includes(text)) return { value: text };
+  return fault(`is not ${kind.noun}`, key.why, `write ${list(kind.words)}${orLeaveOut(key)}`);
 }
 
-/** Whether a key of this kind holds one text. */
-export function isScalarKind(kind: Kind): boolean {
-  return !["texts", "words", "block", "doors", "named", "rows"].includes(kind.of);
+export function readFlag({ text, quoted }: Written, { why }: Key): Reading {
+  const isFlag = text === "true" || text === "false";
+  if (isFlag && !quoted) return { value: text === "true" };
+  const says = isFlag ? "is a text in quotes" : "is neither true nor false";
+  return fault(says, why, "write true or false");
 }
 
-/** What to write for a key that holds nothing: `an address as host:port`. */
-export function wanted(kind: Kind): string {
-  switch (kind.of) {
-    case "text":
-      return "a text";
-    case "word":
-      return list(kind.words);
-    case "flag":
-      return "true or false";
-    case "count":
-    case "size":
-    case "duration":
-      return range(kind);
-    case "path":
-      return pathWanted(kind);
-    case "address":
-      return "host:port";
-    case "filter":
-      return "a topic filter";
-    case "provider":
-      return "the name of a provider";
-    case "mode":
-      return 'octal digits in quotes, such as "0660"';
-    case "texts":
-      return "a list of texts";
-    case "words":
-      return `a mapping of names to ${list(kind.words)}`;
-    case "block":
-      return "a mapping of keys";
-    case "doors":
-      return "a mapping of keys, or a list of them";
-    case "named":
-      return `a mapping of ${kind.noun} names`;
-    case "rows":
-      return "a list of mappings";
-  }
+export function readTexts(
+  kind: KindOf<"texts">,
+  node: Node,
+  refuse: RefuseItem,
+): string[] | undefined {
+  if (node.form !== "list") return undefined;
+  return node.items.flatMap((item) => {
+    const says = item.form === "scalar" ? kind.fault?.(item.text) : "is not a text; write one";
+    if (says !== undefined) refuse(item, says);
+    return item.form === "scalar" ? [item.text] : [];
+  });
 }
 
-function readCount(kind: KindOf<"count">, text: string, quoted: boolean, why?: string): Reading {
+/** A mapping of free names to words is kept as `name: word` texts. */
+export function readWords(
+  kind: KindOf<"words">,
+  node: Node,
+  refuse: RefuseItem,
+): string[] | undefined {
+  if (node.form !== "map") return undefined;
+  return node.entries.flatMap(({ key: name, value }) => {
+    if (value.form === "scalar" && kind.words.includes(value.text)) {
+      return [`${name}: ${value.text}`];
+    }
+    refuse(value, `is not ${kind.noun}; write ${list(kind.words)}`, name);
+    return [];
+  });
+}
+
+/** Takes apart what `readWords` made. */
+export function wordPairs(texts: readonly string[]): [name: string, word: string][] {
+  return texts.map((text) => {
+    const colon = text.lastIndexOf(": ");
+    return [text.slice(0, colon), text.slice(colon + 2)];
+  });
+}
+
+export function readCount(kind: KindOf<"count">, { text, quoted }: Written, { why }: Key): Reading {
   if (text === NONE) return orNone(kind.none, kind, why);
   if (!/^\d+$/.test(text)) {
     const says = /^-\d+$/.test(text) ? "is below zero" : "is not a whole number";
@@ -107,7 +73,7 @@ function readCount(kind: KindOf<"count">, text: string, quoted: boolean, why?: s
   return within(Number(text), kind, why);
 }
 
-function readBytes(kind: KindOf<"size">, text: string, why?: string): Reading {
+export function readBytes(kind: KindOf<"size">, { text }: Written, { why }: Key): Reading {
   if (text === NONE) return orNone(kind.none, kind, why);
   const reading = readSize(text);
   if (!("fault" in reading)) return within(reading.bytes, kind, why);
@@ -120,7 +86,7 @@ function readBytes(kind: KindOf<"size">, text: string, why?: string): Reading {
   );
 }
 
-function readMs(kind: KindOf<"duration">, text: string, why?: string): Reading {
+export function readMs(kind: KindOf<"duration">, { text }: Written, { why }: Key): Reading {
   if (text === NONE) return orNone(kind.none, kind, why);
   const reading = readDuration(text);
   const units = kind.subsecond ? "ms, s, m, h or d" : "s, m, h or d";
@@ -189,7 +155,7 @@ function unit(kind: KindOf<"count" | "size" | "duration">, value: number): strin
   return kind.of === "size" ? writeSize(value) : writeDuration(value);
 }
 
-function readPath(kind: KindOf<"path">, text: string): Reading {
+export function readPath(kind: KindOf<"path">, { text }: Written): Reading {
   if (kind.none !== undefined && text === NONE) return { value: NONE };
   if (text.includes("\0")) {
     return fault("holds a NUL character", undefined, `write ${pathWanted(kind)}`);
@@ -199,13 +165,13 @@ function readPath(kind: KindOf<"path">, text: string): Reading {
   return fault("is not an absolute path", undefined, `write ${pathWanted(kind)}`);
 }
 
-function pathWanted(kind: KindOf<"path">): string {
+export function pathWanted(kind: KindOf<"path">): string {
   if (kind.none !== undefined) return `a path that begins with /, or none`;
   if (kind.abstract) return "a path that begins with /, or @name for a socket without a file";
   return "a path that begins with /";
 }
 
-function readMode(text: string, quoted: boolean): Reading {
+export function readMode({ text, quoted }: Written): Reading {
   if (/^0?[0-7]{3}$/.test(text) && quoted) return { value: text };
   return fault(
     quoted ? "is not a socket's permissions" : "stands without quotes, where it could be a decimal",
@@ -214,7 +180,7 @@ function readMode(text: string, quoted: boolean): Reading {
   );
 }
 
-function checked(text: string, faultOf: string | undefined): Reading {
+export function checked(text: string, faultOf: string | undefined): Reading {
   if (faultOf !== undefined) return { fault: faultOf };
   return text === "" ? { fault: "is empty; write a text" } : { value: text };
 }

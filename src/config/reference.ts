@@ -1,7 +1,8 @@
 /** The reference of all keys as Markdown, from the schema table alone. */
-import { list, range } from "./reading.ts";
+import { treatmentOf } from "./kinds.ts";
+import { list } from "./reading.ts";
 import { NOT_BUILT } from "./table/built.ts";
-import type { Key, Kind } from "./table/key.ts";
+import type { Key } from "./table/key.ts";
 import { SCHEMA } from "./table/schema.ts";
 
 const SECTIONS: readonly (readonly [heading: string, prefix: string])[] = [
@@ -64,51 +65,14 @@ function row(key: Key): string {
   const meaning = [key.doc];
   if (key.only !== undefined) meaning.push(`Only with type ${list(key.only)}.`);
   if (isNotBuilt(key.path)) meaning.push("**Not built yet.**");
-  const cells = [`\`${key.path}\``, takes(key.kind), defaultOf(key), meaning.join(" ")];
+  const takes = treatmentOf(key.kind).takes(key.kind);
+  const cells = [`\`${key.path}\``, takes, defaultOf(key), meaning.join(" ")];
   return `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |\n`;
 }
 
 /** Whether the key, or a key above it, waits for its room. */
 export function isNotBuilt(path: string): boolean {
   return NOT_BUILT.some((above) => path === above || path.startsWith(`${above}.`));
-}
-
-function takes(kind: Kind): string {
-  switch (kind.of) {
-    case "text":
-      return "text";
-    case "word":
-      return kind.words.map((word) => `\`${word}\``).join(", ");
-    case "flag":
-      return "`true`, `false`";
-    case "count":
-    case "size":
-    case "duration":
-      return range(kind) + (kind.of === "duration" && kind.subsecond ? "; `ms` allowed" : "");
-    case "path":
-      if (kind.none !== undefined) return `path, or none for: ${kind.none}`;
-      return kind.abstract ? "path, or `@name`" : "path";
-    case "address":
-      return "`host:port`";
-    case "filter":
-      return "topic filter";
-    case "provider":
-      return "name of a provider";
-    case "mode":
-      return "octal digits in quotes";
-    case "texts":
-      return "list of texts";
-    case "words":
-      return `mapping of names to ${list(kind.words)}`;
-    case "block":
-      return "keys below";
-    case "doors":
-      return "one mapping, or a list of named ones";
-    case "named":
-      return `mapping of ${kind.noun} names${kind.include ? ", or a list with `!include`" : ""}`;
-    case "rows":
-      return "list of mappings";
-  }
 }
 
 function defaultOf(key: Key): string {

@@ -2,7 +2,7 @@
  * A configuration after reading, before anything is compared with anything else: each key of the table
  * that was written, or that the table fills in, with its value and its place.
  */
-import type { Place } from "./configuration.ts";
+import type { Place } from "./finding.ts";
 import { type Key, NONE, type Value } from "./table/key.ts";
 
 export interface Setting {
@@ -62,11 +62,11 @@ export class Block {
     return typeof value === "number" ? value : undefined;
   }
 
-  /** A text; undefined for `none` of a path too. */
+  /** A text; undefined for `none` too where the key gives that word a meaning. */
   text(key: string): string | undefined {
     const setting = this.settings.get(key);
     if (typeof setting?.value !== "string") return undefined;
-    return setting.value === NONE && setting.key.kind.of !== "word" ? undefined : setting.value;
+    return setting.value === NONE && "none" in setting.key.kind ? undefined : setting.value;
   }
 
   flag(key: string): boolean | undefined {

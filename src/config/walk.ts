@@ -1,14 +1,14 @@
 /** Reads a document against the schema table: every key known, in its place, of its kind. */
 import { readNamedFile } from "../platform/files.ts";
 import { errorText } from "../platform/log.ts";
-import type { Place } from "./configuration.ts";
 import type { Entry, MapNode, Node, ScalarNode } from "./document.ts";
 import { readDocument } from "./document.ts";
-import { at, type Findings } from "./finding.ts";
-import { isScalarKind, list, read, wanted } from "./reading.ts";
+import { at, type Findings, type Place } from "./finding.ts";
+import { isScalarKind, read, treatmentOf, wanted } from "./kinds.ts";
+import { list } from "./reading.ts";
 import { Block, Settings } from "./settings.ts";
 import { NOT_BUILT } from "./table/built.ts";
-import type { Key, Kind, Value } from "./table/key.ts";
+import type { Key, Kind, KindOf, Value } from "./table/key.ts";
 import { REFUSED_KEYS } from "./table/refused.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "./table/schema.ts";
 import { meantKey, unknownKey } from "./unknown.ts";
@@ -160,14 +160,8 @@ class Walker {
       case "named":
         block.lists.set(entry.key, this.#named(kind, node, path, schema, entry.place));
         return;
-      case "texts":
-        this.#texts(block, entry, key, kind, path);
-        return;
-      case "words":
-        this.#words(block, entry, key, kind, path);
-        return;
       default:
-        throw new TypeError(`${key.path} is not a collection`);
+        this.#items(block, entry, key, path);
     }
   }
 
@@ -234,7 +228,7 @@ class Walker {
 
   /** A mapping of names, or where the table allows it a list of mappings and `!include`. */
   #named(
-    kind: Extract<Kind, { of: "named" }>,
+    kind: KindOf<"named">,
     node: Node,
     path: string,
     schema: SchemaNode,
@@ -281,7 +275,7 @@ class Walker {
   }
 
   #namedThing(
-    kind: Extract<Kind, { of: "named" }>,
+    kind: KindOf<"named">,
     entry: Entry,
     path: string,
     schema: SchemaNode,
@@ -341,60 +335,18 @@ class Walker {
     this.findings.add(node.place, path, says, `!include ${node.text}`);
   }
 
-  #texts(
-    block: Block,
-    entry: Entry,
-    key: Key,
-    kind: Extract<Kind, { of: "texts" }>,
-    path: string,
-  ): void {
-    const node = entry.value;
-    if (node.form !== "list") {
-      block.refuse(entry.key);
+  #items(block: Block, { key: name, value: node }: Entry, key: Key, path: string): void {
+    const texts = treatmentOf(key.kind).readItems?.(key.kind, node, (item, says, of) => {
+      block.refuse(name);
+      const text = item.form === "scalar" ? item.text : undefined;
+      this.findings.add(item.place, of === undefined ? path : `${path}.${of}`, says, text);
+    });
+    if (texts === undefined) {
+      block.refuse(name);
       this.#wrongForm(key, node, path);
-      return;
+    } else if (!block.refused(name)) {
+      this.#set(block, name, key, path, node.place, texts.join(", "), texts, true);
     }
-    const texts: string[] = [];
-    for (const item of node.items) {
-      const fault = item.form === "scalar" ? kind.fault?.(item.text) : "is not a text; write one";
-      if (item.form === "scalar" && fault === undefined) texts.push(item.text);
-      else {
-        block.refuse(entry.key);
-        const text = item.form === "scalar" ? item.text : undefined;
-        this.findings.add(item.place, path, fault!, text);
-      }
-    }
-    if (block.refused(entry.key)) return;
-    this.#set(block, entry.key, key, path, node.place, texts.join(", "), texts, true);
-  }
-
-  /** A mapping of free names to words, kept as `name: word` texts. */
-  #words(
-    block: Block,
-    entry: Entry,
-    key: Key,
-    kind: Extract<Kind, { of: "words" }>,
-    path: string,
-  ): void {
-    const node = entry.value;
-    if (node.form !== "map") {
-      block.refuse(entry.key);
-      this.#wrongForm(key, node, path);
-      return;
-    }
-    const texts: string[] = [];
-    for (const { key: name, value } of node.entries) {
-      if (value.form === "scalar" && kind.words.includes(value.text)) {
-        texts.push(`${name}: ${value.text}`);
-        continue;
-      }
-      block.refuse(entry.key);
-      const text = value.form === "scalar" ? value.text : undefined;
-      const says = `is not ${kind.noun}; write ${list(kind.words)}`;
-      this.findings.add(value.place, `${path}.${name}`, says, text);
-    }
-    if (block.refused(entry.key)) return;
-    this.#set(block, entry.key, key, path, node.place, texts.join(", "), texts, true);
   }
 
   /** A key that is not written: a finding if it must be, else what the table fills in. */

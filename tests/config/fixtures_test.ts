@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { loadCredentials } from "../../src/auth/credentials.ts";
 import { Findings } from "../../src/config/finding.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
-import { isScalarKind } from "../../src/config/reading.ts";
+import { isScalarKind } from "../../src/config/kinds.ts";
 import type { Block, Setting } from "../../src/config/settings.ts";
 import { SCHEMA } from "../../src/config/table/schema.ts";
 import { cheapHash } from "../auth/support.ts";

@@ -1,6 +1,6 @@
 /** Every row of the schema table, tried: default, lowest, highest, just outside, wrong type. */
 import assert from "node:assert/strict";
-import { isScalarKind } from "../../src/config/reading.ts";
+import { isScalarKind } from "../../src/config/kinds.ts";
 import { isNotBuilt } from "../../src/config/reference.ts";
 import { NOT_BUILT } from "../../src/config/table/built.ts";
 import { type Key, NONE } from "../../src/config/table/key.ts";

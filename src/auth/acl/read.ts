@@ -2,7 +2,7 @@
 import type { Configuration } from "../../config/configuration.ts";
 import { type Entry, type Node, readDocument } from "../../config/document.ts";
 import { at, type Findings, quoted } from "../../config/finding.ts";
-import { read as readValue } from "../../config/reading.ts";
+import { read as readValue } from "../../config/kinds.ts";
 import type { Key } from "../../config/table/key.ts";
 import { count, size } from "../../config/table/kinds.ts";
 import { hasControlCharacter } from "../password_lines.ts";

@@ -68,6 +68,8 @@ export type Kind =
     readonly short?: (item: string) => readonly (readonly [key: string, text: string])[];
   };
 
+export type KindOf<Of extends Kind["of"]> = Extract<Kind, { of: Of }>;
+
 /** How a default is found that is not one fixed text. */
 export interface Derived {
   /** For the reference: `the smaller of 100KiB and limits.max_message_size`. */

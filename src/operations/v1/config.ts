@@ -1,5 +1,6 @@
 /** `config`: the configuration as it was resolved at the start, without what any file holds. */
-import type { Block, Setting, Settings } from "../../config/settings.ts";
+import { asJson } from "../../config/kinds.ts";
+import type { Block, Settings } from "../../config/settings.ts";
 import { DEFAULT_MQTT_ADDRESS } from "../../config/table/doors.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "../../config/table/schema.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../http/message.ts";
@@ -64,7 +65,7 @@ function blockTree(block: Block, schema: SchemaNode): Tree {
   for (const [name, child] of schema.children) {
     const setting = block.settings.get(name);
     const under = block.blocks.get(name);
-    if (setting !== undefined) entries.push([name, settingTree(setting)]);
+    if (setting !== undefined) entries.push([name, asJson(setting)]);
     else if (under !== undefined) entries.push([name, blockTree(under, child)]);
     else if (block.lists.has(name)) entries.push([name, listTree(block.list(name), child)]);
   }
@@ -85,24 +86,4 @@ function listTree(items: readonly Block[], schema: SchemaNode): unknown {
     return blockTree(items[0], schema);
   }
   return items.map((item) => blockTree(item, schema));
-}
-
-/** Counts and flags as JSON has them; durations and sizes as they are written. */
-function settingTree({ key, text, value }: Setting): unknown {
-  switch (key.kind.of) {
-    case "flag":
-    case "texts":
-      return value;
-    case "count":
-      return typeof value === "number" ? value : text;
-    case "words": {
-      const pairs = (value as readonly string[]).map((pair) => {
-        const colon = pair.lastIndexOf(": ");
-        return [pair.slice(0, colon), pair.slice(colon + 2)];
-      });
-      return Object.fromEntries(pairs);
-    }
-    default:
-      return text;
-  }
 }

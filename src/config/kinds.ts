@@ -1,0 +1,158 @@
+/**
+ * The kinds of values that a key can take. Each entry says how its kind is read and refused, described and
+ * written, so a new kind is one member of `Kind` and one entry here.
+ */
+import { addressFault } from "./address.ts";
+import type { Node } from "./document.ts";
+import {
+  checked,
+  list,
+  pathWanted,
+  range,
+  readBytes,
+  readCount,
+  readFlag,
+  type Reading,
+  readMode,
+  readMs,
+  readPath,
+  readTexts,
+  readWord,
+  readWords,
+  type RefuseItem,
+  wordPairs,
+  type Written,
+} from "./reading.ts";
+import type { Setting } from "./settings.ts";
+import type { Key, Kind, KindOf } from "./table/key.ts";
+import { headed, quote, yamlKey, yamlText } from "./yaml_text.ts";
+
+/** A kind with neither `read` nor `readItems` holds further keys, which `walk.ts` descends into. */
+interface Treatment<K extends Kind> {
+  /** What a refusal tells the operator to write. */
+  wanted(kind: K): string;
+  /** What the reference says that the key takes. */
+  takes(kind: K): string;
+  /** Reads a kind that is one text. */
+  read?(kind: K, written: Written, key: Key): Reading;
+  /** Reads a kind that is several texts; undefined when `node` has another form. */
+  readItems?(kind: K, node: Node, refuse: RefuseItem): string[] | undefined;
+  /** The lines of `--check-config --output`. Without it the text is quoted where YAML needs that. */
+  yaml?(name: string, setting: Setting): string[];
+  /** The value in the operations API. Without it, the text as it was written. */
+  json?(setting: Setting): unknown;
+}
+
+const KINDS: { readonly [Of in Kind["of"]]: Treatment<KindOf<Of>> } = {
+  text: {
+    wanted: () => "a text",
+    takes: () => "text",
+    read: (kind, { text }) => checked(text, kind.fault?.(text)),
+  },
+  word: {
+    wanted: (kind) => list(kind.words),
+    takes: (kind) => kind.words.map((word) => `\`${word}\``).join(", "),
+    read: readWord,
+  },
+  flag: {
+    wanted: () => "true or false",
+    takes: () => "`true`, `false`",
+    read: (_, written, key) => readFlag(written, key),
+    json: ({ value }) => value,
+  },
+  count: { wanted: range, takes: range, read: readCount, json: ({ value }) => value },
+  size: { wanted: range, takes: range, read: readBytes },
+  duration: {
+    wanted: range,
+    takes: (kind) => range(kind) + (kind.subsecond ? "; `ms` allowed" : ""),
+    read: readMs,
+  },
+  path: {
+    wanted: pathWanted,
+    takes(kind) {
+      if (kind.none !== undefined) return `path, or none for: ${kind.none}`;
+      return kind.abstract ? "path, or `@name`" : "path";
+    },
+    read: readPath,
+  },
+  address: {
+    wanted: () => "host:port",
+    takes: () => "`host:port`",
+    read: (_, { text }) => checked(text, addressFault(text)),
+  },
+  filter: { wanted: () => "a topic filter", takes: () => "topic filter", read: notEmpty },
+  provider: {
+    wanted: () => "the name of a provider",
+    takes: () => "name of a provider",
+    read: notEmpty,
+  },
+  mode: {
+    wanted: () => 'octal digits in quotes, such as "0660"',
+    takes: () => "octal digits in quotes",
+    read: (_, written) => readMode(written),
+    yaml: (name, { text }) => [`${name}: ${quote(text)}`],
+  },
+  texts: {
+    wanted: () => "a list of texts",
+    takes: () => "list of texts",
+    readItems: readTexts,
+    yaml: (name, setting) => [`${name}: [${items(setting).map(yamlText).join(", ")}]`],
+    json: items,
+  },
+  words: {
+    wanted: (kind) => `a mapping of names to ${list(kind.words)}`,
+    takes: (kind) => `mapping of names to ${list(kind.words)}`,
+    readItems: readWords,
+    yaml: (name, setting) =>
+      headed(`${name}:`, wordPairs(items(setting)).map(([of, word]) => `${yamlKey(of)}: ${word}`)),
+    json: (setting) => Object.fromEntries(wordPairs(items(setting))),
+  },
+  block: { wanted: () => "a mapping of keys", takes: () => "keys below" },
+  doors: {
+    wanted: () => "a mapping of keys, or a list of them",
+    takes: () => "one mapping, or a list of named ones",
+  },
+  named: {
+    wanted: (kind) => `a mapping of ${kind.noun} names`,
+    takes: (kind) =>
+      `mapping of ${kind.noun} names${kind.include ? ", or a list with `!include`" : ""}`,
+  },
+  rows: { wanted: () => "a list of mappings", takes: () => "list of mappings" },
+};
+
+function notEmpty(kind: Kind, { text }: Written): Reading {
+  return text === "" ? { fault: `is empty; write ${wanted(kind)}` } : { value: text };
+}
+
+function items({ value }: Setting): readonly string[] {
+  return Array.isArray(value) ? value : [];
+}
+
+export function treatmentOf(kind: Kind): Treatment<Kind> {
+  return KINDS[kind.of];
+}
+
+/** Whether a key of this kind holds one text. */
+export function isScalarKind(kind: Kind): boolean {
+  return treatmentOf(kind).read !== undefined;
+}
+
+/** Reads one text as a value of `key`. A fault ends a sentence: what is wrong; what to write. */
+export function read(key: Key, written: Written): Reading {
+  const reading = treatmentOf(key.kind).read?.(key.kind, written, key);
+  if (reading === undefined) throw new TypeError(`${key.path} holds no single text`);
+  return reading;
+}
+
+export function wanted(kind: Kind): string {
+  return treatmentOf(kind).wanted(kind);
+}
+
+export function asYaml(name: string, setting: Setting): string[] {
+  return treatmentOf(setting.key.kind).yaml?.(name, setting) ??
+    [`${name}: ${yamlText(setting.text)}`];
+}
+
+export function asJson(setting: Setting): unknown {
+  return treatmentOf(setting.key.kind).json?.(setting) ?? setting.text;
+}
