@@ -9,11 +9,9 @@ import type { Departure } from "../broker/lifecycle/sessions.ts";
 import { errorText } from "../platform/log.ts";
 import { Answers } from "./answers.ts";
 import { acceptance, type Granted, keepAliveSeconds } from "./connack.ts";
-import { Decoder } from "./codec/decoder.ts";
 import type { MalformedPacket } from "./codec/fault.ts";
 import { admitConnect, type ConnectRules, identified } from "./connect.ts";
 import type { ByteLink } from "../doors/byte_link.ts";
-import { InputBuffer } from "./input_buffer.ts";
 import { KeepAlive } from "./keep_alive.ts";
 import { OutputQueue } from "./output_queue.ts";
 import {
@@ -23,6 +21,7 @@ import {
   PacketType,
 } from "./packet.ts";
 import { Pacing } from "./pacing.ts";
+import { type PacketTaker, readPackets } from "./reading.ts";
 import { type Requester, Requests } from "./requests.ts";
 import { returnCode } from "./return_codes.ts";
 
@@ -68,15 +67,6 @@ const NOT_ENDED: Ending = {
 /** What the last packet of a connection may take where `limits.write_timeout` is none. */
 const LAST_WRITE_MS = 5_000;
 
-/** How long the packets of one read are handled before other connections have their turn. */
-const TURN_MS = 10;
-
-/**
- * What may wait unread beside one message of the largest size. More than deliveries reach by themselves,
- * which pause at half of it (broker/session/session.ts): only answers that the client asks for and never reads do.
- */
-const MOST_ANSWER_BYTES = 512 * 1024;
-
 type State = "opening" | "connected" | "closing" | "closed";
 
 /**
@@ -84,22 +74,17 @@ type State = "opening" | "connected" | "closing" | "closed";
  * are being stored; what must keep its place behind them (SUBSCRIBE, UNSUBSCRIBE, control topics,
  * DISCONNECT) waits until they are answered.
  */
-export class MqttConnection implements Requester {
+export class MqttConnection implements Requester, PacketTaker {
   readonly listener: string;
   readonly address: string;
   level: 4 | 5 = 5;
   #state: State = "opening";
   #session: Session | undefined;
   readonly #broker: Broker;
-  readonly #decoder: Decoder;
-  readonly #output: OutputQueue;
+  readonly output: OutputQueue;
   readonly #answers: Answers;
-  readonly #keepAlive: KeepAlive;
-  readonly #pacing: Pacing;
-  /** Bytes that the peer leaves unread above which it is read no further. */
-  readonly #mostUnread: number;
-  /** A packet was decoded since the last read. */
-  #packetSeen = false;
+  readonly keepAlive: KeepAlive;
+  readonly pacing: Pacing;
   /** Of a client that is connected. */
   #requests: Requests | undefined;
   #departure: Departure = { kind: "lost" };
@@ -120,13 +105,8 @@ export class MqttConnection implements Requester {
     this.#broker = broker;
     this.listener = context.listener;
     this.address = arrival.address;
-    this.#keepAlive = new KeepAlive(clock, timers, () => this.end(SILENT));
-    this.#mostUnread = limits.maxMessageSize + MOST_ANSWER_BYTES;
-    this.#decoder = new Decoder({
-      maximumPacketSize: limits.maxMessageSize,
-      maximumConnectSize: limits.maxConnectSize,
-    });
-    this.#output = new OutputQueue(
+    this.keepAlive = new KeepAlive(clock, timers, () => this.end(SILENT));
+    this.output = new OutputQueue(
       link,
       broker.context.counters,
       clock,
@@ -136,50 +116,19 @@ export class MqttConnection implements Requester {
       (timedOut) => this.#writeFailed(timedOut),
     );
     this.#answers = new Answers((kind, packetId, refusal) => {
-      this.#pacing.answered();
+      this.pacing.answered();
       this.#requests?.answer(kind, packetId, refusal);
     });
-    this.#pacing = new Pacing(this.#answers, this.#keepAlive);
+    this.pacing = new Pacing(this.#answers, this.keepAlive);
   }
 
   // -------------------------------------------------------------------------------------- reading
 
   /** Serves the connection until it ends. Never rejects. */
   async run(): Promise<void> {
-    const input = new InputBuffer();
-    const onPacket = (packet: InboundPacket) => this.#onPacket(packet);
     try {
-      while (this.#reading) {
-        const space = input.space();
-        const count = await this.link.read(space);
-        if (count === null || !this.#reading) break;
-        this.#broker.context.counters.bytesReceived += count;
-        const { clock } = this.#broker.context;
-        const readAt = clock.monotonic();
-        let turn = readAt;
-        this.#packetSeen = false;
-        let fault = this.#decoder.decode(space.subarray(0, count), onPacket);
-        while (fault === undefined && this.#reading) {
-          if (this.#pacing.mustWait) await this.#pacing.untilReady();
-          // What is answered at once would otherwise go on for as long as packets are in hand.
-          if (clock.monotonic() - turn >= TURN_MS) {
-            await new Promise((resolve) => setTimeout(resolve, 0));
-            turn = clock.monotonic();
-          }
-          if (!this.#decoder.paused) break;
-          fault = this.#decoder.resume(onPacket);
-        }
-        if (this.#packetSeen) this.#keepAlive.packet(readAt);
-        if (fault !== undefined) {
-          await this.#fault(fault);
-          break;
-        }
-        input.used(count, this.#decoder.holdsInput);
-        if (this.#output.buffered > this.#mostUnread) {
-          this.#pacing.busy = this.#untilTaken();
-          await this.#pacing.untilReady();
-        }
-      }
+      const fault = await readPackets(this.link, this, this.#broker.context);
+      if (fault !== undefined) await this.#fault(fault);
     } catch (error) {
       // A handler that throws costs its own client, nothing else.
       this.#broker.context.log.error("a connection ended on an internal error", {
@@ -192,25 +141,19 @@ export class MqttConnection implements Requester {
     await this.#finish();
   }
 
-  /** Resolves when the peer has taken so much that what it sends may be answered again. */
-  async #untilTaken(): Promise<void> {
-    while (this.#reading && this.#output.buffered > this.#mostUnread) await this.#output.taken();
-  }
-
   /** Connected, and answers are sent. */
   get open(): boolean {
     return this.#state === "connected";
   }
 
-  get #reading(): boolean {
+  get reading(): boolean {
     return this.#state === "opening" || this.#state === "connected";
   }
 
-  #onPacket(packet: InboundPacket): boolean {
-    if (!this.#reading) return false;
-    this.#packetSeen = true;
+  take(packet: InboundPacket): boolean {
+    if (!this.reading) return false;
     if (this.#state === "opening") {
-      this.#pacing.busy = this.#connect(packet as ConnectPacket);
+      this.pacing.busy = this.#connect(packet as ConnectPacket);
       return false;
     }
     switch (packet.type) {
@@ -228,17 +171,17 @@ export class MqttConnection implements Requester {
       case PacketType.Pubrel:
         return this.#requests!.release(packet);
       case PacketType.Pingreq:
-        this.#output.packets.pingresp();
-        this.#output.schedule();
+        this.output.packets.pingresp();
+        this.output.schedule();
         return true;
       case PacketType.Subscribe:
-        this.#pacing.busy = this.#requests!.subscribe(packet);
+        this.pacing.busy = this.#requests!.subscribe(packet);
         return false;
       case PacketType.Unsubscribe:
-        this.#pacing.busy = this.#requests!.unsubscribe(packet);
+        this.pacing.busy = this.#requests!.unsubscribe(packet);
         return false;
       case PacketType.Disconnect:
-        this.#pacing.busy = this.#disconnect(packet);
+        this.pacing.busy = this.#disconnect(packet);
         return false;
       case PacketType.Auth:
         this.end({ code: Reason.ProtocolError, reason: "AUTH without an Authentication Method" });
@@ -254,7 +197,7 @@ export class MqttConnection implements Requester {
   async #connect(packet: ConnectPacket): Promise<void> {
     this.arrival.opened();
     this.level = packet.level === 5 ? 5 : 4;
-    const { packets } = this.#output;
+    const { packets } = this.output;
     packets.level = this.level;
     packets.problemInformation = packet.requestProblemInformation !== 0;
     if (packet.maximumPacketSize !== undefined) {
@@ -264,7 +207,7 @@ export class MqttConnection implements Requester {
     if ("code" in admitted) return await this.#refuse(packet.clientId, packet.userName, admitted);
     const { assignedClientId } = admitted;
     const user = await this.#identify(packet);
-    if (!this.#reading) return;
+    if (!this.reading) return;
     if (typeof user !== "string") {
       return await this.#refuse(packet.clientId, packet.userName, user);
     }
@@ -278,22 +221,22 @@ export class MqttConnection implements Requester {
       this.#accept(packet, claim, assignedClientId, rules);
       return this.end(TAKEN_OVER);
     }
-    if (!this.#reading) return claim.abandon();
+    if (!this.reading) return claim.abandon();
     this.#accept(packet, claim, assignedClientId, rules);
-    await this.#output.flushed();
-    if (this.#output.failed || !this.#reading) return claim.abandon();
+    await this.output.flushed();
+    if (this.output.failed || !this.reading) return claim.abandon();
     this.#session = claim.session;
     this.#requests = new Requests(
       this.#broker,
       claim.session,
       this,
-      this.#output,
+      this.output,
       this.#answers,
-      this.#pacing,
+      this.pacing,
     );
     this.#state = "connected";
     const keepAlive = keepAliveSeconds(packet, this.#broker.context.limits);
-    this.#keepAlive.start(keepAlive);
+    this.keepAlive.start(keepAlive);
     const { listener, address } = this;
     const { cleanStart } = packet;
     claim.session.lastConnection = { listener, address, keepAlive, cleanStart };
@@ -314,7 +257,7 @@ export class MqttConnection implements Requester {
   /** The user, or why there is none to serve. */
   async #identify({ userName, password }: ConnectPacket): Promise<string | Refusal> {
     const claimed = { proved: this.arrival.proved, user: userName, password };
-    const identity = await this.context.identify(claimed, () => !this.#reading);
+    const identity = await this.context.identify(claimed, () => !this.reading);
     if ("user" in identity) return identity.user;
     const { refused, cause } = identity;
     if (refused === "bad credentials") return { ...BAD_CREDENTIALS, cause };
@@ -328,7 +271,7 @@ export class MqttConnection implements Requester {
     rules: ClientRules | undefined,
   ): void {
     const { limits } = this.#broker.context;
-    this.#output.packets.connack(acceptance(packet, granted, assignedClientId, limits, rules));
+    this.output.packets.connack(acceptance(packet, granted, assignedClientId, limits, rules));
   }
 
   async #refuse(clientId: string, user: string | undefined, refusal: Refusal): Promise<void> {
@@ -342,14 +285,14 @@ export class MqttConnection implements Requester {
       code: refusal.code,
       reason: refusal.cause ?? refusal.reason,
     });
-    this.#output.packets.connack({
+    this.output.packets.connack({
       sessionPresent: false,
       reasonCode: this.level === 5 ? refusal.code : returnCode(refusal.code),
       reasonString: refusal.reason,
     });
     this.#state = "closing";
     // The reader may come to its end before this does.
-    this.#goodbye = this.#output.flushed();
+    this.#goodbye = this.output.flushed();
     await this.#goodbye;
   }
 
@@ -357,8 +300,8 @@ export class MqttConnection implements Requester {
 
   async #disconnect(packet: DisconnectPacket): Promise<void> {
     this.arrival.ending();
-    await this.#pacing.allAnswered();
-    if (!this.#reading) return;
+    await this.pacing.allAnswered();
+    if (!this.reading) return;
     const session = this.#session!;
     if (packet.sessionExpiry !== undefined && packet.sessionExpiry > 0 && !session.durable) {
       return this.end({
@@ -372,7 +315,7 @@ export class MqttConnection implements Requester {
       expiry: packet.sessionExpiry,
       will: packet.reasonCode !== Reason.Success,
     };
-    await this.#output.flushed();
+    await this.output.flushed();
     this.#state = "closing";
   }
 
@@ -387,7 +330,7 @@ export class MqttConnection implements Requester {
       reason: fault.reason,
     });
     const { answer } = fault;
-    const { packets } = this.#output;
+    const { packets } = this.output;
     this.#state = "closing";
     if (answer?.packet === "connack") {
       packets.level = answer.level;
@@ -399,7 +342,7 @@ export class MqttConnection implements Requester {
     } else if (answer?.packet === "disconnect") {
       packets.disconnect(answer.code, { reasonString: fault.reason });
     }
-    await this.#output.flushed();
+    await this.output.flushed();
   }
 
   #writeFailed(timedOut: boolean): void {
@@ -422,9 +365,9 @@ export class MqttConnection implements Requester {
     if (this.#state === "closed") return;
     this.#state = "closing";
     this.arrival.ending();
-    this.#output.stop();
+    this.output.stop();
     this.link.close();
-    this.#pacing.end();
+    this.pacing.end();
   }
 
   /** The session hears once that its connection is gone; resolves when that is stored. */
@@ -442,7 +385,7 @@ export class MqttConnection implements Requester {
   async #finish(): Promise<void> {
     this.#state = "closed";
     this.arrival.ending();
-    this.#keepAlive.stop();
+    this.keepAlive.stop();
     const session = this.#session;
     if (session !== undefined) {
       try {
@@ -457,7 +400,7 @@ export class MqttConnection implements Requester {
       });
     }
     await this.#goodbye;
-    this.#output.stop();
+    this.output.stop();
     this.link.close();
     this.#closed();
   }
@@ -466,25 +409,25 @@ export class MqttConnection implements Requester {
 
   /** Nothing is sent on a connection that closes: what is at QoS 0 would count as delivered. */
   get buffered(): number {
-    return this.#state === "connected" ? this.#output.buffered : Infinity;
+    return this.#state === "connected" ? this.output.buffered : Infinity;
   }
 
   deliver(delivery: Delivery, packetId: number, dup: boolean): boolean {
     if (this.#state !== "connected") return true;
-    if (!this.#output.packets.publish(delivery, packetId, dup)) return false;
-    this.#output.schedule();
+    if (!this.output.packets.publish(delivery, packetId, dup)) return false;
+    this.output.schedule();
     return true;
   }
 
   takes(delivery: Delivery): boolean {
-    const { packets } = this.#output;
+    const { packets } = this.output;
     return packets.publishSize(delivery) <= packets.maximumPacketSize;
   }
 
   release(packetId: number, code: ReasonCode = Reason.Success): void {
     if (this.#state !== "connected") return;
-    this.#output.packets.pubrel(packetId, code);
-    this.#output.schedule();
+    this.output.packets.pubrel(packetId, code);
+    this.output.schedule();
   }
 
   /** A publish that ended the connection has its own name among publishes, and its code's here. */
@@ -494,7 +437,7 @@ export class MqttConnection implements Requester {
   }
 
   end(ending: Ending): void {
-    if (!this.#reading) return;
+    if (!this.reading) return;
     this.#countEnding(ending);
     this.#state = "closing";
     this.arrival.ending();
@@ -504,13 +447,13 @@ export class MqttConnection implements Requester {
       code: ending.code,
       reason: ending.reason,
     });
-    this.#output.packets.disconnect(ending.code, { reasonString: ending.reason });
-    this.#pacing.end();
+    this.output.packets.disconnect(ending.code, { reasonString: ending.reason });
+    this.pacing.end();
     if (this.#session !== undefined) {
       const session = this.#session;
       this.#depart(session).catch((error) => this.#departureFailed(session, error));
     }
-    this.#goodbye = this.#output.flushed().then(() => this.link.close());
+    this.#goodbye = this.output.flushed().then(() => this.link.close());
     // Without a write deadline a peer that reads nothing would keep the connection for ever.
     const { limits, timers } = this.#broker.context;
     if (limits.writeTimeoutMs !== undefined) return;
