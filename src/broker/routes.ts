@@ -1,5 +1,5 @@
 import { TopicHolders } from "../topics/holder.ts";
-import { levels, topicFault } from "../topics/filter.ts";
+import { isSystem, levels, topicFault } from "../topics/filter.ts";
 import { utf8Length } from "../storage/record.ts";
 import type { Limits } from "../config/configuration.ts";
 import type { AppendChannel } from "./channels/append.ts";
@@ -37,6 +37,15 @@ const CACHED_TOPICS = 8_192;
 
 const RESERVED = "$saguin/";
 const NOT_DEFINED = "this is not a topic saguin defines";
+
+/**
+ * The answer to a publish under `$SYS`. Bridges write their state there unasked and nobody can read it,
+ * so it ends no connection and is counted as nobody's fault.
+ */
+export const DROPPED: Refusal = {
+  code: Reason.NotAuthorized,
+  reason: "what is published under $SYS is dropped",
+};
 
 /** Resolves topics to channels, broadcast, or a refusal that depends on the topic alone. */
 export class Routes {
@@ -109,6 +118,7 @@ export class Routes {
 
   /** What is wrong with `topic` as the destination of any publish, a Will included. */
   topicRefusal(topic: string): Refusal | undefined {
+    if (isSystem(topic)) return DROPPED;
     if (utf8Length(topic) > this.limits.maxTopicLength) {
       return {
         code: Reason.TopicNameInvalid,
@@ -125,9 +135,6 @@ export class Routes {
     }
     if (topic.startsWith("$share/")) {
       return { code: Reason.TopicNameInvalid, reason: "a topic cannot begin with $share/" };
-    }
-    if (topic === "$SYS" || topic.startsWith("$SYS/")) {
-      return { code: Reason.NotAuthorized, reason: "nothing is published under $SYS" };
     }
     const fault = topicFault(topic);
     return fault === undefined ? undefined : { code: Reason.TopicNameInvalid, reason: fault };

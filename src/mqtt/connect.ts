@@ -3,6 +3,7 @@ import { Reason, type Refusal } from "../broker/reason.ts";
 import type { ConnectRequest } from "../broker/lifecycle/sessions.ts";
 import type { StoredWill } from "../storage/contract.ts";
 import { NO_HEADERS, NO_PROPERTIES, utf8Length } from "../storage/record.ts";
+import { isSystem } from "../topics/filter.ts";
 import type { ConnectPacket, WillPacket } from "./packet.ts";
 
 /** Session Expiry Interval "never" (3.1.2.11.2); the broker caps it. */
@@ -64,6 +65,7 @@ export function admitConnect(
   const assignedClientId = packet.clientId === ""
     ? "auto-" + rules.token(ASSIGNED_ID_BYTES)
     : undefined;
+  const { will } = packet;
   return {
     request: {
       clientId: assignedClientId ?? packet.clientId,
@@ -74,7 +76,7 @@ export function admitConnect(
       cleanStart: packet.cleanStart,
       expiry: level === 5 ? packet.sessionExpiry ?? 0 : packet.cleanStart ? 0 : NEVER_SECONDS,
       receiveMaximum: packet.receiveMaximum ?? LARGEST_RECEIVE_MAXIMUM,
-      will: packet.will === undefined ? undefined : storedWill(packet.will),
+      will: will === undefined || isSystem(will.topic) ? undefined : storedWill(will),
     },
     assignedClientId,
   };

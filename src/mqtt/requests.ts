@@ -4,6 +4,7 @@ import { deniedPublish } from "../broker/subscribing/denials.ts";
 import { unreadProperty } from "../broker/session/delivery.ts";
 import type { ClientLink } from "../broker/session/link.ts";
 import { Reason, type Refusal } from "../broker/reason.ts";
+import { DROPPED } from "../broker/routes.ts";
 import type { Session } from "../broker/session/session.ts";
 import { SubscribeProtocolError } from "../broker/subscribing/subscribe.ts";
 import { errorText } from "../platform/log.ts";
@@ -140,7 +141,9 @@ export class Requests {
   answer(kind: AnswerKind, packetId: number, refusal: Refusal | undefined): void {
     if (kind === 0 || !this.link.open) return;
     // A 3.1.1 acknowledgement cannot say no.
-    if (refusal !== undefined && this.link.level === 4) return this.link.end(refusal);
+    if (refusal !== undefined && refusal !== DROPPED && this.link.level === 4) {
+      return this.link.end(refusal);
+    }
     const { packets } = this.output;
     if (refusal === undefined) {
       if (kind === 1) packets.puback(packetId);

@@ -259,3 +259,8 @@ export function splitShared(filter: string): SharedFilter | Fault | undefined {
   }
   return { share, filter: inner };
 }
+
+/** Whether a topic or a filter lies under `$SYS`, where other brokers tell of themselves. */
+export function isSystem(topicOrFilter: string): boolean {
+  return topicOrFilter === "$SYS" || topicOrFilter.startsWith("$SYS/");
+}

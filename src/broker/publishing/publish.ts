@@ -33,7 +33,7 @@ import {
   reportRecord,
 } from "./publications.ts";
 import { Reason, type Refusal, refusalName } from "../reason.ts";
-import type { Channel, Route, Routes } from "../routes.ts";
+import { type Channel, DROPPED, type Route, type Routes } from "../routes.ts";
 import type { ShareGroup } from "../share/group.ts";
 import type { Shares } from "../share/shares.ts";
 
@@ -382,9 +382,7 @@ export class Publisher {
   }
 
   countRefusal(topic: string, clientId: string, refusal: Refusal): void {
-    // There is nothing to be seen in what can never be published.
-    const system = topic === "$SYS" || topic.startsWith("$SYS/");
-    if (system && refusal.code === Reason.NotAuthorized) return;
+    if (refusal === DROPPED) return;
     this.context.counters.publishRefused.add(refusalName(refusal));
     this.context.log.warn("refused a publish", {
       client: clientId,

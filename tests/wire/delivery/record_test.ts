@@ -259,11 +259,11 @@ rules("03 section 3: publish to record", {
   "a refused 3.1.1 publish closes at QoS 1 and 2, and is dropped at QoS 0": async (house) => {
     for (const qos of [1, 2]) {
       using writer = await house.client({ level: 4, clientId: "refused4" });
-      await writer.publish({ topic: "$SYS/x", qos });
+      await writer.publish({ topic: "$saguin/x", qos });
       await writer.expectClose();
     }
     using writer = await house.client({ level: 4, clientId: "refused4" });
-    await writer.publish({ topic: "$SYS/x", qos: 0 });
+    await writer.publish({ topic: "$saguin/x", qos: 0 });
     await writer.pingreq();
     await writer.expectPingresp();
   },
