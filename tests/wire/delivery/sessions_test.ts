@@ -433,7 +433,7 @@ rules("03 section 6: sessions", { channels: CHANNELS, limits: "max_session_expir
     const { client: first } = await durable(house, "d6.2x");
     using refused = await connecting(house, {
       clientId: "d6.2x",
-      will: { topic: "$SYS/x", payload: "no" },
+      will: { topic: "$saguin/x", payload: "no" },
       cleanStart: true,
     });
     await refused.expectConnack(0x90);

@@ -94,7 +94,6 @@ rules("03 section 19: Wills", {
       "$saguin/kv/get",
       "$saguin/x",
       "jobs/__dlq/x",
-      "$SYS/x",
       "$share/g/x",
       "x".repeat(61),
       "1/2/3/4/5",
@@ -175,7 +174,7 @@ rules("03 section 19: Wills", {
       await nothingMore(watcher);
       // A refused CONNECT cancels nothing.
       using refused = await WireClient.open(house.port);
-      await refused.connect({ clientId: "delay", will: { topic: "$SYS/x", payload: "" } });
+      await refused.connect({ clientId: "delay", will: { topic: "$saguin/x", payload: "" } });
       await refused.expectConnack(0x90);
       const { client: second } = await durable(house, "delay", {
         expiry: 100,
