@@ -1,5 +1,4 @@
 import type { Context } from "../broker/context.ts";
-import type { Channel } from "../broker/routes.ts";
 import type { AmqpConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { ConnectionContext } from "./connection/context.ts";
@@ -10,6 +9,7 @@ import { Publishing } from "./publishing.ts";
 import { JobQueue } from "./queues/job_queue.ts";
 import { recover } from "./recovery.ts";
 import { VirtualHost } from "./virtual_host.ts";
+import type { Channel } from "../broker/channels/channel.ts";
 
 /** What AMQP needs of the broker core. */
 export interface BrokerParts extends Pick<CrossingSurroundings, "publisher" | "access"> {

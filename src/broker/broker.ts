@@ -25,7 +25,7 @@ import { Publisher, type PublishRequest } from "./publishing/publish.ts";
 import { Reason, type ReasonCode, type Refusal, refusalName } from "./reason.ts";
 import type { Parts } from "./lifecycle/parts.ts";
 import { Restoration } from "./lifecycle/restore.ts";
-import { type Channel, type Placement, Routes } from "./routes.ts";
+import { type Placement, Routes } from "./routes.ts";
 import type { Session } from "./session/session.ts";
 import {
   type Claim,
@@ -42,13 +42,14 @@ import {
 } from "./subscribing/subscribe.ts";
 import { Sweeps } from "./lifecycle/sweeps.ts";
 import { Wills } from "./lifecycle/wills.ts";
+import type { Channel } from "./channels/channel.ts";
 
 /**
  * The broker core: what front doors talk to. It knows sessions, channels and stores, and no socket.
  * Made from a configuration and its providers; `open` before the first door, `close` after the last.
  */
 export class Broker {
-  readonly routes: Routes;
+  readonly routes: Routes<Channel>;
   readonly publisher: Publisher;
   readonly exactlyOnce: ExactlyOnce;
   readonly sessions: Sessions;
@@ -56,7 +57,7 @@ export class Broker {
   readonly budgets: PublishBudgets;
   readonly #subscriptions: Subscriptions;
   readonly #control: ControlTopics;
-  readonly #log: BroadcastLog;
+  readonly #broadcastLog: BroadcastLog;
   readonly #sweeps: Sweeps;
   readonly #wills: Wills;
   readonly #parts: Parts;
@@ -79,7 +80,7 @@ export class Broker {
     this.#channels = placements.map(({ channel }) => channel);
     this.routes = new Routes(placements, context.limits);
     const sessionStore = this.#sessionProvider.sessions();
-    this.#log = new BroadcastLog(
+    this.#broadcastLog = new BroadcastLog(
       this.#sessionProvider.append(BROADCAST_LOG),
       sessionStore,
       context,
@@ -91,12 +92,12 @@ export class Broker {
       [BROADCAST_LOG, this.#sessionProvider],
       [RETAINED, retainedProvider],
     ]);
-    const shares = new Shares(this.#log, context, configuration.share.expiresAfterMs);
+    const shares = new Shares(this.#broadcastLog, context, configuration.share.expiresAfterMs);
     this.shares = shares;
     this.publisher = new Publisher(context, {
       routes: this.routes,
       broadcast,
-      log: this.#log,
+      broadcastLog: this.#broadcastLog,
       shares,
       retained,
       providerOf: (store) => homes.get(store.channel)!,
@@ -114,15 +115,15 @@ export class Broker {
       context,
       this.routes,
       broadcast,
-      this.#log,
+      this.#broadcastLog,
       shares,
-      { store: retained, log: this.#log, logProvider: this.#sessionProvider },
+      { store: retained, broadcastLog: this.#broadcastLog, logProvider: this.#sessionProvider },
       sessionStore,
     );
     this.#parts = {
       appendChannels: this.#channels.filter((channel) => channel.kind === "append"),
       queueChannels: this.#channels.filter((channel) => channel.kind === "queue"),
-      log: this.#log,
+      broadcastLog: this.#broadcastLog,
       wills: this.#wills,
       exactlyOnce: this.exactlyOnce,
       subscriptions: this.#subscriptions,
@@ -145,11 +146,11 @@ export class Broker {
 
   /** Messages of the broadcast log that somebody is owed. */
   get logLength(): number {
-    return this.#log.owed;
+    return this.#broadcastLog.owed;
   }
 
   get #logPlace(): HoldPlace {
-    return { store: this.#log.store, provider: this.#sessionProvider, channel: undefined };
+    return { store: this.#broadcastLog.store, provider: this.#sessionProvider, channel: undefined };
   }
 
   /**
@@ -345,7 +346,7 @@ export class Broker {
   async close(): Promise<boolean> {
     let whole = true;
     await this.context.drain.flush("departed");
-    await this.#log.flush();
+    await this.#broadcastLog.flush();
     for (const [name, provider] of this.#providers) {
       try {
         await provider.close();
@@ -378,10 +379,10 @@ function placeChannels(
   provider: (name: string) => Provider,
   context: Context,
   broadcast: Broadcast,
-): Placement[] {
+): Placement<Channel>[] {
   const subscribers = (topic: string) => broadcast.subscribers(topic);
   const appends = new Map<string, AppendChannel>();
-  const placements: Placement[] = [];
+  const placements: Placement<Channel>[] = [];
   for (const channel of configuration.channels) {
     if (channel.type !== "append") continue;
     const home = provider(channel.storage);

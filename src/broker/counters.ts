@@ -1,4 +1,4 @@
-import { PositionLosses } from "./session/losses.ts";
+import { PositionLosses } from "./losses.ts";
 import { RefusedClients } from "./refusals.ts";
 import type { ReasonCode } from "./reason.ts";
 

@@ -2,16 +2,12 @@ import { TopicHolders } from "../topics/holder.ts";
 import { isSystem, levels, topicFault } from "../topics/filter.ts";
 import { utf8Length } from "../storage/record.ts";
 import type { Limits } from "../config/configuration.ts";
-import type { AppendChannel } from "./channels/append.ts";
-import type { LatestChannel } from "./channels/latest.ts";
-import type { QueueChannel } from "./channels/queue.ts";
 import { Reason, type Refusal } from "./reason.ts";
-
-export type Channel = AppendChannel | LatestChannel | QueueChannel;
+import type { Destination } from "./destination.ts";
 
 /** Where a publish to a topic goes; the same for every publish to it while the broker runs. */
 export type Route =
-  | { readonly kind: "channel"; readonly channel: Channel }
+  | { readonly kind: "channel"; readonly channel: Destination }
   | { readonly kind: "broadcast" }
   /** One of the five request topics under `$saguin/`. */
   | { readonly kind: "control"; readonly request: ControlTopic }
@@ -25,7 +21,7 @@ export type ControlTopic =
   | { readonly verb: "disconnect" };
 
 /** A channel with the plain filters it claims topics by. */
-export interface Placement {
+export interface Placement<Channel extends Destination> {
   readonly channel: Channel;
   readonly filters: readonly string[];
   /** A derived `<queue>__dlq`, which no client publishes into. */
@@ -48,13 +44,13 @@ export const DROPPED: Refusal = {
 };
 
 /** Resolves topics to channels, broadcast, or a refusal that depends on the topic alone. */
-export class Routes {
-  readonly #holders: TopicHolders<Placement>;
-  readonly #byName = new Map<string, Placement>();
+export class Routes<Channel extends Destination = Destination> {
+  readonly #holders: TopicHolders<Placement<Channel>>;
+  readonly #byName = new Map<string, Placement<Channel>>();
   #cache = new Map<string, Route>();
 
-  constructor(placements: readonly Placement[], private readonly limits: Limits) {
-    const claims: [string, Placement][] = [];
+  constructor(placements: readonly Placement<Channel>[], private readonly limits: Limits) {
+    const claims: [string, Placement<Channel>][] = [];
     for (const placement of placements) {
       this.#byName.set(placement.channel.name, placement);
       for (const filter of placement.filters) claims.push([filter, placement]);
@@ -66,11 +62,11 @@ export class Routes {
     return this.#byName.get(name)?.channel;
   }
 
-  placements(): Iterable<Placement> {
+  placements(): Iterable<Placement<Channel>> {
     return this.#byName.values();
   }
 
-  placement(name: string): Placement | undefined {
+  placement(name: string): Placement<Channel> | undefined {
     return this.#byName.get(name);
   }
 
@@ -85,7 +81,7 @@ export class Routes {
   }
 
   /** The queue that `filter` lies wholly inside of, unless a more exact channel holds it. */
-  insideQueue(filter: string): QueueChannel | undefined {
+  insideQueue(filter: string): Channel | undefined {
     const channel = this.#holders.inside(filter)?.value.channel;
     return channel?.kind === "queue" ? channel : undefined;
   }

@@ -112,7 +112,7 @@ export class MqttConnection implements Requester, PacketTaker {
       clock,
       timers,
       limits.writeTimeoutMs,
-      () => this.#session?.drained(),
+      () => this.#session?.outbox.drained(),
       (timedOut) => this.#writeFailed(timedOut),
     );
     this.#answers = new Answers((kind, packetId, refusal) => {
@@ -160,13 +160,13 @@ export class MqttConnection implements Requester, PacketTaker {
       case PacketType.Publish:
         return this.#requests!.publish(packet);
       case PacketType.Puback:
-        this.#session!.onPuback(packet.packetId);
+        this.#session!.outbox.onPuback(packet.packetId);
         return true;
       case PacketType.Pubrec:
-        this.#session!.onPubrec(packet.packetId, packet.reasonCode >= 0x80);
+        this.#session!.outbox.onPubrec(packet.packetId, packet.reasonCode >= 0x80);
         return true;
       case PacketType.Pubcomp:
-        this.#session!.onPubcomp(packet.packetId);
+        this.#session!.outbox.onPubcomp(packet.packetId);
         return true;
       case PacketType.Pubrel:
         return this.#requests!.release(packet);
@@ -239,7 +239,7 @@ export class MqttConnection implements Requester, PacketTaker {
     this.keepAlive.start(keepAlive);
     const { listener, address } = this;
     const { cleanStart } = packet;
-    claim.session.lastConnection = { listener, address, keepAlive, cleanStart };
+    claim.session.lifetime.lastConnection = { listener, address, keepAlive, cleanStart };
     this.#broker.context.log.info("a client connected", {
       client: request.clientId,
       user: request.user === "" ? undefined : request.user,
@@ -251,7 +251,7 @@ export class MqttConnection implements Requester, PacketTaker {
     });
     claim.complete(this);
     // Nothing the client sends is looked at before what the old session left is gone.
-    if (!await claim.session.ready) this.end(NOT_ENDED);
+    if (!await claim.session.lifetime.ready) this.end(NOT_ENDED);
   }
 
   /** The user, or why there is none to serve. */

@@ -18,6 +18,7 @@ import type {
 } from "./packet.ts";
 import type { Pacing } from "./pacing.ts";
 import { TopicAliases } from "./topic_aliases.ts";
+import { forgetApplied } from "../broker/publishing/exactly_once.ts";
 
 const OVER_RATE: Readonly<Record<Exceeded, Refusal>> = {
   publish_rate: {
@@ -132,7 +133,7 @@ export class Requests {
     if (refusal !== undefined) {
       broker.publisher.countRefusal(request.topic, session.clientId, refusal);
       // A PUBREC that refuses ends the exchange (MQTT 5 4.3.3).
-      session.exchanges?.applied.delete(packetId);
+      forgetApplied(session, packetId);
     }
     this.answers.answered(token, refusal);
   }

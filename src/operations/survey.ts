@@ -4,11 +4,15 @@
  */
 import type { Broker } from "../broker/broker.ts";
 import type { Counters } from "../broker/counters.ts";
-import type { Channel, Routes } from "../broker/routes.ts";
+import type { Routes } from "../broker/routes.ts";
 import type { Session } from "../broker/session/session.ts";
 import type { Channel as Settings, Configuration } from "../config/configuration.ts";
 import type { ProviderStatistics } from "../storage/contract.ts";
 import type { Pace } from "./pace.ts";
+import { logReaders } from "../broker/broadcast/log_reader.ts";
+import { liveQueues } from "../broker/broadcast/live_queue.ts";
+import { heldPublishes } from "../broker/publishing/exactly_once.ts";
+import type { Channel } from "../broker/channels/channel.ts";
 
 /** What is summed over sessions; all of it in one turn, so that its parts agree. */
 export interface SessionTotals {
@@ -196,14 +200,13 @@ function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals 
   let held = 0;
   for (const session of sessions) {
     if (session.link === undefined) offline++;
-    else if (session.level === 5) v5++;
+    else if (session.outbox.level === 5) v5++;
     else v311++;
     subscriptions += session.subscriptions.size;
-    queuedMessages += session.window.size + session.live.length + (session.log?.length ?? 0);
-    queuedBytes += session.window.bytes + session.waitingBytes;
-    if (session.exchanges !== undefined) {
-      for (const { state } of session.exchanges.held.values()) if (state !== "holding") held++;
-    }
+    queuedMessages += session.outbox.window.size + liveQueues.of(session)!.length +
+      (logReaders.of(session)?.length ?? 0);
+    queuedBytes += session.outbox.window.bytes + session.outbox.waitingBytes;
+    held += heldPublishes(session);
     if (session.partitioned > 0) slicing.push(session);
   }
   return {
@@ -219,7 +222,7 @@ function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals 
 /** Channels that a filter with a declared slice reaches, each once. */
 function reachedBySlices(
   session: Session,
-  routes: Routes,
+  routes: Routes<Channel>,
   reached: Map<string, readonly string[]>,
 ): Set<string> {
   const channels = new Set<string>();

@@ -203,9 +203,8 @@ export class Rig {
   session(clientId: string, options: { expiry?: number; link?: RecordingLink } = {}): Session {
     const session = new Session({ clientId, user: "", queueBytes: LIMITS.sessionQueueBytes });
     const { expiry = 0, link = new RecordingLink() } = options;
-    session.expiry = expiry;
-    session.link = link;
-    session.level = link.level;
+    session.lifetime.expiry = expiry;
+    session.outbox.attach(link);
     return session;
   }
 

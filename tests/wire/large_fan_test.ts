@@ -62,7 +62,7 @@ overBoth(
     assert.ok(served < PUBLISHES, `${served} of ${PUBLISHES} publishes went before the PINGRESP`);
     for (const packetId of numbers.slice(1)) await publisher.expectPuback(packetId);
     assert.equal(house.logLength(), PUBLISHES);
-    const { store } = house.broker.publisher.destinations.log;
+    const { store } = house.broker.publisher.destinations.broadcastLog;
     const window = await store.readFrom(store.next() - PUBLISHES, PUBLISHES, 1e6);
     assert.ok(!window.belowFloor);
     assert.deepEqual(window.records.map(({ message }) => text(message)), numbers.map(String));

@@ -2,6 +2,8 @@ import { type Message, ownedMessage } from "../../storage/record.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { Debt } from "./log.ts";
 import type { Grant, Session } from "../session/session.ts";
+import { logReaders } from "./log_reader.ts";
+import { liveQueues } from "./live_queue.ts";
 
 /** Topics whose subscribers are remembered between two changes of any subscription... */
 const CACHED_TOPICS = 8_192;
@@ -36,10 +38,10 @@ function divide(
   let live: Session[] | undefined;
   for (let i = 0; i < subscribers.length; i++) {
     const session = subscribers[i];
-    const { log } = session;
-    if (log !== undefined && (granted(session)?.qos ?? 0) > 0) {
+    const reader = logReaders.of(session);
+    if (reader !== undefined && (granted(session)?.qos ?? 0) > 0) {
       live ??= subscribers.slice(0, i);
-      (debts ??= []).push(log);
+      (debts ??= []).push(reader);
     } else live?.push(session);
   }
   return debts === undefined ? { debts: NO_DEBTS, live: subscribers } : { debts, live: live! };
@@ -125,7 +127,7 @@ export class Broadcast {
     for (const session of live) {
       const grant = session.grant(owned);
       if (grant === undefined) continue;
-      session.live.offer(owned, grant, Math.min(grant.qos, owned.qos) as 0 | 1 | 2);
+      liveQueues.of(session)!.offer(owned, grant, Math.min(grant.qos, owned.qos) as 0 | 1 | 2);
     }
   }
 }

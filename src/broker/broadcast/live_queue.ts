@@ -1,9 +1,11 @@
 import { type Message, NO_HEADERS, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
-import { type Grant, QUANTUM, type Session, type Source } from "../session/session.ts";
+import type { Grant, Session } from "../session/session.ts";
 import { shedAtOnce, shedForRoom } from "../session/shed.ts";
 import { ENTRY_BYTES, type WindowEntry } from "../session/window.ts";
+import { SessionSlot } from "../session/slot.ts";
+import { QUANTUM, type Source } from "../session/outbox.ts";
 
 /** A broadcast that waits in memory for room. */
 interface Waiting {
@@ -15,6 +17,9 @@ interface Waiting {
   readonly bytes: number;
 }
 
+/** Every session of the registry has one. */
+export const liveQueues = new SessionSlot<LiveQueue>();
+
 /**
  * Broadcast deliveries that live in memory only: QoS 0 to anybody, and everything to a session
  * that ends with its connection. Bounded by `limits.session_queue_bytes`.
@@ -25,7 +30,7 @@ export class LiveQueue implements Source {
   #bytes = 0;
 
   constructor(private readonly session: Session, private readonly context: Context) {
-    session.addSource(this);
+    session.outbox.addSource(this);
   }
 
   /** Deliveries waiting for room. */
@@ -38,28 +43,30 @@ export class LiveQueue implements Source {
     const { session, context } = this;
     if (session.link === undefined || !session.mayRead(message.topic, undefined)) return;
     const bytes = recordSize(message);
-    if (this.length === 0 && session.canSend() && (qos === 0 || session.fits(bytes))) {
+    if (
+      this.length === 0 && session.outbox.canSend() && (qos === 0 || session.outbox.fits(bytes))
+    ) {
       this.#send(message, grant, qos, bytes);
       return;
     }
     const charged = bytes + ENTRY_BYTES;
     const outbound = session.link.buffered + this.#bytes + charged;
-    if (qos === 0 && outbound > session.queueBytes / 2) {
+    if (qos === 0 && outbound > session.outbox.queueBytes / 2) {
       return shedAtOnce(session, message.topic, context);
     }
     this.#waiting.push({ message, grant, qos, filterVersion: session.filterVersion, bytes });
     this.#charge(charged);
-    while (session.overfull && this.length > 1) {
+    while (session.outbox.overfull && this.length > 1) {
       const { qos, message } = this.#take();
       if (qos === 0) shedAtOnce(session, message.topic, context);
       else shedForRoom(session, context);
     }
-    session.wait(this);
+    session.outbox.wait(this);
   }
 
   #charge(bytes: number): void {
     this.#bytes += bytes;
-    this.session.waitingBytes += bytes;
+    this.session.outbox.charge(bytes);
   }
 
   #take(): Waiting {
@@ -90,8 +97,8 @@ export class LiveQueue implements Source {
     };
     // D7.2: a broadcast larger than this subscriber takes is dropped for it alone.
     const sent = qos === 0
-      ? session.sendUnacknowledged(delivery)
-      : session.send(this, 0, 0, delivery, bytes) !== undefined;
+      ? session.outbox.sendUnacknowledged(delivery)
+      : session.outbox.send(this, 0, 0, delivery, bytes) !== undefined;
     if (sent) context.counters.delivered++;
     else context.counters.sessionDeliveriesDropped.add("too_large");
   }
@@ -99,12 +106,12 @@ export class LiveQueue implements Source {
   pump(): void {
     for (let sent = 0; sent < QUANTUM && this.length > 0; sent++) {
       const next = this.#waiting[this.#head];
-      if (!this.session.canSend()) break;
-      if (next.qos !== 0 && !this.session.fits(next.bytes)) break;
+      if (!this.session.outbox.canSend()) break;
+      if (next.qos !== 0 && !this.session.outbox.fits(next.bytes)) break;
       this.#take();
       this.#sendWaiting(next);
     }
-    if (this.length > 0) this.session.wait(this);
+    if (this.length > 0) this.session.outbox.wait(this);
   }
 
   /** Nothing is delivered that was unsubscribed from, or withdrawn, meanwhile. */

@@ -22,7 +22,7 @@ export class LogPages {
 
   /** `label` names the reader in the log. */
   constructor(
-    private readonly log: BroadcastLog,
+    private readonly broadcastLog: BroadcastLog,
     private readonly label: string,
     private readonly ready: () => void,
   ) {}
@@ -34,7 +34,7 @@ export class LogPages {
 
   /** The message; `"gone"` when the log gave it away for room; undefined until `ready`. */
   at(offset: Offset): Message | "gone" | undefined {
-    const record = this.log.tail.at(offset);
+    const record = this.broadcastLog.tail.at(offset);
     if (record !== undefined) return record.message;
     if (offset >= this.#from && offset < this.#to) {
       if (this.#at > 0 && this.#page[this.#at - 1].offset >= offset) this.#at = 0;
@@ -49,8 +49,8 @@ export class LogPages {
   #read(offset: Offset): void {
     if (this.#reading) return;
     this.#reading = true;
-    const end = this.log.store.next();
-    this.log.store.readFrom(offset, READ_RECORDS, READ_BYTES).then((window) => {
+    const end = this.broadcastLog.store.next();
+    this.broadcastLog.store.readFrom(offset, READ_RECORDS, READ_BYTES).then((window) => {
       this.#reading = false;
       if (this.#closed) return;
       const records = window.belowFloor ? [] : window.records;
@@ -62,7 +62,7 @@ export class LogPages {
       this.ready();
     }, (error) => {
       this.#reading = false;
-      const { context, store } = this.log;
+      const { context, store } = this.broadcastLog;
       context.counters.storageErrors.add(store.channel);
       context.log.error("cannot read the broadcast log", {
         reader: this.label,

@@ -8,9 +8,14 @@ import type { BroadcastLog, Debt } from "./log.ts";
 import { LogPages } from "./log_pages.ts";
 import { LogWindow } from "./log_window.ts";
 import { charged, type Owed, OwedList } from "./owed.ts";
-import { QUANTUM, type Session, type Source } from "../session/session.ts";
+import type { Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import type { WindowEntry } from "../session/window.ts";
+import { SessionSlot } from "../session/slot.ts";
+import { QUANTUM, type Source } from "../session/outbox.ts";
+
+/** Only a session that may outlive its connection has a reader, from before its first filter. */
+export const logReaders = new SessionSlot<LogReader>();
 
 /** What the sources of a session that read the log wait for. */
 type Outcome = "handed" | "blocked" | "later";
@@ -29,24 +34,24 @@ export class LogReader implements Source, Debt {
 
   constructor(
     readonly session: Session,
-    private readonly log: BroadcastLog,
+    private readonly broadcastLog: BroadcastLog,
     cursor: Offset,
     /** Sent before the broker was killed, maybe: goes with DUP (MQTT-3.3.1-1). */
     private readonly maybeSentBelow: Offset = 0,
   ) {
-    this.#pages = new LogPages(log, session.clientId, () => session.wake(this));
+    this.#pages = new LogPages(broadcastLog, session.clientId, () => session.outbox.wake(this));
     this.window = new LogWindow(
       session,
-      log,
+      broadcastLog,
       cursor,
       () => this.#owed.firstOffset,
       () => this.#roomMade(),
     );
-    session.addSource(this);
+    session.outbox.addSource(this);
   }
 
   get #context(): Context {
-    return this.log.context;
+    return this.broadcastLog.context;
   }
 
   /** Messages owed and not on the wire. */
@@ -59,15 +64,15 @@ export class LogReader implements Source, Debt {
    * session that ended while the message was being stored.
    */
   owe(owed: Owed): void {
-    if (this.#closed) return this.log.settle(owed.offset);
+    if (this.#closed) return this.broadcastLog.settle(owed.offset);
     const { session } = this;
     this.#owed.push(owed);
-    session.waitingBytes += charged(owed);
-    while (session.overfull && this.length > 1) {
+    session.outbox.charge(charged(owed));
+    while (session.outbox.overfull && this.length > 1) {
       shedForRoom(session, this.#context);
       this.#let(this.#take(), undefined);
     }
-    if (session.link !== undefined) session.wait(this);
+    if (session.link !== undefined) session.outbox.wait(this);
   }
 
   lost(): void {
@@ -76,14 +81,14 @@ export class LogReader implements Source, Debt {
 
   #take(): Owed {
     const owed = this.#owed.shift();
-    this.session.waitingBytes -= charged(owed);
+    this.session.outbox.charge(-charged(owed));
     return owed;
   }
 
   /** Lets an owed message go as if it were acknowledged. */
   #let(owed: Owed, cause: DropCause | undefined): void {
     if (cause !== undefined) this.#context.counters.sessionDeliveriesDropped.add(cause);
-    this.log.settle(owed.offset);
+    this.broadcastLog.settle(owed.offset);
     this.window.moved();
   }
 
@@ -95,12 +100,12 @@ export class LogReader implements Source, Debt {
       const owed = this.#owed.first;
       if (this.#closed) return;
       if (owed === undefined) return this.#wakeOthers();
-      if (!session.canSend()) break;
+      if (!session.outbox.canSend()) break;
       const outcome = this.#step(owed);
       if (outcome === "later") return;
       if (outcome === "blocked") break;
     }
-    if (this.length > 0) session.wait(this);
+    if (this.length > 0) session.outbox.wait(this);
     else this.#wakeOthers();
   }
 
@@ -139,7 +144,7 @@ export class LogReader implements Source, Debt {
       expiry: now === 0n ? undefined : remainingExpiry(message, now),
     };
     if (qos === 0) return this.#handUnacknowledged(owed, delivery);
-    if (!session.fits(owed.bytes)) return "blocked";
+    if (!session.outbox.fits(owed.bytes)) return "blocked";
     const { offset, bytes } = this.#take();
     const dup = offset < this.maybeSentBelow;
     if (this.window.hand({ offset, bytes, delivery, dup, group: undefined, returned: false })) {
@@ -157,7 +162,7 @@ export class LogReader implements Source, Debt {
   ): Outcome {
     // Nothing overtakes what waits for its identifier to be stored.
     if (this.window.storing) return "later";
-    const sent = this.session.sendUnacknowledged(delivery);
+    const sent = this.session.outbox.sendUnacknowledged(delivery);
     if (sent) this.#context.counters.delivered++;
     this.#take();
     this.#let(owed, sent ? undefined : "too_large");
@@ -175,12 +180,12 @@ export class LogReader implements Source, Debt {
 
   #roomMade(): void {
     if (this.#closed) return;
-    if (this.length > 0) this.session.wait(this);
+    if (this.length > 0) this.session.outbox.wait(this);
     this.#wakeOthers();
   }
 
   #wakeOthers(): void {
-    for (const source of this.#others) this.session.wait(source);
+    for (const source of this.#others) this.session.outbox.wait(source);
   }
 
   detached(): void {
@@ -206,16 +211,16 @@ export class LogReader implements Source, Debt {
   /** At the start: owed beyond the window. In order; the bound is not asked again until one is added. */
   restore(owed: Owed): void {
     this.#owed.push(owed);
-    this.session.waitingBytes += charged(owed);
+    this.session.outbox.charge(charged(owed));
   }
 
   /** The session ended: nothing of the log is owed to it any more. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    while (this.length > 0) this.log.settle(this.#take().offset);
+    while (this.length > 0) this.broadcastLog.settle(this.#take().offset);
     this.#pages.close();
     this.window.close();
-    this.session.removeSource(this);
+    this.session.outbox.removeSource(this);
   }
 }

@@ -121,7 +121,7 @@ export class LogWindow implements WindowSource, Flushable {
 
   constructor(
     readonly session: Session,
-    private readonly log: BroadcastLog,
+    private readonly broadcastLog: BroadcastLog,
     /** Lowest offset not acknowledged, as stored. */
     private cursor: Offset,
     /** The lowest offset owed beyond the window; undefined for none. */
@@ -136,12 +136,12 @@ export class LogWindow implements WindowSource, Flushable {
 
   /** What is on the wire outlives the broker. */
   get #kept(): boolean {
-    return this.session.durable && this.session.stored;
+    return this.session.durable && this.session.lifetime.stored;
   }
 
   /** No more is sent before acknowledgements are written, so that a crash re-sends no more. */
   get full(): boolean {
-    return this.#unwritten >= this.session.window.receiveMaximum;
+    return this.#unwritten >= this.session.outbox.window.receiveMaximum;
   }
 
   /** Deliveries wait for their identifiers to be stored: nothing may overtake them. */
@@ -172,17 +172,17 @@ export class LogWindow implements WindowSource, Flushable {
     const { session } = this;
     const { offset, delivery, group, returned } = handing;
     const bytes = handing.bytes + LOG_ENTRY_BYTES;
-    const known = session.window.idOf(offset);
-    const packetId = known ?? session.window.nextId();
+    const known = session.outbox.window.idOf(offset);
+    const packetId = known ?? session.outbox.window.nextId();
     const first = this.#kept && (delivery.qos === 2 || known === undefined || this.storing);
     let entry: WindowEntry | undefined;
     if (first) {
       const { link } = session;
       if (link !== undefined && !link.takes(delivery)) return false;
-      entry = session.prepare(this, offset, delivery, bytes, packetId);
+      entry = session.outbox.prepare(this, offset, delivery, bytes, packetId);
       this.#storing.push(entry);
     } else {
-      entry = session.send(this, offset, 0, delivery, bytes, packetId, handing.dup);
+      entry = session.outbox.send(this, offset, 0, delivery, bytes, packetId, handing.dup);
       if (entry === undefined) return false;
     }
     this.#unwritten++;
@@ -206,7 +206,9 @@ export class LogWindow implements WindowSource, Flushable {
       this.#storing = [];
       if (!await this.#stored()) {
         this.#storing.unshift(...batch);
-        await new Promise<void>((resolve) => this.log.context.timers.after(RETRY_MS, resolve));
+        await new Promise<void>((resolve) =>
+          this.broadcastLog.context.timers.after(RETRY_MS, resolve)
+        );
         continue;
       }
       for (const entry of batch) this.#send(entry);
@@ -219,7 +221,7 @@ export class LogWindow implements WindowSource, Flushable {
     if (!this.#kept) return true;
     try {
       await this.flush();
-      return !this.session.frozen;
+      return !this.session.lifetime.frozen;
     } catch (error) {
       this.#refused(error);
       return false;
@@ -228,19 +230,22 @@ export class LogWindow implements WindowSource, Flushable {
 
   #send(entry: WindowEntry): void {
     if (this.#out.get(entry.packetId)?.entry !== entry) return;
-    if (this.session.sendStored(entry)) return;
+    if (this.session.outbox.sendStored(entry)) return;
     // A connection that takes less than the one it was prepared for.
-    this.session.window.remove(entry);
+    this.session.outbox.window.remove(entry);
     this.acknowledged(entry);
-    this.log.context.counters.sessionDeliveriesDropped.add("too_large");
+    this.broadcastLog.context.counters.sessionDeliveriesDropped.add("too_large");
   }
 
   #refused(error: unknown): void {
-    this.log.context.counters.storageErrors.add("sessions");
-    this.log.context.log.error("cannot store what is on a session's wire; it is tried again", {
-      client: this.session.clientId,
-      error: errorText(error),
-    });
+    this.broadcastLog.context.counters.storageErrors.add("sessions");
+    this.broadcastLog.context.log.error(
+      "cannot store what is on a session's wire; it is tried again",
+      {
+        client: this.session.clientId,
+        error: errorText(error),
+      },
+    );
   }
 
   // ------------------------------------------------------------------------------ acknowledgements
@@ -257,7 +262,7 @@ export class LogWindow implements WindowSource, Flushable {
       this.#touch();
     }
     if (this.#wanted) this.#flushSoon();
-    if (out.group === undefined) this.log.settle(offset);
+    if (out.group === undefined) this.broadcastLog.settle(offset);
     else out.group.finished(offset);
   }
 
@@ -275,7 +280,7 @@ export class LogWindow implements WindowSource, Flushable {
   #notReceived(receipts: readonly Receipt[]): void {
     if (receipts.length === 0) return;
     for (const { entry } of receipts) entry.state = "sent";
-    this.session.hangUp({
+    this.session.outbox.hangUp({
       code: Reason.UnspecifiedError,
       reason: "the PUBREC could not be recorded; the exchange goes on with the session",
     });
@@ -313,7 +318,7 @@ export class LogWindow implements WindowSource, Flushable {
   #touch(): void {
     if (!this.#kept) return;
     this.#changes.any = true;
-    this.log.context.drain.add(this);
+    this.broadcastLog.context.drain.add(this);
   }
 
   /** The cursor is to be written: what it stood at is owed no more. */
@@ -327,7 +332,7 @@ export class LogWindow implements WindowSource, Flushable {
   }
 
   #cursorNow(): Offset {
-    let cursor = this.firstOwed() ?? this.log.end;
+    let cursor = this.firstOwed() ?? this.broadcastLog.end;
     for (const { entry, group } of this.#out.values()) {
       if (group === undefined && entry.offset < cursor) cursor = entry.offset;
     }
@@ -337,7 +342,7 @@ export class LogWindow implements WindowSource, Flushable {
   /** Writes what changed, in one transaction. Concurrent calls follow one another. */
   async flush(urgency: Urgency = "connected"): Promise<void> {
     while (this.#writing !== undefined) await this.#writing.catch(() => {});
-    if (this.#closed || this.session.frozen) return;
+    if (this.#closed || this.session.lifetime.frozen) return;
     if (!this.#changes.any || !this.#kept) {
       this.#unwritten = this.#out.size;
       this.#changes.acknowledged = 0;
@@ -349,7 +354,7 @@ export class LogWindow implements WindowSource, Flushable {
     const change = this.#change(cursors);
     for (const packetId of changes.put.keys()) this.#rows.add(packetId);
     this.#changes = new Changes();
-    this.#writing = this.log.sessions.change(change, urgency);
+    this.#writing = this.broadcastLog.sessions.change(change, urgency);
     try {
       await this.#writing;
       this.cursor = change.cursor!;
@@ -444,9 +449,9 @@ export class LogWindow implements WindowSource, Flushable {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.log.context.drain.remove(this);
+    this.broadcastLog.context.drain.remove(this);
     for (const { entry, group } of this.#out.values()) {
-      if (group === undefined) this.log.settle(entry.offset);
+      if (group === undefined) this.broadcastLog.settle(entry.offset);
     }
     this.#out.clear();
     this.#storing = [];

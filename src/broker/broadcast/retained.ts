@@ -5,8 +5,11 @@ import { type Message, NO_HEADERS, recordSize, type StoredRecord } from "../../s
 import type { Context } from "../context.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
 import type { BroadcastLog } from "./log.ts";
-import { QUANTUM, type Session, type Source } from "../session/session.ts";
+import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
+import { QUANTUM, type Source } from "../session/outbox.ts";
+import { logReaders } from "./log_reader.ts";
+import type { Delivery } from "../session/link.ts";
 
 /** Part of `limits.session_queue_bytes` that copies of one page may take, so that none is shed. */
 const COPIED_SHARE = 1 / 4;
@@ -14,7 +17,7 @@ const COPIED_SHARE = 1 / 4;
 /** Where retained values are kept, and the log that durable sessions get them through. */
 export interface RetainedParts {
   readonly store: LatestStore;
-  readonly log: BroadcastLog;
+  readonly broadcastLog: BroadcastLog;
   /** The provider of the log. */
   readonly logProvider: Provider;
 }
@@ -39,21 +42,21 @@ export class RetainedPass implements Source {
   ) {
     const wanted = filters.map((filter) => ({ filter, from: 0, deletions: false }));
     this.#pass = new Pass("state", parts.store, wanted, undefined);
-    session.addSource(this);
-    session.log?.addSource(this);
-    session.wait(this);
+    session.outbox.addSource(this);
+    logReaders.of(session)?.addSource(this);
+    session.outbox.wait(this);
   }
 
   pump(): void {
     if (this.#copying || this.#ended) return;
-    const copies = new Copies(this.session.queueBytes * COPIED_SHARE);
+    const copies = new Copies(this.session.outbox.queueBytes * COPIED_SHARE);
     for (let sent = 0; sent < QUANTUM && this.#pass.value !== undefined; sent++) {
-      if (!this.session.canSend()) break;
+      if (!this.session.outbox.canSend()) break;
       if (!this.#hand(this.#pass.value, copies)) break;
       this.#pass.step();
     }
     if (copies.messages.length > 0) return this.#copy(copies.messages);
-    if (this.#pass.value !== undefined) return this.session.wait(this);
+    if (this.#pass.value !== undefined) return this.session.outbox.wait(this);
     if (this.#pass.filter !== undefined) void this.#read();
     else this.#endIfDone();
   }
@@ -68,15 +71,16 @@ export class RetainedPass implements Source {
     if (!session.mayRead(message.topic, undefined)) return true;
     const qos = Math.min(grant.qos, message.qos) as 0 | 1 | 2;
     const bytes = recordSize(message);
-    if (qos > 0 && session.log !== undefined && session.durable) {
+    const reader = logReaders.of(session);
+    if (qos > 0 && reader !== undefined && session.durable) {
       // The log sends them as the window lets: no more of them wait there than one page.
-      if (session.log.length > 0) {
-        session.park(this);
+      if (reader.length > 0) {
+        session.outbox.park(this);
         return false;
       }
       return copies.add({ ...message, onlyFor: session.clientId }, bytes);
     }
-    if (qos > 0 && !session.fits(bytes)) return false;
+    if (qos > 0 && !session.outbox.fits(bytes)) return false;
     this.#send(record, {
       message,
       qos,
@@ -90,13 +94,13 @@ export class RetainedPass implements Source {
 
   #send(
     record: StoredRecord,
-    delivery: Parameters<Session["send"]>[3],
+    delivery: Delivery,
     bytes: number,
   ): void {
     const { session, context } = this;
     const sent = delivery.qos === 0
-      ? session.sendUnacknowledged(delivery)
-      : session.send(this, record.offset, 0, delivery, bytes) !== undefined;
+      ? session.outbox.sendUnacknowledged(delivery)
+      : session.outbox.send(this, record.offset, 0, delivery, bytes) !== undefined;
     if (sent && delivery.qos > 0) this.#onWire++;
     if (sent) context.counters.delivered++;
     else context.counters.sessionDeliveriesDropped.add("too_large");
@@ -105,10 +109,10 @@ export class RetainedPass implements Source {
   /** One entry for all: they are owed to this session together. */
   #copy(copies: readonly Message[]): void {
     this.#copying = true;
-    const { log, logProvider } = this.parts;
+    const { broadcastLog, logProvider } = this.parts;
     const rows = copies.map((message): PublishRow & { message: Message } => ({
       kind: "append",
-      store: log.store,
+      store: broadcastLog.store,
       message,
       offset: 0,
     }));
@@ -119,14 +123,14 @@ export class RetainedPass implements Source {
       bytes,
       settled: (failure) => {
         this.#copying = false;
-        const reader = this.session.log;
+        const reader = logReaders.of(this.session);
         if (failure === undefined) {
           const debts = reader === undefined || this.session.ended ? [] : [reader];
-          for (const { offset, message } of rows) log.recorded(offset, message, debts);
+          for (const { offset, message } of rows) broadcastLog.recorded(offset, message, debts);
         } else if (failure.kind === "full" && reader !== undefined) {
-          for (const _ of rows) log.noRoom([reader]);
+          for (const _ of rows) broadcastLog.noRoom([reader]);
         } else this.#failed(failure);
-        this.session.wait(this);
+        this.session.outbox.wait(this);
       },
     });
   }
@@ -135,7 +139,7 @@ export class RetainedPass implements Source {
     if (this.#pass.reading) return;
     try {
       await this.#pass.read();
-      this.session.wake(this);
+      this.session.outbox.wake(this);
     } catch (error) {
       this.#failed(error);
       this.#end();
@@ -158,8 +162,8 @@ export class RetainedPass implements Source {
   #end(): void {
     this.#ended = true;
     if (this.#onWire > 0) return;
-    this.session.removeSource(this);
-    this.session.log?.removeSource(this);
+    this.session.outbox.removeSource(this);
+    logReaders.of(this.session)?.removeSource(this);
   }
 
   acknowledged(_entry: WindowEntry): void {

@@ -17,9 +17,10 @@ import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 import { FEW_READERS, SENT_AT_ONCE } from "../publishing/reach.ts";
 import { Reason } from "../reason.ts";
-import { type Grant, QUANTUM, type Session, type Source } from "../session/session.ts";
+import type { Grant, Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { Tail } from "./tail.ts";
+import { QUANTUM, type Source } from "../session/outbox.ts";
 
 /** One read of a consumer that is behind: records and bytes. */
 const READ_RECORDS = 256;
@@ -176,7 +177,7 @@ export class AppendChannel {
         this.context,
       );
       this.#consumers.set(session, consumer);
-      session.addSource(consumer);
+      session.outbox.addSource(consumer);
       if (fromNow) consumer.touch();
     }
     return consumer;
@@ -187,7 +188,7 @@ export class AppendChannel {
     const consumer = this.#consumers.get(session);
     if (consumer === undefined) return;
     consumer.close();
-    session.removeSource(consumer);
+    session.outbox.removeSource(consumer);
     this.#consumers.delete(session);
     if (this.#consumers.size > 0) return;
     this.tail.clear();
@@ -292,8 +293,10 @@ export class AppendConsumer implements Source, Flushable {
     if (this.#paused || this.#reading) return;
     if (this.#following) this.#next = record.offset;
     else if (record.offset < this.#at) return;
-    if (record.offset !== this.#at || !this.session.canSend() || !this.#hand(record, bytes)) {
-      return this.session.wait(this);
+    if (
+      record.offset !== this.#at || !this.session.outbox.canSend() || !this.#hand(record, bytes)
+    ) {
+      return this.session.outbox.wait(this);
     }
     this.#follow();
   }
@@ -302,7 +305,7 @@ export class AppendConsumer implements Source, Flushable {
   sendBack(): void {
     if (this.#paused) return;
     this.#standStill();
-    this.session.wait(this);
+    this.session.outbox.wait(this);
   }
 
   /** Retention removed what is below `floor`. */
@@ -322,13 +325,13 @@ export class AppendConsumer implements Source, Flushable {
   /** A filter reaches the channel again. */
   unpause(): void {
     this.#paused = false;
-    this.session.wait(this);
+    this.session.outbox.wait(this);
   }
 
   pump(): void {
     if (this.#paused) return;
     for (let sent = 0; sent < QUANTUM; sent++) {
-      if (this.#closed || this.#reading || !this.session.canSend()) break;
+      if (this.#closed || this.#reading || !this.session.outbox.canSend()) break;
       const record = this.#inHand();
       if (record === undefined) {
         if (this.#next < this.channel.end) this.#read();
@@ -337,7 +340,9 @@ export class AppendConsumer implements Source, Flushable {
       }
       if (!this.#hand(record, recordSize(record.message))) break;
     }
-    if (!this.#closed && !this.#reading && this.#next < this.channel.end) this.session.wait(this);
+    if (!this.#closed && !this.#reading && this.#next < this.channel.end) {
+      this.session.outbox.wait(this);
+    }
   }
 
   #inHand(): StoredRecord | undefined {
@@ -371,15 +376,15 @@ export class AppendConsumer implements Source, Flushable {
     }
     if (!this.session.mayRead(record.message.topic, this.channel.name)) return this.#hold(record);
     const qos = Math.min(grant.qos, record.message.qos) as 0 | 1 | 2;
-    if (qos === 0 ? !this.session.resent() : !this.session.fits(bytes)) return false;
-    const delivery = this.channel.delivery(record, grant, qos, this.session.level);
+    if (qos === 0 ? !this.session.outbox.resent() : !this.session.outbox.fits(bytes)) return false;
+    const delivery = this.channel.delivery(record, grant, qos, this.session.outbox.level);
     if (qos === 0) {
-      if (!this.session.sendUnacknowledged(delivery)) {
+      if (!this.session.outbox.sendUnacknowledged(delivery)) {
         return this.#tooLarge(record);
       }
       this.#stepTo(record.offset + 1);
     } else {
-      const entry = this.session.send(this, record.offset, this.#era, delivery, bytes);
+      const entry = this.session.outbox.send(this, record.offset, this.#era, delivery, bytes);
       if (entry === undefined) return this.#tooLarge(record);
       this.#sent(entry);
       this.#next = record.offset + 1;
@@ -390,7 +395,7 @@ export class AppendConsumer implements Source, Flushable {
 
   /** Never moved past what it may not read: it goes on here once that is granted. */
   #hold({ offset, message }: StoredRecord): boolean {
-    this.session.park(this);
+    this.session.outbox.park(this);
     if (this.#heldAt !== offset) {
       this.#heldAt = offset;
       this.context.log.warn("held a consumer at a record that it may not read", {
@@ -405,7 +410,7 @@ export class AppendConsumer implements Source, Flushable {
 
   /** D7.1: never skipped, so the client is told and the position stays. */
   #tooLarge(record: StoredRecord): boolean {
-    this.session.hangUp({
+    this.session.outbox.hangUp({
       code: Reason.PacketTooLarge,
       reason:
         `record ${record.offset} of channel ${this.channel.name} is larger than the Maximum Packet Size of this client`,
@@ -429,7 +434,7 @@ export class AppendConsumer implements Source, Flushable {
     channel.store.readFrom(from, READ_RECORDS, READ_BYTES).then((window) => {
       this.#reading = false;
       if (this.#closed || session.link === undefined) return;
-      if (this.#next !== from || this.#era !== era) return session.wake(this);
+      if (this.#next !== from || this.#era !== era) return session.outbox.wake(this);
       if (this.#paused) return;
       if (window.belowFloor) {
         this.#overtaken(window.floor);
@@ -445,7 +450,7 @@ export class AppendConsumer implements Source, Flushable {
             );}
         }
       }
-      session.wake(this);
+      session.outbox.wake(this);
     }, (error) => {
       this.#reading = false;
       this.context.counters.storageErrors.add(channel.name);
@@ -461,7 +466,7 @@ export class AppendConsumer implements Source, Flushable {
       error: error instanceof Error ? error.message : undefined,
     });
     this.context.timers.after(READ_RETRY_MS, () => {
-      if (!this.#closed) this.session.wake(this);
+      if (!this.#closed) this.session.outbox.wake(this);
     });
   }
 
@@ -537,9 +542,9 @@ export class AppendConsumer implements Source, Flushable {
     this.#era++;
     this.#forget(0);
     this.#dropBatch();
-    this.session.dropUnsent(this);
+    this.session.outbox.dropUnsent(this);
     this.#stepTo(offset);
-    this.session.wake(this);
+    this.session.outbox.wake(this);
   }
 
   /**
@@ -560,7 +565,7 @@ export class AppendConsumer implements Source, Flushable {
   async flush(urgency: Urgency): Promise<void> {
     while (this.#saving !== undefined) await this.#saving.catch(() => {});
     const position = this.position;
-    const { durable, frozen } = this.session;
+    const { durable, lifetime: { frozen } } = this.session;
     if (!this.#dirty || this.#closed || !durable || frozen) return;
     this.#dirty = false;
     if (position === this.#savedPosition) return;
@@ -576,7 +581,7 @@ export class AppendConsumer implements Source, Flushable {
     const saving = this.channel.store.savePosition({
       reader: sessionReader(this.session.clientId),
       offset,
-      expiry: this.session.expiry,
+      expiry: this.session.lifetime.expiry,
       lastSeen: this.context.clock.wall(),
     }, urgency).then(() => {
       this.#savedPosition = offset;

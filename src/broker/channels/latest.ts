@@ -114,7 +114,7 @@ export class LatestChannel {
     if (view === undefined) {
       view = new LatestView(this, session, this.context);
       this.#views.set(session, view);
-      session.addSource(view);
+      session.outbox.addSource(view);
     }
     this.#forgetUnsubscribed(view, session);
     for (const { filter } of requests) {
@@ -140,7 +140,7 @@ export class LatestChannel {
     const view = this.#views.get(session);
     if (view === undefined) return;
     this.#views.delete(session);
-    session.removeSource(view);
+    session.outbox.removeSource(view);
     for (const filter of view.filters) this.#filters.remove(filter, view);
     this.#viewers.clear();
     view.close();

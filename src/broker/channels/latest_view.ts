@@ -1,6 +1,7 @@
 import { errorText } from "../../platform/log.ts";
 import {
   FIRST_OFFSET,
+  type Message,
   NO_HEADERS,
   type Offset,
   recordSize,
@@ -10,10 +11,10 @@ import type { Context } from "../context.ts";
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { ClientLink } from "../session/link.ts";
 import { Reason } from "../reason.ts";
-import { type Grant, QUANTUM, type Session, type Source } from "../session/session.ts";
+import type { Grant, Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import type { WindowEntry } from "../session/window.ts";
-import type { LatestChannel } from "./latest.ts";
+import type { Arrivals } from "./arrivals.ts";
 import {
   NOTHING,
   type OwedDeletions,
@@ -23,6 +24,8 @@ import {
 } from "./latest_pass.ts";
 import { TopicsOnWire } from "./topics_on_wire.ts";
 import { WaitingValues } from "./waiting_values.ts";
+import { QUANTUM, type Source } from "../session/outbox.ts";
+import type { LatestStore } from "../../storage/contract.ts";
 
 /** Part of `limits.session_queue_bytes` that changes of one channel may wait in; the store has the rest. */
 const WAITING_SHARE = 1 / 4;
@@ -32,6 +35,16 @@ const READ_RETRY_MS = 1_000;
 
 /** Values handed over before their commit was reported; the report follows within a few turns. */
 const AHEAD_VALUES = 1_024;
+
+/** What a view needs of its channel. */
+interface ViewedChannel {
+  readonly name: string;
+  readonly store: LatestStore;
+  readonly arrivals: Arrivals;
+  superseded: number;
+  isPast(message: Message): boolean;
+  view(session: Session): LatestView | undefined;
+}
 
 /** What a filter of a SUBSCRIBE asks of a channel. */
 export interface ViewRequest {
@@ -85,11 +98,11 @@ export class LatestView implements Source {
   #closed = false;
 
   constructor(
-    private readonly channel: LatestChannel,
+    private readonly channel: ViewedChannel,
     private readonly session: Session,
     private readonly context: Context,
   ) {
-    this.#waiting = new WaitingValues(session.queueBytes * WAITING_SHARE);
+    this.#waiting = new WaitingValues(session.outbox.queueBytes * WAITING_SHARE);
     this.#resuming = session.link === undefined;
   }
 
@@ -146,7 +159,7 @@ export class LatestView implements Source {
       if (this.#pass?.owedDeletions === undefined) this.#pass?.drop(filter);
       pass.add({ filter, from: FIRST_OFFSET, deletions });
     }
-    this.session.wake(this);
+    this.session.outbox.wake(this);
   }
 
   /** A state pass that has not begun, so that many SUBSCRIBEs queue one. */
@@ -183,11 +196,11 @@ export class LatestView implements Source {
       if (grant.qos > 0 && record.offset > 0) this.#mark = Math.min(this.#mark, record.offset);
       return;
     }
-    if (!this.#busy && this.session.canSend()) {
+    if (!this.#busy && this.session.outbox.canSend()) {
       if (this.#hand(record, order, grant, false) !== "blocked") return;
     }
     this.#keep(record, order);
-    this.session.wait(this);
+    this.session.outbox.wait(this);
   }
 
   #wasAhead(topic: string, order: number): boolean {
@@ -224,12 +237,12 @@ export class LatestView implements Source {
   pump(): void {
     for (let steps = 0; steps < QUANTUM; steps++) {
       if (this.#closed || this.#away) return;
-      if (!this.session.canSend()) break;
+      if (!this.session.outbox.canSend()) break;
       const outcome = this.#step();
       if (outcome === "idle") return;
       if (outcome === "blocked") break;
     }
-    this.session.wait(this);
+    this.session.outbox.wait(this);
   }
 
   #step(): "moved" | "blocked" | "idle" {
@@ -296,7 +309,7 @@ export class LatestView implements Source {
   }
 
   #read(pass: Pass): void {
-    pass.read().then(() => this.session.wake(this), (error) => {
+    pass.read().then(() => this.session.outbox.wake(this), (error) => {
       this.#readFailed = true;
       this.context.counters.storageErrors.add(this.channel.name);
       this.context.log.error("cannot read a channel for a subscriber; it is tried again", {
@@ -306,7 +319,7 @@ export class LatestView implements Source {
       });
       this.context.timers.after(READ_RETRY_MS, () => {
         this.#readFailed = false;
-        this.session.wake(this);
+        this.session.outbox.wake(this);
       });
     });
   }
@@ -338,11 +351,11 @@ export class LatestView implements Source {
       return "let go";
     }
     const bytes = recordSize(message);
-    if (qos === 0 ? !session.resent() : !session.fits(bytes)) return "blocked";
+    if (qos === 0 ? !session.outbox.resent() : !session.outbox.fits(bytes)) return "blocked";
     const delivery = this.#delivery(record, grant, qos, retained);
     const sent = qos === 0
-      ? session.sendUnacknowledged(delivery)
-      : session.send(this, order, 0, delivery, bytes) !== undefined;
+      ? session.outbox.sendUnacknowledged(delivery)
+      : session.outbox.send(this, order, 0, delivery, bytes) !== undefined;
     if (!sent) {
       this.#tooLarge(record);
       return "let go";
@@ -368,7 +381,7 @@ export class LatestView implements Source {
   #delivery(record: StoredRecord, grant: Grant, qos: 0 | 1 | 2, retained: boolean) {
     const { session, channel, context } = this;
     const { message } = record;
-    const readsLabels = session.level === 5;
+    const readsLabels = session.outbox.level === 5;
     return {
       message,
       qos,
@@ -394,7 +407,7 @@ export class LatestView implements Source {
       offset: record.offset,
     });
     this.#givenUp = session.link;
-    session.hangUp({
+    session.outbox.hangUp({
       code: Reason.PacketTooLarge,
       reason:
         `value ${record.offset} of channel ${channel.name} is larger than the Maximum Packet Size of this client`,

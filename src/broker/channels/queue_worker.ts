@@ -2,8 +2,9 @@ import type { Timer } from "../../platform/timers.ts";
 import type { Offer } from "../../storage/contract.ts";
 import type { ClientLink, Delivery } from "../session/link.ts";
 import { Reason } from "../reason.ts";
-import type { Session, Source } from "../session/session.ts";
+import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
+import type { Source } from "../session/outbox.ts";
 
 /** A job with a worker: from its offer until an answer, the timeout, or the connection's end. */
 export interface Held {
@@ -98,7 +99,7 @@ export class QueueWorker implements Source, Worker {
   }
 
   get hasRoom(): boolean {
-    return this.session.canSend() && this.session.fits(this.needed);
+    return this.session.outbox.canSend() && this.session.outbox.fits(this.needed);
   }
 
   get holder(): string {
@@ -106,16 +107,18 @@ export class QueueWorker implements Source, Worker {
   }
 
   fits(bytes: number): boolean {
-    return this.session.fits(bytes);
+    return this.session.outbox.fits(bytes);
   }
 
   send(offer: Offer, deliveryId: string, bytes: number): boolean {
     const { session, events } = this;
     const delivery = events.delivery(offer, session, deliveryId);
-    if (session.send(this, offer.offset, offer.epoch, delivery, bytes) !== undefined) return true;
+    if (session.outbox.send(this, offer.offset, offer.epoch, delivery, bytes) !== undefined) {
+      return true;
+    }
     // D7.3: the job is not for this client, and it is told so.
     this.dismissed = session.link;
-    session.hangUp({
+    session.outbox.hangUp({
       code: Reason.PacketTooLarge,
       reason:
         `job ${offer.offset} of queue ${events.name} is larger than the Maximum Packet Size ` +
@@ -125,7 +128,7 @@ export class QueueWorker implements Source, Worker {
   }
 
   waitForRoom(): void {
-    this.session.wait(this);
+    this.session.outbox.wait(this);
   }
 
   pump(): void {
@@ -172,14 +175,14 @@ export class Workers {
 
   add(worker: QueueWorker): void {
     this.#bySession.set(worker.session, worker);
-    worker.session.addSource(worker);
+    worker.session.outbox.addSource(worker);
   }
 
   forget(worker: Worker): void {
     this.put(worker, "away");
     if (!(worker instanceof QueueWorker)) return;
     this.#bySession.delete(worker.session);
-    worker.session.removeSource(worker);
+    worker.session.outbox.removeSource(worker);
   }
 
   /** Moves `worker` to `state`, behind whoever is in it already. */

@@ -11,6 +11,7 @@ import type { PublishRequest } from "../publishing/publish.ts";
 import type { Refusal } from "../reason.ts";
 import type { ControlTopic, Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
+import type { Channel } from "../channels/channel.ts";
 
 /**
  * The five request topics under `$saguin/`. Each verb is a file of `control/`;
@@ -25,7 +26,7 @@ export class ControlTopics {
    */
   constructor(
     context: Context,
-    routes: Routes,
+    routes: Routes<Channel>,
     channels: readonly ChannelConfiguration[],
     hangUp: (clientId: string) => boolean,
     verbs: Verbs = (_session, channel) => VERBS[channel.kind],

@@ -4,8 +4,9 @@ import type { Context } from "../context.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { PublishRequest } from "../publishing/publish.ts";
 import { Reason, type Refusal } from "../reason.ts";
-import type { Channel, Routes } from "../routes.ts";
+import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
+import type { Channel } from "../channels/channel.ts";
 
 /** One request as it arrived: who asks, on which connection, and what. */
 export interface ControlRequest {
@@ -30,7 +31,7 @@ export type Verbs = (session: Session, channel: Channel) => readonly Verb[];
 /** What the verbs work with. */
 export interface ControlParts {
   readonly context: Context;
-  readonly routes: Routes;
+  readonly routes: Routes<Channel>;
   /** As configured, derived dead-letter channels included. */
   readonly channels: ReadonlyMap<string, ChannelConfiguration>;
   hangUp(clientId: string): boolean;

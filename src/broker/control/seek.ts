@@ -164,7 +164,7 @@ async function store(
   await channel.store.savePosition({
     reader: sessionReader(session.clientId),
     offset,
-    expiry: session.expiry,
+    expiry: session.lifetime.expiry,
     lastSeen: parts.context.clock.wall(),
   }, "answering");
   // It may have begun to read while this was written; it begins where it asked to.

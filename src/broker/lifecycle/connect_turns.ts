@@ -1,5 +1,5 @@
 /** One CONNECT, from being read to being served or passed over. */
-export interface Turn {
+export interface WaitingConnect {
   readonly clientId: string;
   /** It would resume: a newer one may pass it. Others always keep their turn. */
   readonly passable: boolean;
@@ -12,11 +12,11 @@ export interface Owned {
 
 interface Queue {
   /** Arrived and not yet served, in that order. */
-  waiting: Turn[];
+  waiting: WaitingConnect[];
   /** Passed over by a newer one that is not decided yet. */
-  passed: { readonly turn: Turn; readonly resolve: (outcome: Owned | "again") => void }[];
+  passed: { readonly turn: WaitingConnect; readonly resolve: (outcome: Owned | "again") => void }[];
   /** Order of arrival of each. */
-  readonly order: Map<Turn, number>;
+  readonly order: Map<WaitingConnect, number>;
   /** The newest that came to own the client id while others were under way. */
   owned: (Owned & { readonly order: number }) | undefined;
 }
@@ -29,7 +29,7 @@ export class ConnectTurns {
   readonly #queues = new Map<string, Queue>();
   #arrivals = 0;
 
-  enter(turn: Turn): void {
+  enter(turn: WaitingConnect): void {
     let queue = this.#queues.get(turn.clientId);
     if (queue === undefined) {
       queue = { waiting: [], passed: [], order: new Map(), owned: undefined };
@@ -43,7 +43,7 @@ export class ConnectTurns {
    * The lock is the turn's: `serve` it; or let the lock go and `pass` it, since a newer one waits; or
    * it is passed already, by what it is told.
    */
-  begin(turn: Turn): "serve" | "pass" | Owned {
+  begin(turn: WaitingConnect): "serve" | "pass" | Owned {
     const queue = this.#queues.get(turn.clientId)!;
     queue.waiting = queue.waiting.filter((each) => each !== turn);
     if (!turn.passable) return "serve";
@@ -56,13 +56,13 @@ export class ConnectTurns {
   }
 
   /** Resolves once a newer CONNECT owns the client id; `again` when that failed to. */
-  pass(turn: Turn): Promise<Owned | "again"> {
+  pass(turn: WaitingConnect): Promise<Owned | "again"> {
     const queue = this.#queues.get(turn.clientId)!;
     return new Promise((resolve) => queue.passed.push({ turn, resolve }));
   }
 
   /** A served turn ended, with ownership or without. */
-  end(turn: Turn, owned: Owned | undefined): void {
+  end(turn: WaitingConnect, owned: Owned | undefined): void {
     const queue = this.#queues.get(turn.clientId)!;
     const order = queue.order.get(turn)!;
     const { passed } = queue;
@@ -80,7 +80,7 @@ export class ConnectTurns {
     this.#leave(queue, turn);
   }
 
-  #leave(queue: Queue, turn: Turn): void {
+  #leave(queue: Queue, turn: WaitingConnect): void {
     queue.order.delete(turn);
     if (queue.order.size === 0) this.#queues.delete(turn.clientId);
   }

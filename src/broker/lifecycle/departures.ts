@@ -9,6 +9,9 @@ import { Reason } from "../reason.ts";
 import type { SessionRegistry } from "./registry.ts";
 import { RETRY_MS } from "./remains.ts";
 import type { Session } from "../session/session.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
+import { liveQueues } from "../broadcast/live_queue.ts";
+import { sessionRecord } from "../broadcast/session_record.ts";
 
 /** How a connection ended. */
 export type Departure =
@@ -43,7 +46,7 @@ export class Departures {
     if (how.kind === "clean") {
       if (!how.will) wills.discard(session);
       if (how.expiry !== undefined && session.durable) {
-        session.expiry = this.grantedExpiry(how.expiry);
+        session.lifetime.expiry = this.grantedExpiry(how.expiry);
       }
     }
     if (!session.durable) {
@@ -58,10 +61,10 @@ export class Departures {
       });
       return;
     }
-    session.awaySince = this.context.clock.wall();
-    this.armExpiry(session, session.expiry * 1_000);
+    session.lifetime.awaySince = this.context.clock.wall();
+    this.armExpiry(session, session.lifetime.expiry * 1_000);
     const delay = session.will.armed?.delay ?? 0;
-    if (delay > 0) this.waitWill(session, Math.min(delay, session.expiry) * 1_000);
+    if (delay > 0) this.waitWill(session, Math.min(delay, session.lifetime.expiry) * 1_000);
     // Published before the record forgets it.
     else await wills.publish(session, "immediate");
     await this.#storeDeparture(session);
@@ -82,7 +85,7 @@ export class Departures {
   /** The session has no connection any more; what its queues had handed it goes back. */
   detach(session: Session): void {
     session.detach();
-    session.live.clear();
+    liveQueues.of(session)!.clear();
     for (const queue of this.parts.queueChannels) queue.connectionEnded(session);
   }
 
@@ -100,9 +103,12 @@ export class Departures {
 
   /** The session ends after `delayMs`, unless it is resumed before. */
   armExpiry(session: Session, delayMs: number): void {
-    session.expiryTimer?.cancel();
-    session.expiresAt = this.context.clock.monotonic() + delayMs;
-    session.expiryTimer = this.context.timers.after(delayMs, () => void this.#expire(session));
+    session.lifetime.expiryTimer?.cancel();
+    session.lifetime.expiresAt = this.context.clock.monotonic() + delayMs;
+    session.lifetime.expiryTimer = this.context.timers.after(
+      delayMs,
+      () => void this.#expire(session),
+    );
   }
 
   async #expire(session: Session): Promise<void> {
@@ -113,8 +119,9 @@ export class Departures {
 
   /** Its expiry passed; told by the monotonic clock, which no time server moves. */
   hasExpired(session: Session): boolean {
-    return session.link === undefined && !session.ended && session.expiresAt !== undefined &&
-      this.context.clock.monotonic() >= session.expiresAt;
+    return session.link === undefined && !session.ended &&
+      session.lifetime.expiresAt !== undefined &&
+      this.context.clock.monotonic() >= session.lifetime.expiresAt;
   }
 
   // --------------------------------------------------------------------------------------- storing
@@ -151,12 +158,13 @@ export class Departures {
   /** What is on its wire, its positions, its record. */
   async #write(session: Session): Promise<void> {
     const writes: Promise<void>[] = [];
-    if (session.log !== undefined) writes.push(session.log.window.flush("departed"));
+    const reader = logReaders.of(session);
+    if (reader !== undefined) writes.push(reader.window.flush("departed"));
     for (const channel of this.parts.appendChannels) {
       const consumer = channel.consumer(session);
       if (consumer?.dirty) writes.push(consumer.flush("departed"));
     }
-    writes.push(this.store.save(session.record(), "departed"));
+    writes.push(this.store.save(sessionRecord(session), "departed"));
     const outcomes = await Promise.allSettled(writes);
     const refused = outcomes.find((outcome) => outcome.status === "rejected");
     if (refused !== undefined) throw refused.reason;
@@ -178,7 +186,7 @@ export class Departures {
       this.detach(session);
       link.end({ code: Reason.ServerShuttingDown, reason: "the broker is stopping" });
       if (!session.durable) continue;
-      session.awaySince = this.context.clock.wall();
+      session.lifetime.awaySince = this.context.clock.wall();
       writes.push(session);
     }
     await Promise.all(writes.map((session) => this.#storeDeparture(session)));

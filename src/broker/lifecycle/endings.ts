@@ -9,6 +9,7 @@ import type { Session } from "../session/session.ts";
 import { type HandedAtEnd, handedAtEnd, type Returning } from "../share/group.ts";
 import { Member } from "../share/member.ts";
 import type { WindowEntry } from "../session/window.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
 
 const NOTHING_HANDED: HandedAtEnd = { returning: [], dropped: [], delivered: [] };
 
@@ -40,10 +41,10 @@ export class Endings {
    */
   end(session: Session, cause: WillCause = "session_ended"): Promise<boolean> {
     if (session.ended) return Promise.resolve(true);
-    const channels = session.stored ? this.parts.appendChannels : [];
+    const channels = session.lifetime.stored ? this.parts.appendChannels : [];
     const retired = this.#retire(session, cause);
     const writes = this.#remainsOf(session, channels);
-    if (session.stored) writes.push(() => this.#endRecord(retired));
+    if (session.lifetime.stored) writes.push(() => this.#endRecord(retired));
     else this.#finishGroups(retired, []);
     return this.remains.leave(session.clientId, writes);
   }
@@ -58,7 +59,7 @@ export class Endings {
     rows: readonly Returning[],
   ): Promise<boolean> {
     const retired = this.#retire(session, "session_ended");
-    const writes = this.#remainsOf(session, session.stored ? channels : []);
+    const writes = this.#remainsOf(session, session.lifetime.stored ? channels : []);
     // Its record is gone, and with it the groups it was the last member of.
     const ended = this.parts.shares.lastOf(session, retired.groups);
     this.#finishGroups(retired, ended, rows);
@@ -67,15 +68,16 @@ export class Endings {
 
   /** What must happen in one turn: nothing is delivered to it, published for it or owed to it. */
   #retire(session: Session, cause: WillCause): Retired {
-    session.ended = true;
+    session.lifetime.ended = true;
     this.registry.release(session);
-    session.expiryTimer?.cancel();
+    session.lifetime.expiryTimer?.cancel();
     const will = this.parts.wills.publish(session, cause);
     const { groups, inMemory } = this.#leaveGroups(session);
-    const handed = session.log === undefined ? NOTHING_HANDED : handedAtEnd(session.log.window);
+    const reader = logReaders.of(session);
+    const handed = reader === undefined ? NOTHING_HANDED : handedAtEnd(reader.window);
     this.parts.subscriptions.leaveAll(session);
     for (const channel of this.parts.appendChannels) channel.leave(session);
-    session.log?.close();
+    reader?.close();
     for (const [member, entries] of inMemory) member.ended(entries);
     return { session, will, groups, handed };
   }
@@ -93,7 +95,7 @@ export class Endings {
       member.leave();
     }
     const inMemory = new Map<Member, WindowEntry[]>();
-    for (const entry of session.window.entries()) {
+    for (const entry of session.outbox.window.entries()) {
       if (!(entry.source instanceof Member)) continue;
       const entries = inMemory.get(entry.source);
       if (entries === undefined) inMemory.set(entry.source, [entry]);
@@ -174,7 +176,7 @@ export class Endings {
       group.finished(offset);
     }
     for (const { group, offset } of handed.delivered) group.finished(offset);
-    session.log?.window.letGo();
+    logReaders.of(session)?.window.letGo();
     shares.ended(ended);
     for (const name of groups) shares.leave(session, name);
   }

@@ -10,7 +10,7 @@ import type { Wills } from "./wills.ts";
 export interface Parts {
   readonly appendChannels: readonly AppendChannel[];
   readonly queueChannels: readonly QueueChannel[];
-  readonly log: BroadcastLog;
+  readonly broadcastLog: BroadcastLog;
   readonly wills: Wills;
   readonly exactlyOnce: ExactlyOnce;
   readonly subscriptions: Subscriptions;

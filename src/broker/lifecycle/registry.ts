@@ -1,5 +1,5 @@
 import type { Context } from "../context.ts";
-import { LiveQueue } from "../broadcast/live_queue.ts";
+import { LiveQueue, liveQueues } from "../broadcast/live_queue.ts";
 import { KeyedLocks } from "../locks.ts";
 import { Session } from "../session/session.ts";
 
@@ -29,7 +29,7 @@ export class SessionRegistry {
       user,
       queueBytes: this.context.limits.sessionQueueBytes,
     });
-    session.live = new LiveQueue(session, this.context);
+    liveQueues.set(session, new LiveQueue(session, this.context));
     return session;
   }
 

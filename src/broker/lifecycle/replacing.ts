@@ -2,6 +2,8 @@ import { type GroupImage, type SessionStore, StorageFailure } from "../../storag
 import type { Parts } from "./parts.ts";
 import type { Session } from "../session/session.ts";
 import { handedAtEnd, type Returning } from "../share/group.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
+import { sessionRecord } from "../broadcast/session_record.ts";
 
 /** A client id that nobody has: what is written under it concerns no session. */
 const NO_SESSION = "";
@@ -27,11 +29,11 @@ export class Replacing {
     const { shares } = parts;
     const names = [...old.subscriptions.keys()].filter((filter) => filter.startsWith("$share/"));
     const unlock = await shares.lock(names);
-    const ending = old.stored ? shares.lastOf(old, names) : [];
+    const ending = old.lifetime.stored ? shares.lastOf(old, names) : [];
     try {
       const rows = await storeReturns(old, store, ending);
       const groups = ending.map((name) => shares.image(name));
-      old.frozen = true;
+      old.lifetime.frozen = true;
       return new Replacing(old, store, parts, rows, groups, unlock);
     } catch (error) {
       unlock();
@@ -51,7 +53,7 @@ export class Replacing {
 
   /** The successor came to nothing: the session goes on. */
   undo(): Promise<void> {
-    this.old.frozen = false;
+    this.old.lifetime.frozen = false;
     for (const { group, offset } of this.rows) group.rowStale(offset);
     this.unlock();
     return Promise.resolve();
@@ -61,8 +63,9 @@ export class Replacing {
   async restore(): Promise<void> {
     const { old, store } = this;
     const { clientId } = old;
-    const image = old.log?.window.image() ?? { cursor: this.parts.log.end, inFlight: [] };
-    await store.begin(old.record(), image.cursor, "answering", this.groups);
+    const image = logReaders.of(old)?.window.image() ??
+      { cursor: this.parts.broadcastLog.end, inFlight: [] };
+    await store.begin(sessionRecord(old), image.cursor, "answering", this.groups);
     if (image.inFlight.length > 0) {
       await store.change({ clientId, put: image.inFlight, drop: [] }, "answering");
     }
@@ -75,8 +78,9 @@ async function storeReturns(
   store: SessionStore,
   ending: readonly string[],
 ): Promise<readonly Returning[]> {
-  if (!old.stored || old.log === undefined) return [];
-  const rows = handedAtEnd(old.log.window).returning
+  const reader = logReaders.of(old);
+  if (!old.lifetime.stored || reader === undefined) return [];
+  const rows = handedAtEnd(reader.window).returning
     .filter(({ group }) => group.kept && !ending.includes(group.name));
   if (rows.length === 0) return rows;
   const returned = rows.map(({ group, offset }) => ({ group: group.name, offset }));

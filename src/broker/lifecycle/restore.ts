@@ -6,7 +6,7 @@ import { inSlices } from "../../topics/partition.ts";
 import type { Context } from "../context.ts";
 import type { SessionDropCause } from "../counters.ts";
 import { channelLabels } from "../session/delivery.ts";
-import { LogReader } from "../broadcast/log_reader.ts";
+import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import { LOG_ENTRY_BYTES } from "../broadcast/log_window.ts";
 import type { Parts } from "./parts.ts";
 import type { Session } from "../session/session.ts";
@@ -62,14 +62,17 @@ export class Restoration {
   #restoreSession(image: SessionImage, cut: boolean): void {
     const { record } = image;
     const session = this.sessions.registry.make(record.clientId, record.will?.user ?? "");
-    session.expiry = record.expiry;
-    session.awaySince = record.awaySince;
+    session.lifetime.expiry = record.expiry;
+    session.lifetime.awaySince = record.awaySince;
     this.parts.wills.arm(session, record.will, record.willDue);
-    session.window.receiveMaximum = record.window;
-    session.joined = false;
-    session.stored = true;
-    const { log } = this.parts;
-    session.log = new LogReader(session, log, image.cursor, cut ? log.store.next() : 0);
+    session.outbox.window.receiveMaximum = record.window;
+    session.lifetime.joined = false;
+    session.lifetime.stored = true;
+    const { broadcastLog } = this.parts;
+    logReaders.set(
+      session,
+      new LogReader(session, broadcastLog, image.cursor, cut ? broadcastLog.store.next() : 0),
+    );
     this.sessions.registry.hold(session);
     for (const subscription of record.subscriptions) {
       this.parts.subscriptions.restore(session, subscription);
@@ -91,8 +94,8 @@ export class Restoration {
    * wire goes again under its packet identifiers.
    */
   async #readLog(): Promise<void> {
-    const { log } = this.parts;
-    const { store } = log;
+    const { broadcastLog } = this.parts;
+    const { store } = broadcastLog;
     for (let from = store.floor(); from < store.next();) {
       const window = await store.readFrom(from, READ_RECORDS, READ_BYTES);
       if (window.belowFloor) {
@@ -101,7 +104,7 @@ export class Restoration {
       }
       if (window.records.length === 0) break;
       for (const record of window.records) {
-        log.restore(record.offset, this.#owers(record));
+        broadcastLog.restore(record.offset, this.#owers(record));
         from = record.offset + 1;
       }
     }
@@ -119,7 +122,7 @@ export class Restoration {
         owers++;
       }
       if (rows.some(({ group }) => group === "") || !owed(restored, record)) continue;
-      restored.session.log!.restore(entry);
+      logReaders.of(restored.session)!.restore(entry);
       owers++;
     }
     for (const restored of this.#groups) {
@@ -130,7 +133,7 @@ export class Restoration {
 
   #onWire(session: Session, record: StoredRecord, row: SessionImage["inFlight"][number]): void {
     const { message, offset } = record;
-    const { window } = session.log!;
+    const { window } = logReaders.of(session)!;
     const entry: WindowEntry = {
       packetId: row.packetId,
       qos: row.qos,
@@ -156,7 +159,7 @@ export class Restoration {
         expiry: undefined,
       },
     };
-    session.window.add(entry);
+    session.outbox.window.add(entry);
     window.restore(entry, row.group === "" ? undefined : this.parts.shares.heir(row.group));
   }
 
@@ -184,8 +187,8 @@ export class Restoration {
     const { departures } = this.sessions;
     const now = this.context.clock.wall();
     for (const { session } of this.#sessions) {
-      const awayMs = Math.max(0, Number((now - session.awaySince) / NANOSECONDS_PER_MS));
-      const leftMs = session.expiry * 1_000 - awayMs;
+      const awayMs = Math.max(0, Number((now - session.lifetime.awaySince) / NANOSECONDS_PER_MS));
+      const leftMs = session.lifetime.expiry * 1_000 - awayMs;
       const cause = this.#endCause(session, leftMs);
       if (cause !== undefined) {
         // A Will without a due moment is dropped unannounced.

@@ -7,12 +7,12 @@ import {
 } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append.ts";
-import { ConnectTurns, type Owned, type Turn } from "./connect_turns.ts";
+import { ConnectTurns, type Owned, type WaitingConnect } from "./connect_turns.ts";
 import type { Context } from "../context.ts";
 import { type Departure, Departures } from "./departures.ts";
 import { Endings } from "./endings.ts";
 import type { ClientLink } from "../session/link.ts";
-import { LogReader } from "../broadcast/log_reader.ts";
+import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import type { Parts } from "./parts.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import { SessionRegistry } from "./registry.ts";
@@ -20,6 +20,7 @@ import { RETRY_MS } from "./remains.ts";
 import { Replacing } from "./replacing.ts";
 import type { Session } from "../session/session.ts";
 import type { SessionAccess } from "../session/access.ts";
+import { sessionRecord, storedWindow } from "../broadcast/session_record.ts";
 
 export type { Departure } from "./departures.ts";
 
@@ -63,7 +64,22 @@ export interface PassedOver {
   readonly expiry: number;
 }
 
-/** Every session, connected or away, and the one place where they begin and change hands. */
+/**
+ * Where sessions begin and change hands. A takeover follows these rules.
+ *
+ * 1. CONNECTs of one client id are served one after another, in the order they were read.
+ * 2. A CONNECT that would resume, and has a newer one behind it, stores nothing. It is answered and
+ *    told that it was taken over once the newer one owns the session, and served if that one fails.
+ * 3. What an ended session of the id left in a store is dropped first, or the CONNECT is refused.
+ * 4. A kept session is resumed unless the CONNECT asks for a clean start, the session has expired, or
+ *    retention has passed one of its positions. Otherwise a new session replaces it.
+ * 5. The new state is stored before the CONNACK. Until then the old connection goes on, and nothing
+ *    is written of a session that is being replaced.
+ * 6. The session changes hands when the CONNACK is written, and the old connection hears 0x8E. If it
+ *    cannot be written, the store is given back what it held and nothing has changed.
+ * 7. The old connection's Will is published, unless it has a delay and the session is resumed.
+ * 8. Nothing that the new connection sends is looked at before the replaced session is dropped.
+ */
 export class Sessions {
   readonly registry: SessionRegistry;
   readonly endings: Endings;
@@ -117,7 +133,7 @@ export class Sessions {
     if (request.level === 5 && expiry < request.expiry) {
       this.context.counters.sessionExpiryShortened++;
     }
-    const turn: Turn = { clientId, passable: !request.cleanStart && expiry > 0 };
+    const turn: WaitingConnect = { clientId, passable: !request.cleanStart && expiry > 0 };
     this.store.mark(clientId);
     this.#turns.enter(turn);
     for (;;) {
@@ -145,7 +161,7 @@ export class Sessions {
   async #serve(
     request: ConnectRequest,
     expiry: number,
-    turn: Turn,
+    turn: WaitingConnect,
     release: () => void,
   ): Promise<Claim | Refusal> {
     const settle: Settle = (owned) => {
@@ -200,17 +216,17 @@ export class Sessions {
     settle: Settle,
   ): Promise<Claim | Refusal> {
     // What is on the wire is not written any more once the session ends with its connection.
-    if (expiry === 0) await session.log?.window.flush("answering");
-    const before = session.record();
+    if (expiry === 0) await logReaders.of(session)?.window.flush("answering");
+    const before = sessionRecord(session);
     // Until it is told to go, the present connection is sent as much as it lets.
-    const { receiveMaximum } = session.link === undefined ? request : session.window;
+    const { receiveMaximum } = session.link === undefined ? request : session.outbox.window;
     const record: SessionRecord = {
       ...before,
       expiry,
       awaySince: 0n,
       will: request.will,
       willDue: 0n,
-      window: session.storedWindow(Math.max(receiveMaximum, request.receiveMaximum)),
+      window: storedWindow(session, Math.max(receiveMaximum, request.receiveMaximum)),
     };
     const { shares } = this.parts;
     const groups = sharedFilters(session);
@@ -234,16 +250,15 @@ export class Sessions {
         const takenOver = session.link !== undefined;
         this.#handOver(session);
         this.parts.wills.resumed(session, takenOver);
-        session.expiryTimer?.cancel();
-        session.expiresAt = undefined;
-        session.expiry = expiry;
-        session.awaySince = 0n;
+        session.lifetime.expiryTimer?.cancel();
+        session.lifetime.expiresAt = undefined;
+        session.lifetime.expiry = expiry;
+        session.lifetime.awaySince = 0n;
         this.parts.wills.arm(session, request.will);
-        session.window.receiveMaximum = request.receiveMaximum;
-        session.user = request.user;
-        session.access = request.access;
+        session.outbox.window.receiveMaximum = request.receiveMaximum;
+        session.identify(request.user, request.access);
         this.#rejoin(session);
-        session.resume(link);
+        session.outbox.resume(link);
         settle({ sessionPresent: true });
       },
       abandon: () => {
@@ -276,16 +291,15 @@ export class Sessions {
     settle: Settle,
   ): Promise<Claim> {
     const session = this.registry.make(request.clientId, request.user);
-    session.access = request.access;
-    session.level = request.level;
-    session.window.receiveMaximum = request.receiveMaximum;
+    session.identify(request.user, request.access);
+    session.outbox.window.receiveMaximum = request.receiveMaximum;
     this.parts.wills.arm(session, request.will);
-    session.expiry = requestedExpiry;
+    session.lifetime.expiry = requestedExpiry;
     const replacing = old === undefined
       ? undefined
       : await Replacing.begin(old, this.store, this.parts);
     try {
-      await this.#store(session, old?.stored ? replacing!.ends : undefined);
+      await this.#store(session, old?.lifetime.stored ? replacing!.ends : undefined);
     } catch (error) {
       await replacing?.undo();
       throw error;
@@ -293,17 +307,20 @@ export class Sessions {
     return {
       session,
       sessionPresent: false,
-      expiry: session.expiry,
+      expiry: session.lifetime.expiry,
       complete: (link) => {
         if (old !== undefined) {
           this.#handOver(old);
-          session.ready = this.#retire(session, old, passed, replacing!);
+          session.lifetime.ready = this.#retire(session, old, passed, replacing!);
         }
         this.registry.hold(session);
-        if (session.stored) {
-          session.log = new LogReader(session, this.parts.log, this.parts.log.end);
+        if (session.lifetime.stored) {
+          logReaders.set(
+            session,
+            new LogReader(session, this.parts.broadcastLog, this.parts.broadcastLog.end),
+          );
         }
-        session.link = link;
+        session.outbox.attach(link);
         settle({ sessionPresent: false });
       },
       abandon: () => {
@@ -321,13 +338,13 @@ export class Sessions {
   ): Promise<boolean> {
     const { appendChannels } = this.parts;
     if (passed !== undefined) {
-      session.inherited = this.#keptPositions(old, passed);
+      session.lifetime.inherited = this.#keptPositions(old, passed);
       for (const channel of passed) {
         channel.passed(old, "session", channel.consumer(old)!.position, channel.store.floor());
       }
     }
     // One that ends with its connection keeps what it inherits in memory: nothing stored outlives it.
-    const channels = passed === undefined || !session.stored
+    const channels = passed === undefined || !session.lifetime.stored
       ? appendChannels
       : appendChannels.filter((channel) => passed.has(channel));
     const ended = old.ended
@@ -343,9 +360,9 @@ export class Sessions {
     old: Session | undefined,
     replacing: Replacing | undefined,
   ): Promise<void> {
-    if (old !== undefined && old.stored && !old.ended) {
+    if (old !== undefined && old.lifetime.stored && !old.ended) {
       await this.#untilStored(session.clientId, () => replacing!.restore());
-    } else if (session.stored) {
+    } else if (session.lifetime.stored) {
       await this.#untilStored(
         session.clientId,
         () => this.store.end(session.clientId, "departed"),
@@ -361,14 +378,14 @@ export class Sessions {
   async #store(session: Session, ends: readonly string[] | undefined): Promise<void> {
     if (session.durable) {
       try {
-        await this.store.begin(session.record(), this.parts.log.end, "answering");
-        session.stored = true;
+        await this.store.begin(sessionRecord(session), this.parts.broadcastLog.end, "answering");
+        session.lifetime.stored = true;
         return;
       } catch (error) {
         const full = error instanceof StorageFailure && error.kind === "full";
         if (!full || session.will.armed !== undefined) throw error;
         // No room for the record: the session is granted for the connection only.
-        session.expiry = 0;
+        session.lifetime.expiry = 0;
         this.context.counters.sessionsDropped.add("storage_full");
       }
     }
@@ -399,7 +416,7 @@ export class Sessions {
 
   /** Reads the stored positions of a session that came back from the store, once. */
   async #joinStored(session: Session): Promise<void> {
-    if (session.joined) return;
+    if (session.lifetime.joined) return;
     const reader = sessionReader(session.clientId);
     for (const channel of this.parts.appendChannels) {
       if (channel.consumer(session) !== undefined) continue;
@@ -431,19 +448,19 @@ export class Sessions {
   #keptPositions(
     session: Session,
     passed: ReadonlySet<AppendChannel>,
-  ): ReadonlyMap<AppendChannel, Offset> {
-    const kept = new Map<AppendChannel, Offset>();
+  ): ReadonlyMap<string, Offset> {
+    const kept = new Map<string, Offset>();
     for (const channel of this.parts.appendChannels) {
       const consumer = channel.consumer(session);
-      if (consumer !== undefined && !passed.has(channel)) kept.set(channel, consumer.position);
+      if (consumer !== undefined && !passed.has(channel)) kept.set(channel.name, consumer.position);
     }
     return kept;
   }
 
   /** A resumed session goes on reading what its filters reach, new channels included. */
   #rejoin(session: Session): void {
-    if (session.joined) return;
-    session.joined = true;
+    if (session.lifetime.joined) return;
+    session.lifetime.joined = true;
     this.parts.subscriptions.joinAll(session);
   }
 }

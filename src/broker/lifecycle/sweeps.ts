@@ -6,7 +6,7 @@ import type { LatestStore, Removed } from "../../storage/contract.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import type { Context } from "../context.ts";
 import { isExpired } from "../session/delivery.ts";
-import type { Channel } from "../routes.ts";
+import type { Channel } from "../channels/channel.ts";
 
 /** How often channels over `retention_bytes` are trimmed. */
 const SIZE_SWEEP_MS = 1_000;

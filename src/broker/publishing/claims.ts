@@ -4,10 +4,10 @@
  */
 import { type LatestStore, type PublishRow, StorageFailure } from "../../storage/contract.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
-import type { LatestChannel } from "../channels/latest.ts";
 import type { Context } from "../context.ts";
 import { isExpired, publishedHeaders } from "../session/delivery.ts";
-import type { Channel, Routes } from "../routes.ts";
+import type { Routes } from "../routes.ts";
+import type { Destination, LatestDestination } from "../destination.ts";
 
 /** Topics looked at at a time; almost none of them are anybody's. */
 const PAGE = 4_096;
@@ -33,7 +33,7 @@ export async function settleClaims(
   routes: Routes,
   retained: LatestStore,
 ): Promise<void> {
-  const taken = new Map<Channel, Taken>();
+  const taken = new Map<Destination, Taken>();
   if (retained.size() > 0) await takeOver(context, routes, retained, taken);
   for (const [channel, { moved, dropped }] of taken) {
     const fields = { channel: channel.name, moved, dropped };
@@ -58,7 +58,7 @@ async function takeOver(
   context: Context,
   routes: Routes,
   retained: LatestStore,
-  taken: Map<Channel, Taken>,
+  taken: Map<Destination, Taken>,
 ): Promise<void> {
   const scan = retained.topics([]);
   for (;;) {
@@ -85,7 +85,7 @@ async function takeOver(
 async function take(
   context: Context,
   retained: LatestStore,
-  channel: Channel,
+  channel: Destination,
   topics: readonly string[],
   taken: Taken,
 ): Promise<void> {
@@ -108,7 +108,7 @@ async function take(
 /** Whether the channel does not know better: it may have held the topic before. */
 async function isNews(
   { clock }: Context,
-  channel: LatestChannel,
+  channel: LatestDestination,
   message: Message,
 ): Promise<boolean> {
   if (isExpired(message, clock.wall())) return false;
@@ -123,7 +123,7 @@ function asRecord({ ids }: Context, message: Message): Message {
   return { ...message, headers, messageId: id };
 }
 
-async function store(channel: LatestChannel, messages: readonly Message[]): Promise<void> {
+async function store(channel: LatestDestination, messages: readonly Message[]): Promise<void> {
   const rows = messages.map((message): Extract<PublishRow, { kind: "set" }> => ({
     kind: "set",
     store: channel.store,
@@ -143,7 +143,7 @@ async function explained(
   error: unknown,
   routes: Routes,
   retained: LatestStore,
-  channel: Channel,
+  channel: Destination,
 ): Promise<unknown> {
   if (!(error instanceof StorageFailure) || error.kind !== "full") return error;
   const values = await count(retained, [], (topic) => routes.holder(topic) === channel);

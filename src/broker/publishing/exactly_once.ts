@@ -12,15 +12,16 @@ import type { Context } from "../context.ts";
 import { type Copies, NO_COPIES } from "./copies.ts";
 import type { Answerer, Publisher, PublishRequest } from "./publish.ts";
 import { Reason, type ReasonCode, type Refusal } from "../reason.ts";
-import type { Channel } from "../routes.ts";
-import { InboundExchanges, type Session } from "../session/session.ts";
+import type { Session } from "../session/session.ts";
+import { SessionSlot } from "../session/slot.ts";
+import type { Destination } from "../destination.ts";
 
 /** Where a held publish goes when it is released: where its PUBLISH placed it. */
 export interface HoldPlace {
   readonly store: HoldStore & { readonly channel: string };
   readonly provider: Provider;
   /** Undefined for a broadcast topic. */
-  readonly channel: Channel | undefined;
+  readonly channel: Destination | undefined;
 }
 
 /**
@@ -47,8 +48,35 @@ export interface Exchange {
   mayRetain: boolean;
 }
 
+/** What one session has begun at QoS 2 and not ended. */
+class InboundExchanges {
+  /** Publishes not yet released, by packet identifier. */
+  readonly held = new Map<number, Exchange>();
+  /** Requests to control topics that were carried out and whose PUBREL is to come. */
+  readonly applied = new Set<number>();
+  /** Resolves when the last release so far was handed to its store. */
+  releases: Promise<void> | undefined;
+}
+
+/** Most sessions never publish at QoS 2 and have none. */
+const inbound = new SessionSlot<InboundExchanges>();
+
+/** How many publishes of the session are stored and wait for their PUBREL. */
+export function heldPublishes(session: Session): number {
+  let held = 0;
+  for (const { state } of inbound.of(session)?.held.values() ?? []) if (state !== "holding") held++;
+  return held;
+}
+
+/** A request to a control topic was refused, so no PUBREL is to come for it. */
+export function forgetApplied(session: Session, packetId: number): void {
+  inbound.of(session)?.applied.delete(packetId);
+}
+
 function exchangesOf(session: Session): InboundExchanges {
-  return session.exchanges ??= new InboundExchanges();
+  let exchanges = inbound.of(session);
+  if (exchanges === undefined) inbound.set(session, exchanges = new InboundExchanges());
+  return exchanges;
 }
 
 function newExchange(packetId: number, place: HoldPlace, state: Exchange["state"]): Exchange {
@@ -97,7 +125,7 @@ export class ExactlyOnce {
     answerer: Answerer,
     token: number,
   ): void {
-    const repeated = session.exchanges?.held.get(packetId);
+    const repeated = inbound.of(session)?.held.get(packetId);
     if (repeated !== undefined) {
       // A repeat is answered again, and held once.
       if (repeated.state === "holding") repeated.repeats.push(token);
@@ -132,7 +160,7 @@ export class ExactlyOnce {
     );
   }
 
-  #message(session: Session, request: PublishRequest, channel: Channel | undefined): Message {
+  #message(session: Session, request: PublishRequest, channel: Destination | undefined): Message {
     if (channel === undefined) return this.publisher.broadcastMessage(request, session.clientId);
     if (channel.kind === "queue" && request.retain) channel.retainIgnored++;
     const retain = request.retain && channel.kind !== "queue";
@@ -151,7 +179,7 @@ export class ExactlyOnce {
     const tokens = [token, ...exchange.repeats];
     exchange.repeats = [];
     if (failure !== undefined) {
-      session.exchanges?.held.delete(exchange.packetId);
+      inbound.of(session)?.held.delete(exchange.packetId);
       for (const each of tokens) {
         this.publisher.failed(message.topic, session.clientId, answerer, each, failure);
       }
@@ -171,9 +199,9 @@ export class ExactlyOnce {
   #armExpiry(session: Session, exchange: Exchange): void {
     const leftMs = exchange.expiresAt - this.context.clock.monotonic();
     exchange.expiry = this.context.timers.after(leftMs, () => {
-      const present = session.exchanges?.held.get(exchange.packetId);
+      const present = inbound.of(session)?.held.get(exchange.packetId);
       if (present !== exchange || exchange.state !== "held") return;
-      session.exchanges?.held.delete(exchange.packetId);
+      inbound.of(session)?.held.delete(exchange.packetId);
       this.leave(session.clientId, [this.#abandoning(session, exchange)]);
     });
   }
@@ -193,7 +221,7 @@ export class ExactlyOnce {
    * refusal when too many exchanges are open. It is no record, so nothing of it outlives the broker.
    */
   apply(session: Session, packetId: number): boolean | Refusal {
-    if (session.exchanges?.applied.has(packetId)) return false;
+    if (inbound.of(session)?.applied.has(packetId)) return false;
     const refusal = this.#tooMany(session);
     if (refusal !== undefined) return refusal;
     exchangesOf(session).applied.add(packetId);
@@ -202,7 +230,7 @@ export class ExactlyOnce {
 
   #tooMany(session: Session): Refusal | undefined {
     const { maxInflightPerClient } = this.policy;
-    const { exchanges } = session;
+    const exchanges = inbound.of(session);
     if (exchanges === undefined) return undefined;
     if (exchanges.held.size + exchanges.applied.size < maxInflightPerClient) return undefined;
     return {
@@ -217,9 +245,9 @@ export class ExactlyOnce {
 
   /** A PUBREL: the record is written, and only then is PUBCOMP due. */
   release(session: Session, packetId: number): Promise<Release> {
-    const exchange = session.exchanges?.held.get(packetId);
+    const exchange = inbound.of(session)?.held.get(packetId);
     if (exchange === undefined || exchange.state === "holding") {
-      const known = session.exchanges?.applied.delete(packetId) === true;
+      const known = inbound.of(session)?.applied.delete(packetId) === true;
       return Promise.resolve({ code: known ? Reason.Success : Reason.PacketIdentifierNotFound });
     }
     return exchange.releasing ??= this.#release(session, exchange);
@@ -230,7 +258,7 @@ export class ExactlyOnce {
     exchange.expiry?.cancel();
     try {
       const code = await this.#write(session, exchange);
-      session.exchanges?.held.delete(exchange.packetId);
+      inbound.of(session)?.held.delete(exchange.packetId);
       return { code };
     } catch (error) {
       exchange.state = "held";
@@ -341,9 +369,9 @@ export class ExactlyOnce {
 
   /** The session ends: the writes by which everything it holds goes with it, counted. */
   sessionEnded(session: Session): (() => Promise<void>)[] {
-    const { exchanges } = session;
+    const exchanges = inbound.of(session);
     if (exchanges === undefined) return [];
-    session.exchanges = undefined;
+    inbound.set(session, undefined);
     return [...exchanges.held.values()].filter(({ state }) => state === "held")
       .map((exchange) => this.#abandoning(session, exchange));
   }

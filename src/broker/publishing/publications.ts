@@ -11,15 +11,15 @@ import type { Copies } from "./copies.ts";
 import type { BroadcastLog, Debt } from "../broadcast/log.ts";
 import type { Answerer, Publisher } from "./publish.ts";
 import { SENT_AT_ONCE } from "./reach.ts";
-import type { Channel } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
+import type { Destination } from "../destination.ts";
 
 type Row = Extract<PublishRow, { kind: "append" | "set" | "retain" | "enqueue" }>;
 type LogRow = Extract<PublishRow, { kind: "append" }>;
 
 /** The row that puts `message` into `channel`. */
-export function channelRow(channel: Channel, message: Message): Row {
+export function channelRow(channel: Destination, message: Message): Row {
   switch (channel.kind) {
     case "append":
       return { kind: "append", store: channel.store, message, offset: 0 };
@@ -31,17 +31,22 @@ export function channelRow(channel: Channel, message: Message): Row {
 }
 
 /** The log's copy of a channel record, owed to shared groups alone. */
-export function copyRow(log: BroadcastLog, message: Message): LogRow {
-  return { kind: "append", store: log.store, message: { ...message, groupCopy: true }, offset: 0 };
+export function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
+  return {
+    kind: "append",
+    store: broadcastLog.store,
+    message: { ...message, groupCopy: true },
+    offset: 0,
+  };
 }
 
 /** Tells the channel of a stored record; offset 0 is a deletion that found no value. */
-export function reportRecord(channel: Channel, offset: Offset, message: Message): void {
+export function reportRecord(channel: Destination, offset: Offset, message: Message): void {
   if (offset > 0) channel.recorded(offset, message);
   else if (channel.kind === "latest") channel.deletedNothing(message);
 }
 
-function channelReach(channel: Channel, { topic }: Message): number {
+function channelReach(channel: Destination, { topic }: Message): number {
   return channel.kind === "queue" ? 0 : channel.reach(topic);
 }
 
@@ -52,7 +57,7 @@ export class ChannelPublication implements PublishEntry {
 
   constructor(
     private readonly publisher: Publisher,
-    private readonly channel: Channel,
+    private readonly channel: Destination,
     message: Message,
     private readonly answerer: Answerer,
     private readonly token: number,
@@ -110,7 +115,7 @@ abstract class LoggedPublication {
   /** What else is written with it, and required as well. */
   protected abstract readonly copies: readonly Copies[];
   /** Undefined for a broadcast. */
-  protected abstract readonly destination: Channel | undefined;
+  protected abstract readonly destination: Destination | undefined;
   /** The row whose failure refuses the publish; undefined when only the log keeps it. */
   protected abstract readonly required: Row | undefined;
   /** Undefined when nobody is owed it. */
@@ -249,7 +254,7 @@ export class BroadcastPublication extends LoggedPublication {
     protected readonly copies: readonly Copies[],
   ) {
     super(publisher, message, answerer, token);
-    const { broadcast, log, retained } = publisher.destinations;
+    const { broadcast, broadcastLog, retained } = publisher.destinations;
     this.#audience = broadcast.audience(message, subscribers);
     this.#unmatched = subscribers.length === 0 && groups.length === 0;
     const { debts, live } = this.#audience;
@@ -262,7 +267,7 @@ export class BroadcastPublication extends LoggedPublication {
     this.required = message.retain ? retainRow(retained, message) : undefined;
     this.logRow = this.#debts.length === 0
       ? undefined
-      : { kind: "append", store: log.store, message, offset: 0 };
+      : { kind: "append", store: broadcastLog.store, message, offset: 0 };
   }
 
   override submit(): void {
@@ -277,13 +282,13 @@ export class BroadcastPublication extends LoggedPublication {
   protected requiredStored(): void {}
 
   protected lost(): void {
-    this.publisher.destinations.log.noRoom(this.#debts);
+    this.publisher.destinations.broadcastLog.noRoom(this.#debts);
   }
 
   protected answered(logged: boolean): void {
-    const { log } = this.publisher.destinations;
+    const { broadcastLog } = this.publisher.destinations;
     if (this.#unmatched) this.publisher.countUnmatched();
-    if (logged) log.recorded(this.logRow!.offset, this.message, this.#debts);
+    if (logged) broadcastLog.recorded(this.logRow!.offset, this.message, this.#debts);
     if (this.#inTurn === undefined) return this.#deliver(this.message);
     // It may wait for an earlier one, and a read buffer does not.
     const owned = ownedMessage(this.message);
@@ -307,7 +312,7 @@ export class BroadcastPublication extends LoggedPublication {
  * and whoever takes copies.
  */
 export class GroupedPublication extends LoggedPublication {
-  protected readonly destination: Channel;
+  protected readonly destination: Destination;
   protected readonly required: Row;
   protected readonly logRow: LogRow | undefined;
   protected readonly reach: number;
@@ -315,7 +320,7 @@ export class GroupedPublication extends LoggedPublication {
 
   constructor(
     publisher: Publisher,
-    channel: Channel,
+    channel: Destination,
     message: Message,
     private readonly groups: readonly ShareGroup[],
     answerer: Answerer,
@@ -329,7 +334,7 @@ export class GroupedPublication extends LoggedPublication {
     this.#holding = groups.filter((group) => group.holds(message));
     this.logRow = this.#holding.length === 0
       ? undefined
-      : copyRow(publisher.destinations.log, message);
+      : copyRow(publisher.destinations.broadcastLog, message);
   }
 
   protected requiredStored(): void {
@@ -337,12 +342,12 @@ export class GroupedPublication extends LoggedPublication {
   }
 
   protected lost(): void {
-    this.publisher.destinations.log.noRoom(this.#holding);
+    this.publisher.destinations.broadcastLog.noRoom(this.#holding);
   }
 
   protected answered(logged: boolean): void {
-    const { log } = this.publisher.destinations;
-    if (logged) log.recorded(this.logRow!.offset, this.logRow!.message, this.#holding);
+    const { broadcastLog } = this.publisher.destinations;
+    if (logged) broadcastLog.recorded(this.logRow!.offset, this.logRow!.message, this.#holding);
     if (this.groups.length === this.#holding.length) return;
     const owned = ownedMessage(this.message);
     for (const group of this.groups) {

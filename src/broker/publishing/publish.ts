@@ -33,9 +33,10 @@ import {
   reportRecord,
 } from "./publications.ts";
 import { Reason, type Refusal, refusalName } from "../reason.ts";
-import { type Channel, DROPPED, type Route, type Routes } from "../routes.ts";
+import { DROPPED, type Route, type Routes } from "../routes.ts";
 import type { ShareGroup } from "../share/group.ts";
 import type { Shares } from "../share/shares.ts";
+import type { Destination } from "../destination.ts";
 
 /** Of a topic that is what it should be: the client may not write there. */
 export const NO_GRANT: Refusal = {
@@ -74,7 +75,7 @@ export const NOBODY_WAITS: Answerer = { answered: () => {} };
 export interface Destinations {
   readonly routes: Routes;
   readonly broadcast: Broadcast;
-  readonly log: BroadcastLog;
+  readonly broadcastLog: BroadcastLog;
   readonly shares: Shares;
   readonly retained: LatestStore;
   /** The provider that keeps a store. */
@@ -228,7 +229,7 @@ export class Publisher {
   }
 
   #toChannel(
-    channel: Channel,
+    channel: Destination,
     request: PublishRequest,
     clientId: string,
     answerer: Answerer,
@@ -247,7 +248,7 @@ export class Publisher {
   }
 
   /** Shared groups that get records of `channel`; none get jobs. */
-  #groupsOver(channel: Channel, topic: string): readonly ShareGroup[] {
+  #groupsOver(channel: Destination, topic: string): readonly ShareGroup[] {
     const { shares } = this.destinations;
     return shares.isEmpty || channel.kind === "queue" ? NO_GROUPS : shares.matching(topic);
   }
@@ -274,7 +275,7 @@ export class Publisher {
   }
 
   /** The copies of a message: `given` where it came over from AMQP, and those of whoever takes some. */
-  copies(message: Message, channel: Channel | undefined, given?: Copies): readonly Copies[] {
+  copies(message: Message, channel: Destination | undefined, given?: Copies): readonly Copies[] {
     if (this.copying.length === 0 && given === undefined) return NO_COPIES;
     const all = given === undefined ? [] : [given];
     // A job is for one worker and nobody else.
@@ -296,20 +297,20 @@ export class Publisher {
 
   /** A released broadcast is a record of the log already: it is owed and delivered. */
   releasedBroadcast(offset: Offset, message: Message): void {
-    const { broadcast, log, shares } = this.destinations;
+    const { broadcast, broadcastLog, shares } = this.destinations;
     const subscribers = broadcast.subscribers(message.topic);
     const audience = broadcast.audience(message, subscribers);
     const groups = shares.matching(message.topic);
     this.countStored(undefined);
     if (subscribers.length === 0 && groups.length === 0) this.countUnmatched();
     const holding = groups.filter((group) => group.holds(message));
-    log.recorded(offset, message, [...audience.debts, ...holding]);
+    broadcastLog.recorded(offset, message, [...audience.debts, ...holding]);
     broadcast.deliver(message, audience.live);
     for (const group of groups) if (!group.holds(message)) group.offer(message, false);
   }
 
   /** A released channel record; its groups that hold messages have their copy. */
-  releasedRecord(channel: Channel, offset: Offset, message: Message): void {
+  releasedRecord(channel: Destination, offset: Offset, message: Message): void {
     this.countStored(channel);
     reportRecord(channel, offset, message);
     for (const group of this.#groupsOver(channel, message.topic)) {
@@ -319,13 +320,13 @@ export class Publisher {
 
   /** Writes the copy of a channel record that shared groups are owed. @throws StorageFailure */
   async copyToGroups(message: Message): Promise<void> {
-    const { log, shares } = this.destinations;
+    const { broadcastLog, shares } = this.destinations;
     const holding = shares.matching(message.topic).filter((group) => group.holds(message));
     if (holding.length === 0) return;
-    const row = copyRow(log, message);
-    const failure = await this.#write(row, log.store, (failure) => {
-      if (failure === undefined) log.recorded(row.offset, row.message, holding);
-      else if (failure.kind === "full") log.noRoom(holding);
+    const row = copyRow(broadcastLog, message);
+    const failure = await this.#write(row, broadcastLog.store, (failure) => {
+      if (failure === undefined) broadcastLog.recorded(row.offset, row.message, holding);
+      else if (failure.kind === "full") broadcastLog.noRoom(holding);
     });
     if (failure?.kind === "failed") throw failure;
   }
@@ -393,7 +394,7 @@ export class Publisher {
   }
 
   /** A publish into `channel`, or a broadcast, was accepted. */
-  countStored(channel: Channel | undefined): void {
+  countStored(channel: Destination | undefined): void {
     if (channel === undefined) this.context.counters.broadcastPublished++;
     else channel.published++;
   }
@@ -404,7 +405,7 @@ export class Publisher {
   }
 
   /** A publish that was stored: answer first, then deliver. */
-  stored(channel: Channel | undefined, answerer: Answerer, token: number): void {
+  stored(channel: Destination | undefined, answerer: Answerer, token: number): void {
     this.countStored(channel);
     answerer.answered(token, undefined);
   }

@@ -55,14 +55,14 @@ export class Backlog implements Flushable {
 
   constructor(
     private readonly owner: BacklogOwner,
-    private readonly log: BroadcastLog,
+    private readonly broadcastLog: BroadcastLog,
     private readonly context: Context,
     /** `broker.share.expires_after`; undefined for none. */
     private readonly expiresAfterMs: number | undefined,
     /** Where the stored cursor stands. */
     private cursor: Offset,
   ) {
-    this.#pages = new LogPages(log, owner.name, () => owner.pump());
+    this.#pages = new LogPages(broadcastLog, owner.name, () => owner.pump());
   }
 
   get label(): string {
@@ -166,7 +166,7 @@ export class Backlog implements Flushable {
     const { offset } = this.#shift();
     this.context.counters.sharesDropped.add(cause);
     this.#forgetRow(offset);
-    this.log.settle(offset);
+    this.broadcastLog.settle(offset);
     this.#touch();
   }
 
@@ -210,7 +210,7 @@ export class Backlog implements Flushable {
   finished(offset: Offset): void {
     if (this.#lent.delete(offset) || this.#handed.delete(offset)) this.#touch();
     this.#forgetRow(offset);
-    this.log.settle(offset);
+    this.broadcastLog.settle(offset);
   }
 
   /** A member that ended with its connection had it at QoS 1: it is due again, first of all. */
@@ -240,7 +240,7 @@ export class Backlog implements Flushable {
    * that no row tells of.
    */
   cursorWith(window: LogWindow | undefined): Offset {
-    let cursor = this.#owed.firstOffset ?? this.log.end;
+    let cursor = this.#owed.firstOffset ?? this.broadcastLog.end;
     for (const [offset, holder] of this.#handed) {
       if (holder !== window && offset < cursor) cursor = offset;
     }
@@ -278,7 +278,7 @@ export class Backlog implements Flushable {
       .filter((offset) => !this.#rows.has(offset));
     if (rowless.length > 0) {
       const returned = rowless.map((offset) => ({ group: owner.name, offset }));
-      await this.log.sessions.end(NO_SESSION, urgency, { end: [], returned });
+      await this.broadcastLog.sessions.end(NO_SESSION, urgency, { end: [], returned });
       for (const offset of rowless) {
         if (this.#lent.has(offset) || this.#isReturned(offset)) this.#rows.add(offset);
         else this.#taken.push(offset);
@@ -290,7 +290,7 @@ export class Backlog implements Flushable {
     this.#taken = [];
     const cursor = this.cursorWith(undefined);
     try {
-      await this.log.sessions.change({
+      await this.broadcastLog.sessions.change({
         clientId: carrier,
         put: [],
         drop: [],
@@ -333,7 +333,7 @@ export class Backlog implements Flushable {
     while (this.length > 0) {
       const { offset } = this.#shift();
       this.context.counters.sharesDropped.add("no_member_left");
-      this.log.settle(offset);
+      this.broadcastLog.settle(offset);
     }
     this.#rows.clear();
     this.#taken = [];

@@ -16,6 +16,7 @@ import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { Backlog, type BacklogOwner, type Due } from "./backlog.ts";
 import { Member } from "./member.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
 
 /** Deliveries handed out in one go before other work has its turn. */
 const QUANTUM = 256;
@@ -43,11 +44,11 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     readonly name: string,
     /** The filter inside. */
     readonly filter: string,
-    log: BroadcastLog,
+    broadcastLog: BroadcastLog,
     private readonly context: Context,
     expiresAfterMs: number | undefined,
   ) {
-    this.backlog = new Backlog(this, log, context, expiresAfterMs, 0);
+    this.backlog = new Backlog(this, broadcastLog, context, expiresAfterMs, 0);
   }
 
   // --------------------------------------------------------------------------------------- members
@@ -71,9 +72,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.#members.set(session, member);
     this.#order.push(member);
     this.#order.sort((a, b) => a.session.clientId < b.session.clientId ? -1 : 1);
-    session.addSource(member);
-    session.log?.addSource(member);
-    if (this.backlog.length > 0) session.wait(member);
+    session.outbox.addSource(member);
+    logReaders.of(session)?.addSource(member);
+    if (this.backlog.length > 0) session.outbox.wait(member);
   }
 
   /** The session is a member no more. What it has on its wire stays with it. */
@@ -82,8 +83,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     if (member === undefined) return;
     this.#members.delete(session);
     this.#order = this.#order.filter((each) => each !== member);
-    session.removeSource(member);
-    session.log?.removeSource(member);
+    session.outbox.removeSource(member);
+    logReaders.of(session)?.removeSource(member);
   }
 
   /** True while some member's session outlives its connection. */
@@ -97,7 +98,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   carrier(): string | undefined {
-    return this.#order.find(({ kept, session }) => kept && !session.frozen && !session.ended)
+    return this.#order.find(({ kept, session }) =>
+      kept && !session.lifetime.frozen && !session.ended
+    )
       ?.session.clientId;
   }
 
@@ -159,7 +162,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   /** Whoever makes room first goes on. */
   #wait(): void {
     for (const member of this.#order) {
-      if (member.session.link !== undefined) member.session.park(member);
+      if (member.session.link !== undefined) member.session.outbox.park(member);
     }
   }
 
@@ -182,13 +185,13 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   #fits(member: Member, message: Message, bytes: number): boolean {
     const { session } = member;
     if (Math.min(member.qos, message.qos) === 0) {
-      return session.log === undefined || !session.log.window.storing;
+      return !logReaders.of(session)?.window.storing;
     }
-    if (member.kept && session.log!.window.full) {
-      session.log!.window.makeRoom();
+    if (member.kept && logReaders.of(session)!.window.full) {
+      logReaders.of(session)!.window.makeRoom();
       return false;
     }
-    return session.fits(bytes);
+    return session.outbox.fits(bytes);
   }
 
   #delivery(
@@ -222,7 +225,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
       if (delivery.qos === 0) this.backlog.finished(offset);
       return;
     }
-    const { window } = member.session.log!;
+    const { window } = logReaders.of(member.session)!;
     this.backlog.handedTo(window, due);
     window.hand({ offset, bytes, delivery, dup: false, group: this, returned });
     this.context.counters.delivered++;
@@ -237,8 +240,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   ): void {
     const delivery = this.#delivery(member, message, ofChannel);
     const { session } = member;
-    if (delivery.qos === 0) session.sendUnacknowledged(delivery);
-    else session.send(member, offset, ofChannel ? 1 : 0, delivery, bytes);
+    if (delivery.qos === 0) session.outbox.sendUnacknowledged(delivery);
+    else session.outbox.send(member, offset, ofChannel ? 1 : 0, delivery, bytes);
     this.context.counters.delivered++;
   }
 

@@ -1,9 +1,18 @@
 import type { StoredSubscription } from "../../storage/contract.ts";
-import type { Message, QoS } from "../../storage/record.ts";
+import type { Message, Offset, QoS } from "../../storage/record.ts";
 import type { Delivery } from "../session/link.ts";
-import type { Session, Source } from "../session/session.ts";
+import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
-import type { ShareGroup } from "./group.ts";
+import type { Source } from "../session/outbox.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
+
+/** What a member tells its group. */
+interface Group {
+  pump(): void;
+  leave(session: Session): void;
+  finishedInMemory(offset: Offset): void;
+  endedInMemory(entries: readonly WindowEntry[]): void;
+}
 
 /**
  * One session in one shared group: what its subscription asks, and the window source of what it is
@@ -13,7 +22,7 @@ export class Member implements Source {
   subscription: StoredSubscription;
 
   constructor(
-    private readonly group: ShareGroup,
+    private readonly group: Group,
     readonly session: Session,
     subscription: StoredSubscription,
   ) {
@@ -26,13 +35,15 @@ export class Member implements Source {
 
   /** Its deliveries are stored with its session. */
   get kept(): boolean {
-    return this.session.durable && this.session.stored && this.session.log !== undefined;
+    return this.session.durable && this.session.lifetime.stored &&
+      logReaders.of(this.session) !== undefined;
   }
 
   /** Connected, the socket keeps up, and its session is not being replaced. */
   get ready(): boolean {
     const { session } = this;
-    return session.link !== undefined && !session.ended && !session.frozen && session.canSend();
+    return session.link !== undefined && !session.ended && !session.lifetime.frozen &&
+      session.outbox.canSend();
   }
 
   /** What a delivery of the group carries of this member's subscription. */

@@ -28,7 +28,7 @@ export class Shares {
   readonly #locks = new KeyedLocks();
 
   constructor(
-    private readonly log: BroadcastLog,
+    private readonly broadcastLog: BroadcastLog,
     private readonly context: Context,
     /** `broker.share.expires_after`. */
     private readonly expiresAfterMs: number | undefined,
@@ -79,7 +79,7 @@ export class Shares {
   /** The cursors that have to be stored with a session that holds `names`. */
   missing(names: readonly string[]): GroupImage[] {
     return names.filter((name) => !this.#groups.get(name)?.kept)
-      .map((name) => ({ name, cursor: this.log.end, returned: [] }));
+      .map((name) => ({ name, cursor: this.broadcastLog.end, returned: [] }));
   }
 
   /** The cursors were stored. Its session joins in this turn. */
@@ -129,7 +129,7 @@ export class Shares {
     if (group === undefined) {
       const inner = sharedInner(name);
       if (inner === undefined) throw new Error(`${name} is no shared subscription`);
-      group = new ShareGroup(name, inner, this.log, this.context, this.expiresAfterMs);
+      group = new ShareGroup(name, inner, this.broadcastLog, this.context, this.expiresAfterMs);
       this.#groups.set(name, group);
       this.#tree.add(inner, group, group);
       this.#matching.clear();
@@ -157,7 +157,7 @@ export class Shares {
     return this.#groups.get(name) ?? new ShareGroup(
       name,
       sharedInner(name)!,
-      this.log,
+      this.broadcastLog,
       this.context,
       this.expiresAfterMs,
     );
@@ -174,7 +174,7 @@ export class Shares {
     const backlog = this.#groups.get(name)?.backlog;
     return {
       name,
-      cursor: backlog?.cursorWith(undefined) ?? this.log.end,
+      cursor: backlog?.cursorWith(undefined) ?? this.broadcastLog.end,
       returned: backlog?.rows ?? [],
     };
   }

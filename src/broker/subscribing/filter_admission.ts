@@ -8,6 +8,7 @@ import { Reason, type Refusal } from "../reason.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import { sharedInner } from "../share/shares.ts";
+import type { Channel } from "../channels/channel.ts";
 
 export interface FilterRequest {
   readonly filter: string;
@@ -32,7 +33,7 @@ export class SubscribeProtocolError extends Error {
 
 /** Which filters a client may hold, whatever it holds already. */
 export class FilterAdmission {
-  constructor(private readonly routes: Routes, private readonly limits: Limits) {}
+  constructor(private readonly routes: Routes<Channel>, private readonly limits: Limits) {}
 
   /** What the User Properties of the packet say for all of its filters. */
   packet(
@@ -84,7 +85,7 @@ export class FilterAdmission {
     }
     const fault = filterFault(filter);
     if (fault !== undefined) {
-      if (session.level === 4) throw new SubscribeProtocolError(invalid(fault));
+      if (session.outbox.level === 4) throw new SubscribeProtocolError(invalid(fault));
       return invalid(fault);
     }
     if (!inside && (filter.startsWith(QUEUE_FORM) || filter === "$saguin/queue")) {
@@ -112,7 +113,9 @@ export class FilterAdmission {
     shared: NonNullable<ReturnType<typeof splitShared>>,
     partitions: Partitions | undefined,
   ): Refusal | { readonly qos: QoS } {
-    if (session.level === 4) return invalid("a shared subscription is made with MQTT 5 only");
+    if (session.outbox.level === 4) {
+      return invalid("a shared subscription is made with MQTT 5 only");
+    }
     if (session.access?.rules.denies("share")) {
       throw new SubscribeProtocolError({
         code: Reason.SharedSubscriptionsNotSupported,
@@ -144,7 +147,7 @@ export class FilterAdmission {
     if (channel === undefined || channel.kind !== "queue") {
       return invalid(`${QUEUE_FORM}<queue> names exactly one queue, and ${name} is none`);
     }
-    if (session.level === 4) return invalid("a queue is consumed with MQTT 5 only");
+    if (session.outbox.level === 4) return invalid("a queue is consumed with MQTT 5 only");
     if (asked.noLocal) {
       return invalid(`take No Local off ${asked.filter}: a queue serves whoever is free`);
     }

@@ -26,6 +26,8 @@ import { type RetainedParts, RetainedPass } from "../broadcast/retained.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import { sharedInner, type Shares } from "../share/shares.ts";
+import { sessionRecord } from "../broadcast/session_record.ts";
+import type { Channel } from "../channels/channel.ts";
 
 export { type FilterRequest, SubscribeProtocolError } from "./filter_admission.ts";
 
@@ -77,9 +79,9 @@ export class Subscriptions {
 
   constructor(
     private readonly context: Context,
-    private readonly routes: Routes,
+    private readonly routes: Routes<Channel>,
     private readonly broadcast: Broadcast,
-    private readonly log: BroadcastLog,
+    private readonly broadcastLog: BroadcastLog,
     private readonly shares: Shares,
     private readonly retained: RetainedParts,
     private readonly store: SessionStore,
@@ -167,7 +169,7 @@ export class Subscriptions {
     session: Session,
     granted: readonly Grantable[],
   ): Promise<{ readonly images: readonly GroupImage[]; readonly unlock: () => void }> {
-    const names = session.stored
+    const names = session.lifetime.stored
       ? granted.map(({ subscription }) => subscription.filter).filter(isShared)
       : [];
     if (names.length === 0) return { images: [], unlock: () => {} };
@@ -221,7 +223,9 @@ export class Subscriptions {
    * was owed: else a restart would forget what is still to come.
    */
   #owedFrom(replaced: StoredSubscription | undefined): Offset {
-    return replaced !== undefined && replaced.qos > 0 ? replaced.logOffset : this.log.store.next();
+    return replaced !== undefined && replaced.qos > 0
+      ? replaced.logOffset
+      : this.broadcastLog.store.next();
   }
 
   /** Stored positions of the channels that the session is about to read for the first time. */
@@ -237,7 +241,7 @@ export class Subscriptions {
         if (channel.consumer(session) !== undefined) continue;
         positions.set(
           channel,
-          session.inherited?.get(channel) ?? await this.#position(session, channel),
+          session.lifetime.inherited?.get(channel.name) ?? await this.#position(session, channel),
         );
       }
     }
@@ -246,7 +250,7 @@ export class Subscriptions {
 
   async #position(session: Session, channel: AppendChannel): Promise<Offset | undefined> {
     // One that was resumed for this connection alone has its positions still.
-    if (!session.stored) return undefined;
+    if (!session.lifetime.stored) return undefined;
     const stored = await channel.store.position(sessionReader(session.clientId));
     return stored?.offset;
   }
@@ -259,7 +263,7 @@ export class Subscriptions {
     session: Session,
     positions: Map<AppendChannel, Offset | undefined>,
   ): Promise<Refusal | undefined> {
-    if (!session.stored) return undefined;
+    if (!session.lifetime.stored) return undefined;
     const starts = [...positions].filter(([, position]) => position === undefined);
     try {
       await Promise.all(starts.map(([channel]) => {
@@ -268,7 +272,7 @@ export class Subscriptions {
         return channel.store.savePosition({
           reader: sessionReader(session.clientId),
           offset,
-          expiry: session.expiry,
+          expiry: session.lifetime.expiry,
           lastSeen: this.context.clock.wall(),
         }, "answering");
       }));
@@ -293,8 +297,8 @@ export class Subscriptions {
     granted: readonly Grantable[],
     found: readonly GroupImage[],
   ): Promise<Refusal | undefined> {
-    if (!session.stored || granted.length === 0) return undefined;
-    const record = session.record();
+    if (!session.lifetime.stored || granted.length === 0) return undefined;
+    const record = sessionRecord(session);
     const subscriptions = new Map(record.subscriptions.map((each) => [each.filter, each]));
     for (const { subscription } of granted) subscriptions.set(subscription.filter, subscription);
     try {
@@ -387,7 +391,7 @@ export class Subscriptions {
   /** One code for each filter; a store that cannot forget a filter leaves the client subscribed. */
   async unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
     const held = filters.filter((filter) => session.subscriptions.has(filter));
-    const shared = session.stored ? held.filter(isShared) : [];
+    const shared = session.lifetime.stored ? held.filter(isShared) : [];
     const unlock = await this.shares.lock(shared);
     try {
       const end = this.shares.lastOf(session, shared);
@@ -410,8 +414,8 @@ export class Subscriptions {
     gone: ReadonlySet<string>,
     end: readonly string[],
   ): Promise<boolean> {
-    if (!session.stored || gone.size === 0) return true;
-    const record = session.record();
+    if (!session.lifetime.stored || gone.size === 0) return true;
+    const record = sessionRecord(session);
     const subscriptions = record.subscriptions.filter(({ filter }) => !gone.has(filter));
     try {
       await this.store.save({ ...record, subscriptions }, "answering", { found: [], end });

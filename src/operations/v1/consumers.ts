@@ -1,7 +1,7 @@
-import type { Channel } from "../../broker/routes.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
+import type { Channel } from "../../broker/channels/channel.ts";
 
 /** `consumers`: every append channel with its stored positions, the furthest behind first. */
 export async function consumers(channels: readonly Channel[]): Promise<HttpResponse> {

@@ -1,4 +1,4 @@
-import type { Loss, PositionLosses } from "../../broker/session/losses.ts";
+import type { Loss, PositionLosses } from "../../broker/losses.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";

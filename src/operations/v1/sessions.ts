@@ -26,12 +26,15 @@ export function sessions(held: Iterable<Session>): HttpResponse {
 function inOrder(a: Session, b: Session): number {
   const away = (session: Session) => session.link === undefined ? 0 : 1;
   if (away(a) !== away(b)) return away(a) - away(b);
-  if (a.awaySince !== b.awaySince) return a.awaySince < b.awaySince ? -1 : 1;
+  if (a.lifetime.awaySince !== b.lifetime.awaySince) {
+    return a.lifetime.awaySince < b.lifetime.awaySince ? -1 : 1;
+  }
   return a.clientId < b.clientId ? -1 : 1;
 }
 
 function row(session: Session) {
-  const { clientId, user, level, expiry, subscriptions, lastConnection } = session;
+  const { clientId, user, subscriptions, outbox: { level }, lifetime: { expiry, lastConnection } } =
+    session;
   const slices = [];
   if (session.partitioned > 0) {
     for (const { filter, partitions } of subscriptions.values()) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Broadcast } from "../../../src/broker/broadcast/broadcast.ts";
-import type { LogReader } from "../../../src/broker/broadcast/log_reader.ts";
+import { type LogReader, logReaders } from "../../../src/broker/broadcast/log_reader.ts";
 import { Session } from "../../../src/broker/session/session.ts";
 import type { StoredSubscription } from "../../../src/storage/contract.ts";
 import type { Message, QoS } from "../../../src/storage/record.ts";
@@ -13,7 +13,7 @@ const CLIENTS = ["one", "two", "three", "four", "five"];
 /** `durable`: it reads the log. */
 function sessionOf(clientId: string, durable: boolean): Session {
   const session = new Session({ clientId, user: "", queueBytes: 1_024 });
-  if (durable) session.log = { clientId } as unknown as LogReader;
+  if (durable) logReaders.set(session, { clientId } as unknown as LogReader);
   return session;
 }
 
@@ -44,8 +44,10 @@ Deno.test("D8.1 D8.5 D10.5 who is owed a broadcast follows every change of anybo
     const { debts, live } = broadcast.audience(message, subscribers);
     const owed = qos === 0
       ? []
-      : subscribers.filter((each) => each.log !== undefined && (each.grant(message)?.qos ?? 0) > 0);
-    assert.deepEqual(debts, owed.map(({ log }) => log));
+      : subscribers.filter((each) =>
+        logReaders.of(each) !== undefined && (each.grant(message)?.qos ?? 0) > 0
+      );
+    assert.deepEqual(debts, owed.map((each) => logReaders.of(each)));
     assert.deepEqual(live, subscribers.filter((each) => !owed.includes(each)));
   }
 });

@@ -34,9 +34,9 @@ function channelOf(rig: Rig) {
 
 function reader(rig: Rig, channel: AppendChannel) {
   const session = rig.session("c", { expiry: 60 });
-  session.window.receiveMaximum = 1;
+  session.outbox.window.receiveMaximum = 1;
   session.grant = () => ({ qos: 1, retainAsPublished: false, identifiers: [], several: false });
-  session.wait(channel.join(session, undefined, false));
+  session.outbox.wait(channel.join(session, undefined, false));
   return session;
 }
 
@@ -47,8 +47,8 @@ Deno.test("a session that goes away keeps none of the records read for it", asyn
   await quiet();
   assert.equal(linkOf(session).deliveries.length, 1);
   session.detach();
-  session.window.receiveMaximum = 2;
-  session.resume(new RecordingLink());
+  session.outbox.window.receiveMaximum = 2;
+  session.outbox.resume(new RecordingLink());
   await quiet();
   assert.deepEqual(reads.from, [1, 2]);
 });
@@ -61,7 +61,7 @@ Deno.test("records that arrive for a session that went away meanwhile are not ke
   assert.deepEqual(reads.from, [1], "the read is under way");
   session.detach();
   await quiet();
-  session.resume(new RecordingLink());
+  session.outbox.resume(new RecordingLink());
   await quiet();
   assert.deepEqual(reads.from, [1, 1]);
   assert.equal(linkOf(session).deliveries.length, 1);

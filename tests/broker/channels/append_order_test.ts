@@ -22,7 +22,7 @@ async function rigOf() {
   const session = rig.session("c");
   sessions.push(session);
   session.grant = () => ({ qos: 1, retainAsPublished: false, identifiers: [], several: false });
-  session.wait(channel.join(session, undefined, false));
+  session.outbox.wait(channel.join(session, undefined, false));
   await quiet();
   const stored = (payload: string) => {
     const message = rig.message("t", payload);

@@ -67,13 +67,13 @@ class Client {
   }
 
   acknowledgeOne(): void {
-    const entries = [...this.session.window.entries()];
+    const entries = [...this.session.outbox.window.entries()];
     if (entries.length === 0) return;
     const entry = this.random.chance(0.7) ? entries[0] : this.random.pick(entries);
     this.#know(entry.delivery);
-    if (entry.qos === 1) return this.session.onPuback(entry.packetId);
-    this.session.onPubrec(entry.packetId, false);
-    if (this.random.chance(0.8)) this.session.onPubcomp(entry.packetId);
+    if (entry.qos === 1) return this.session.outbox.onPuback(entry.packetId);
+    this.session.outbox.onPubrec(entry.packetId, false);
+    if (this.random.chance(0.8)) this.session.outbox.onPubcomp(entry.packetId);
   }
 
   async acknowledgeAll(): Promise<void> {
@@ -113,9 +113,9 @@ async function step(
     if (session.link instanceof RecordingLink) session.link.buffered = 1024 * 1024;
   } else if (choice < 94) {
     if (session.link instanceof RecordingLink) session.link.buffered = 0;
-    session.drained();
+    session.outbox.drained();
   } else if (choice < 97 && disconnects) {
-    if (session.link === undefined) session.resume(client.link());
+    if (session.link === undefined) session.outbox.resume(client.link());
     else session.detach();
   } else await turn();
 }
@@ -137,9 +137,9 @@ for (const disconnects of [false, true]) {
       for (let i = 0; i < STEPS; i++) await step(client, random, reports, disconnects);
       while (reports.length > 0) reports.splice(random.below(reports.length), 1)[0]();
       const { session } = client;
-      if (session.link === undefined) session.resume(client.link());
+      if (session.link === undefined) session.outbox.resume(client.link());
       (session.link as RecordingLink).buffered = 0;
-      session.drained();
+      session.outbox.drained();
       await client.acknowledgeAll();
       await compare(client, disconnects ? Infinity : first);
       assert.equal(rig.channel.view(session)?.mark, Infinity);

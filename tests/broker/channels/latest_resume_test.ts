@@ -63,7 +63,7 @@ Deno.test("D7.1 D13.16 a value that is too large ends the connection, until a SU
     ["state", "c", "s/b", 2],
   );
 
-  session.onPuback(1);
+  session.outbox.onPuback(1);
   const again = await rig.reconnect(session, new RecordingLink(5, 100));
   assert.equal(again.ended?.code, 0x95);
   assert.equal(rig.channel.view(session)?.mark, 1);
@@ -127,7 +127,7 @@ Deno.test("D13.17 a superseded value is not sent again; a current one is, under 
   // The client may hold identifier 5: it is ended, not used for another message.
   assert.deepEqual(link.released, [5]);
   assert.ok(!link.deliveries.some(({ packetId }) => packetId === 5));
-  session.onPubcomp(5);
+  session.outbox.onPubcomp(5);
   await acknowledgeAll(session);
   await rig.reconnect(session);
   assert.deepEqual(taken(session), []);
@@ -140,7 +140,7 @@ Deno.test("D13.17 a value superseded while connected, by a newer one acknowledge
   await quiet();
   rig.publish("s/a", "1");
   rig.publish("s/a", "2");
-  session.onPuback(2);
+  session.outbox.onPuback(2);
   taken(session);
   await rig.reconnect(session);
   assert.deepEqual(taken(session), ["R s/a=2"]);
@@ -216,7 +216,7 @@ Deno.test("D6.21 a connection that is replaced before it was served loses no mar
   await acknowledgeAll(session);
   session.detach();
   rig.publish("s/a", "1");
-  session.resume(new RecordingLink());
+  session.outbox.resume(new RecordingLink());
   rig.publish("s/b", "1");
   session.detach();
   rig.publish("s/c", "1");
@@ -236,7 +236,7 @@ Deno.test("a session that unsubscribed and came back is not sent what a newer vi
   assert.deepEqual(taken(session), ["s/a=1"], "what was sent is completed (MQTT-3.10.4-3)");
   rig.subscribe(session, "s/#", { statePass: false });
   rig.publish("s/a", "2");
-  session.onPuback(2);
+  session.outbox.onPuback(2);
   taken(session);
   await rig.reconnect(session);
   assert.deepEqual(taken(session), []);

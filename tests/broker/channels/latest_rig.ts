@@ -50,10 +50,9 @@ export class LatestRig extends Rig {
   ): Session {
     const { queueBytes = 1024 * 1024, receiveMaximum = 65_535, link } = options;
     const session = new Session({ clientId, user: "", queueBytes });
-    session.expiry = 3_600;
-    session.window.receiveMaximum = receiveMaximum;
-    if (link !== null) session.link = link ?? new RecordingLink();
-    session.level = session.link?.level ?? 5;
+    session.lifetime.expiry = 3_600;
+    session.outbox.window.receiveMaximum = receiveMaximum;
+    if (link !== null) session.outbox.attach(link ?? new RecordingLink());
     return session;
   }
 
@@ -108,7 +107,7 @@ export class LatestRig extends Rig {
   /** The connection goes and a new one comes. */
   async reconnect(session: Session, link = new RecordingLink()): Promise<RecordingLink> {
     if (session.link !== undefined) session.detach();
-    session.resume(link);
+    session.outbox.resume(link);
     await quiet();
     return link;
   }
@@ -176,14 +175,14 @@ export async function acknowledgeAll(
 ): Promise<void> {
   for (;;) {
     do await turn(); while (pumpTurns.due);
-    const entries = [...session.window.entries()];
+    const entries = [...session.outbox.window.entries()];
     if (entries.length === 0) return;
     for (const entry of entries) {
       heard(entry);
-      if (entry.qos === 1) session.onPuback(entry.packetId);
+      if (entry.qos === 1) session.outbox.onPuback(entry.packetId);
       else {
-        session.onPubrec(entry.packetId, false);
-        session.onPubcomp(entry.packetId);
+        session.outbox.onPubrec(entry.packetId, false);
+        session.outbox.onPubcomp(entry.packetId);
       }
     }
   }

@@ -226,7 +226,7 @@ Deno.test("D13.11 a QoS 0 subscriber whose socket is slow gets the newest values
   await quiet();
   assert.deepEqual(taken(session), []);
   linkOf(session).buffered = 0;
-  session.drained();
+  session.outbox.drained();
   await quiet();
   assert.deepEqual(taken(session), ["s/a=9"]);
 });
@@ -475,7 +475,7 @@ Deno.test("payloads that wait or are unacknowledged share no memory with a read 
   }
   buffer.fill(0x62);
   await rig.time.pass(0);
-  session.onPuback(1);
+  session.outbox.onPuback(1);
   await quiet();
   assert.deepEqual(taken(session), ["s/a=aaa", "s/b=aaa"]);
 });

@@ -71,7 +71,7 @@ class QueueRig extends Rig {
   }
 
   async puback(session: Session, offer: Sent): Promise<void> {
-    session.onPuback(offer.packetId);
+    session.outbox.onPuback(offer.packetId);
     await this.queue.settled();
   }
 
@@ -198,7 +198,7 @@ Deno.test("D14.5 free workers take turns", async () => {
 Deno.test("D14.5 a worker with a full window is skipped, and served when it has room", async () => {
   const rig = await QueueRig.open();
   const full = rig.worker("full");
-  full.window.receiveMaximum = 1;
+  full.outbox.window.receiveMaximum = 1;
   rig.publish("a");
   await rig.time.pass(TICK);
   const offer = last(full);
@@ -211,7 +211,7 @@ Deno.test("D14.5 a worker with a full window is skipped, and served when it has 
   await rig.time.pass(TICK);
   assert.deepEqual(offered(other), ["b"]);
   rig.publish("c");
-  full.onPuback(offer.packetId);
+  full.outbox.onPuback(offer.packetId);
   await quiet();
   assert.deepEqual(offered(full), ["a", "c"], "D14.7: the PUBACK that reopens a full window");
 });
@@ -230,7 +230,7 @@ Deno.test("a job larger than the room of a worker goes to another, and does not 
   await rig.time.pass(TICK);
   assert.equal(last(wide).message.topic, "jobs/b");
   rig.publish("c");
-  narrow.onPuback(linkOf(narrow).deliveries[0].packetId);
+  narrow.outbox.onPuback(linkOf(narrow).deliveries[0].packetId);
   await quiet();
   assert.equal(last(narrow).message.topic, "jobs/c");
 });
@@ -243,7 +243,7 @@ Deno.test("a worker whose socket is full is served when it drains", async () => 
   await rig.time.pass(5 * TICK);
   assert.deepEqual(offered(worker), []);
   linkOf(worker).buffered = 0;
-  worker.drained();
+  worker.outbox.drained();
   await quiet();
   assert.deepEqual(offered(worker), ["a"]);
 });
@@ -260,12 +260,12 @@ Deno.test("D7.3 a worker the job is too large for is disconnected, the attempt u
   assert.equal(last(large).message.topic, "jobs/a");
   assert.equal(labels(last(large)).get("saguin-attempt"), "1");
   rig.queue.join(small);
-  small.roomMade();
+  small.outbox.roomMade();
   await rig.time.pass(5 * TICK);
   assert.deepEqual(offered(small), [], "nothing more on a connection that was told to end");
   assert.equal(rig.queue.inFlight, 1);
   await rig.cut(small);
-  small.resume(new RecordingLink(5, 50));
+  small.outbox.resume(new RecordingLink(5, 50));
   await rig.time.pass(TICK);
   assert.deepEqual(offered(small), ["b"], "on its next connection it takes work again");
 });
@@ -274,7 +274,7 @@ Deno.test("06 section 6 a session resumed by a 3.1.1 connection is offered nothi
   const rig = await QueueRig.open();
   const worker = rig.worker("w");
   await rig.cut(worker);
-  worker.resume(new RecordingLink(4));
+  worker.outbox.resume(new RecordingLink(4));
   rig.publish("a");
   await rig.time.pass(5 * TICK);
   assert.deepEqual(offered(worker), []);
@@ -413,7 +413,7 @@ Deno.test("D14.14 PUBACK and return in one turn count once", async () => {
   const worker = rig.worker("w");
   await rig.time.pass(TICK);
   const offer = last(worker);
-  worker.onPuback(offer.packetId);
+  worker.outbox.onPuback(offer.packetId);
   await rig.answer(worker, offer, "return");
   await rig.time.pass(TICK);
   assert.equal(labels(last(worker)).get("saguin-attempt"), "2");
@@ -427,7 +427,7 @@ Deno.test("06 section 6 a late PUBACK of an answered job does not touch the next
   await rig.time.pass(TICK);
   const first = last(worker);
   await rig.answer(worker, first, "ack");
-  worker.onPuback(first.packetId);
+  worker.outbox.onPuback(first.packetId);
   await rig.time.pass(60_000);
   assert.deepEqual(offered(worker), ["a", "b"], "the second is not acknowledged: no deadline");
   assert.equal(rig.queue.inFlight, 1);
@@ -495,7 +495,7 @@ Deno.test("D14.19 a connection's end returns its jobs at once, unspent without P
   await rig.cut(other);
   // Resumed: the unacknowledged packet goes again, and its answer does nothing.
   const link = new RecordingLink();
-  worker.resume(link);
+  worker.outbox.resume(link);
   await quiet();
   assert.deepEqual(link.deliveries.map(({ dup }) => dup), [true]);
   await rig.answer(worker, offer, "ack");
@@ -847,7 +847,7 @@ Deno.test("a worker that joins before its connection is there is served once it 
   rig.queue.join(session);
   await rig.time.pass(5 * TICK);
   const link = new RecordingLink();
-  session.resume(link);
+  session.outbox.resume(link);
   await rig.time.pass(TICK);
   assert.deepEqual(offered(session), ["a"]);
 });

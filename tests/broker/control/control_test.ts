@@ -12,6 +12,7 @@ import type { Session } from "../../../src/broker/session/session.ts";
 import { sessionReader, StorageFailure } from "../../../src/storage/contract.ts";
 import { NO_PROPERTIES, type PublishProperties } from "../../../src/storage/record.ts";
 import { bytes, linkOf, quiet, RecordingLink, Rig, START, text } from "../rig.ts";
+import type { Channel } from "../../../src/broker/channels/channel.ts";
 
 /** `events` (append), `state` (latest) and `work` with its dead letters, and the control topics. */
 class ControlRig extends Rig {
@@ -22,7 +23,7 @@ class ControlRig extends Rig {
   readonly connected = new Set<string>();
   denied = new Set<Verb | "disconnect">();
   #control!: ControlTopics;
-  #routes!: Routes;
+  #routes!: Routes<Channel>;
 
   static async open(): Promise<ControlRig> {
     const rig = new ControlRig();
@@ -64,7 +65,7 @@ class ControlRig extends Rig {
     };
     const store = provider.queue("work");
     this.work = new QueueChannel("work", store, provider, policy, "work/#", letters, context);
-    const placements: Placement[] = [
+    const placements: Placement<Channel>[] = [
       { channel: this.events, filters: ["ev/a/#", "ev/b/#"], deadLetter: false },
       { channel: this.state, filters: ["state/#"], deadLetter: false },
       { channel: this.work, filters: ["work/#"], deadLetter: false },
@@ -453,7 +454,7 @@ Deno.test("D12.12 the reply, then records from the new position, on the same con
   await rig.record(3);
   const link = linkOf(reader);
   assert.equal(link.deliveries.length, 3);
-  for (const { packetId } of [...link.deliveries]) reader.onPuback(packetId);
+  for (const { packetId } of [...link.deliveries]) reader.outbox.onPuback(packetId);
   await rig.ask(reader, SEEK, "2");
   assert.equal(await rig.position("reader"), 2, "stored before the reply");
   await quiet();
@@ -469,7 +470,7 @@ Deno.test("D12.12 a record that arrives while the position is being stored comes
   rig.events.join(reader, undefined, false);
   await rig.record(2);
   const link = linkOf(reader);
-  for (const { packetId } of [...link.deliveries]) reader.onPuback(packetId);
+  for (const { packetId } of [...link.deliveries]) reader.outbox.onPuback(packetId);
   const { store } = rig.events;
   const save = store.savePosition.bind(store);
   let stored!: () => void;
@@ -497,15 +498,15 @@ Deno.test("D12.13 acknowledgements of the earlier stream do not move the positio
   await rig.record(3);
   const link = linkOf(reader);
   const earlier = [...link.deliveries];
-  reader.window.receiveMaximum = 4;
+  reader.outbox.window.receiveMaximum = 4;
   await rig.ask(reader, SEEK, "1");
-  for (const { packetId } of earlier) reader.onPuback(packetId);
+  for (const { packetId } of earlier) reader.outbox.onPuback(packetId);
   await rig.time.pass(1_000);
   assert.equal(await rig.position("reader"), 1);
   assert.equal(consumer.position, 1);
   await quiet();
   for (const { packetId, qos } of link.deliveries.slice(3)) {
-    if (qos === 1) reader.onPuback(packetId);
+    if (qos === 1) reader.outbox.onPuback(packetId);
   }
   await rig.time.pass(1_000);
   assert.equal(await rig.position("reader"), 4);
@@ -517,12 +518,12 @@ Deno.test("D12.13 a position acknowledged again after a seek is written again", 
   rig.events.join(reader, undefined, false);
   await rig.record(3);
   const link = linkOf(reader);
-  for (const { packetId } of [...link.deliveries]) reader.onPuback(packetId);
+  for (const { packetId } of [...link.deliveries]) reader.outbox.onPuback(packetId);
   await rig.time.pass(1_000);
   assert.equal(await rig.position("reader"), 4);
   await rig.ask(reader, SEEK, "1");
   await quiet();
-  for (const { packetId } of link.deliveries.slice(4)) reader.onPuback(packetId);
+  for (const { packetId } of link.deliveries.slice(4)) reader.outbox.onPuback(packetId);
   await rig.time.pass(1_000);
   assert.equal(await rig.position("reader"), 4);
 });
@@ -572,7 +573,7 @@ Deno.test("D12.17 a connection whose client id was taken over moves nothing", as
   await rig.record(2);
   const seeker = rig.session("seeker", { expiry: 60 });
   const old = linkOf(seeker);
-  seeker.link = new RecordingLink();
+  seeker.outbox.attach(new RecordingLink());
   assert.equal((await rig.ask(seeker, SEEK, "1", { link: old }))?.code, 0x83);
   assert.equal(onlyReply(old).payload, "no-session");
   silent(linkOf(seeker));
@@ -585,7 +586,7 @@ Deno.test("D12.19 a position that cannot be stored stays, and so does the reader
   const consumer = rig.events.join(reader, undefined, false);
   await rig.record(3);
   const link = linkOf(reader);
-  for (const { packetId } of [...link.deliveries]) reader.onPuback(packetId);
+  for (const { packetId } of [...link.deliveries]) reader.outbox.onPuback(packetId);
   rig.events.store.savePosition = () => Promise.reject(new StorageFailure("failed", "disk"));
   const refusal = await rig.ask(reader, SEEK, "1");
   assert.equal(refusal?.code, 0x83);

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import type { WindowEntry } from "../../../src/broker/session/window.ts";
-import type { Session, Source } from "../../../src/broker/session/session.ts";
+import type { Session } from "../../../src/broker/session/session.ts";
 import { quiet, Rig } from "../rig.ts";
+import type { Source } from "../../../src/broker/session/outbox.ts";
 
 /** Has `left` deliveries to make at QoS 1, `quantum` of them a pump. */
 class Backlog implements Source {
@@ -12,13 +13,13 @@ class Backlog implements Source {
     public left: number,
     private readonly quantum: number,
   ) {
-    session.addSource(this);
+    session.outbox.addSource(this);
   }
 
   pump(): void {
     if (++this.pumps > 1_000) throw new Error("pumped without end");
     for (let sent = 0; sent < this.quantum && this.left > 0; sent++) {
-      if (!this.session.canSend() || !this.session.fits(1)) break;
+      if (!this.session.outbox.canSend() || !this.session.outbox.fits(1)) break;
       const message = this.rig.message("t", "x");
       const delivery = {
         message,
@@ -28,10 +29,10 @@ class Backlog implements Source {
         labels: [],
         expiry: undefined,
       };
-      this.session.send(this, 1, 0, delivery, 1);
+      this.session.outbox.send(this, 1, 0, delivery, 1);
       this.left--;
     }
-    if (this.left > 0) this.session.wait(this);
+    if (this.left > 0) this.session.outbox.wait(this);
   }
 
   acknowledged(_entry: WindowEntry): void {}
@@ -47,7 +48,7 @@ Deno.test("a source that used its quantum goes on by itself", async () => {
   const rig = new Rig();
   const session = rig.session("c");
   const backlog = new Backlog(rig, session, 100, 10);
-  session.wait(backlog);
+  session.outbox.wait(backlog);
   await quiet();
   assert.equal(backlog.left, 0);
 });
@@ -55,16 +56,16 @@ Deno.test("a source that used its quantum goes on by itself", async () => {
 Deno.test("D21.2 a source with a full window waits for room, and is not asked meanwhile", async () => {
   const rig = new Rig();
   const session = rig.session("c");
-  session.window.receiveMaximum = 3;
+  session.outbox.window.receiveMaximum = 3;
   const backlog = new Backlog(rig, session, 10, 64);
-  session.wait(backlog);
+  session.outbox.wait(backlog);
   await quiet();
   assert.equal(backlog.left, 7);
   const { pumps } = backlog;
   await quiet();
   assert.equal(backlog.pumps, pumps);
-  const [entry] = session.window.entries();
-  session.onPuback(entry.packetId);
+  const [entry] = session.outbox.window.entries();
+  session.outbox.onPuback(entry.packetId);
   await quiet();
   assert.equal(backlog.left, 6);
 });
@@ -72,11 +73,11 @@ Deno.test("D21.2 a source with a full window waits for room, and is not asked me
 Deno.test("two sources of a session share its room", async () => {
   const rig = new Rig();
   const session = rig.session("c");
-  session.window.receiveMaximum = 30;
+  session.outbox.window.receiveMaximum = 30;
   const first = new Backlog(rig, session, 100, 10);
   const second = new Backlog(rig, session, 100, 10);
-  session.wait(first);
-  session.wait(second);
+  session.outbox.wait(first);
+  session.outbox.wait(second);
   await quiet();
   assert.deepEqual([first.left, second.left], [80, 90]);
 });

@@ -14,6 +14,7 @@ import { overBoth, rules, text } from "../../support/house.ts";
 import { encodePingreq, encodePublish, join } from "../../support/mqtt_bytes.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
+import { logReaders } from "../../../src/broker/broadcast/log_reader.ts";
 
 /** Waits until the broker's log keeps `count` messages. */
 function logKeeps(house: Parameters<Parameters<typeof overBoth>[2]>[0], count: number) {
@@ -341,7 +342,7 @@ rules(
         }
         const dropped = house.counters.sessionDeliveriesDropped.get("session_queue_full") - before;
         const session = house.broker.sessions.get("d8.14")!;
-        assert.ok(session.waitingBytes <= 64 * 1024, `${session.waitingBytes} bytes`);
+        assert.ok(session.outbox.waitingBytes <= 64 * 1024, `${session.outbox.waitingBytes} bytes`);
         assert.ok(dropped > 0 && dropped < COUNT);
         const { client } = await durable(house, "d8.14");
         for (let i = dropped; i < COUNT; i++) await taken(client, "d8.14/x", `${i} ${filler}`);
@@ -366,8 +367,11 @@ rules(
         await writer.send(join(...packets));
         for (let id = 1; id <= 3_000; id++) await writer.expectPuback(id);
         const session = house.broker.sessions.get("d8.14t")!;
-        assert.ok(session.waitingBytes <= 64 * 1024, `${session.waitingBytes} bytes`);
-        assert.ok(session.log!.length < 900, `${session.log!.length} messages`);
+        assert.ok(session.outbox.waitingBytes <= 64 * 1024, `${session.outbox.waitingBytes} bytes`);
+        assert.ok(
+          logReaders.of(session)!.length < 900,
+          `${logReaders.of(session)!.length} messages`,
+        );
       },
 
     "D8.2 a full outbound buffer sheds QoS 0 and counts it; QoS 1 waits in the session": async (
@@ -383,7 +387,7 @@ rules(
       assert.ok(session().link!.buffered <= 64 * 1024 + 32 * 1024, `${session().link!.buffered}`);
       await published(writer, "d8.2/x", "one");
       await published(writer, "d8.2/x", "two");
-      assert.ok(session().waitingBytes <= 64 * 1024);
+      assert.ok(session().outbox.waitingBytes <= 64 * 1024);
       let seen = 0;
       for (;;) {
         const got = await deaf.expectPublish("d8.2/x");
