@@ -1,6 +1,7 @@
 /** One ACL file at work: which entry is in force for a user, and what it comes to for a client. */
 import type { Channel } from "../../config/configuration.ts";
 import type { PublishRates } from "../publish_rates.ts";
+import { AmqpRules } from "./amqp_rules.ts";
 import { type Channels, type ClientRules, GrantedRules } from "./client_rules.ts";
 import type { AclDocument, UserEntry } from "./document.ts";
 import { EntryGrants } from "./grants.ts";
@@ -8,6 +9,7 @@ import { Pattern } from "./pattern.ts";
 import type { AclWorld } from "./read.ts";
 
 export class Acl {
+  readonly amqp: AmqpRules;
   readonly #channels: Channels;
   /** Figures of everybody whose entry has none of its own. */
   readonly broadRates: PublishRates;
@@ -19,6 +21,7 @@ export class Acl {
 
   /** `document` was read against the same world without a finding. */
   constructor(readonly document: AclDocument, world: AclWorld) {
+    this.amqp = new AmqpRules(document);
     this.#channels = channelsByName(world.channels);
     this.broadRates = broadRates(world);
     for (const entry of document.entries) {

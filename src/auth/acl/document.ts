@@ -25,7 +25,11 @@ export type Feature = typeof FEATURES[number];
 export const BROKER_VERBS = { sessions: "disconnect", amqp: "connect" } as const;
 export type BrokerSubject = keyof typeof BROKER_VERBS;
 
-export type Rule = ChannelRule | TopicRule | BrokerRule | FeatureRule;
+/** What can be done with an AMQP queue or exchange, in RabbitMQ's words. */
+export const AMQP_VERBS = ["configure", "write", "read"] as const;
+export type AmqpVerb = typeof AMQP_VERBS[number];
+
+export type Rule = ChannelRule | AmqpRule | TopicRule | BrokerRule | FeatureRule;
 
 export interface ChannelRule {
   readonly kind: "channel";
@@ -44,6 +48,14 @@ export interface TopicRule {
   readonly written: string;
   readonly filters: readonly string[];
   readonly verbs: readonly Verb[];
+}
+
+export interface AmqpRule {
+  readonly kind: "amqp";
+  readonly place: Place;
+  /** A pattern over the names of queues and exchanges, `%u` still in place. */
+  readonly written: string;
+  readonly verbs: readonly AmqpVerb[];
 }
 
 export interface BrokerRule {

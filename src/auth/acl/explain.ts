@@ -1,13 +1,14 @@
 /** Why a user may do what it may: for `--acl` and the operations route of the same name. */
 import type { PublishRates } from "../publish_rates.ts";
 import type { Acl } from "./acl.ts";
+import { amqpNames, amqpRuleWithheld } from "./amqp_rules.ts";
 import type { Feature, Rule, UserEntry } from "./document.ts";
 import { type Subject, substitute, usesClientId, type Withheld, withheld } from "./substitution.ts";
 
 /** One grant: a rule under one spelling of its filter. */
 export interface GrantRow {
   readonly role: string;
-  readonly kind: "channel" | "topic" | "broker";
+  readonly kind: "channel" | "topic" | "broker" | "amqp";
   /** `<channel>`, `<channel> (<filter>)`, `<filter>`, or `sessions`, `features` and `amqp`. */
   readonly subject: string;
   readonly verbs: readonly string[];
@@ -45,7 +46,7 @@ export function explain(acl: Acl, user: string, clientId: string | undefined): E
   const held: WithheldRow[] = [];
   for (const { name, rules } of entry?.roles ?? []) {
     for (const rule of rules) {
-      const because = "filters" in rule ? withheld(rule.filters, subject) : undefined;
+      const because = whyWithheld(rule, subject);
       if (because === undefined) grants.push(...rows(name, rule, subject));
       else held.push({ ...row(name, rule, written(rule)), because });
     }
@@ -65,6 +66,11 @@ export function explain(acl: Acl, user: string, clientId: string | undefined): E
   };
 }
 
+function whyWithheld(rule: Rule, subject: Subject): Withheld | undefined {
+  if (rule.kind === "amqp") return amqpRuleWithheld(rule, subject.user) ? "wildcard" : undefined;
+  return "filters" in rule ? withheld(rule.filters, subject) : undefined;
+}
+
 function fileUsesClientId({ document }: Acl): boolean {
   for (const { rules } of document.roles.values()) {
     if (rules.some((rule) => "filters" in rule && rule.filters.some(usesClientId))) return true;
@@ -73,6 +79,7 @@ function fileUsesClientId({ document }: Acl): boolean {
 }
 
 function rows(role: string, rule: Rule, subject: Subject): GrantRow[] {
+  if (rule.kind === "amqp") return [row(role, rule, amqpNames(rule, subject.user))];
   if (!("filters" in rule) || rule.filters.length === 0) return [row(role, rule, written(rule))];
   return rule.filters.map((filter) => row(role, rule, named(rule, substitute(filter, subject))));
 }
@@ -89,6 +96,7 @@ function written(rule: Rule): string {
     case "channel":
       return rule.written === undefined ? rule.channel : named(rule, rule.written);
     case "topic":
+    case "amqp":
       return rule.written;
     case "broker":
       return rule.subject;

@@ -7,6 +7,8 @@ import { expandBraces } from "../../topics/braces.ts";
 import { filterFault, intersects, isFault, levelEnd, levels } from "../../topics/filter.ts";
 import { TopicHolders } from "../../topics/holder.ts";
 import {
+  AMQP_VERBS,
+  type AmqpRule,
   BROKER_VERBS,
   type BrokerRule,
   type BrokerSubject,
@@ -22,7 +24,7 @@ import {
 } from "./document.ts";
 import { below, entriesOf, fieldsOf, suggestion, textOf, textsOf } from "./nodes.ts";
 
-const SUBJECTS = ["channel", "topic", "broker"] as const;
+const SUBJECTS = ["channel", "topic", "broker", "amqp"] as const;
 const KEYS = [...SUBJECTS, "filter", "allow", "deny"];
 const BROKER_SUBJECTS = ["sessions", "features", "amqp"];
 
@@ -59,7 +61,7 @@ export class RuleReader {
     const subjects = SUBJECTS.filter((name) => fields.has(name));
     if (subjects.length !== 1) {
       const says = subjects.length === 0
-        ? "has no subject; write one of channel:, topic: and broker:"
+        ? "has no subject; write one of channel:, topic:, broker: and amqp:"
         : `has the subjects ${subjects.join(" and ")}; write one rule for each`;
       this.findings.add(node.place, path, says);
       return undefined;
@@ -72,7 +74,29 @@ export class RuleReader {
         return this.#topicRule(subject, fields, node.place, path);
       case "broker":
         return this.#brokerRule(subject, fields, node.place, path);
+      case "amqp":
+        return this.#amqpRule(fields, node.place, path);
     }
+  }
+
+  #amqpRule(fields: ReadonlyMap<string, Entry>, place: Place, path: string): AmqpRule | undefined {
+    this.#refuseDeny(fields, path);
+    this.#refuseFilter(fields, path);
+    const subject = fields.get("amqp")!;
+    const words = this.#words(fields, path, "allow", AMQP_VERBS, "a queue or an exchange") ?? [];
+    const written = this.#text(
+      subject,
+      path,
+      "a name of queues and exchanges, with * for any part",
+    );
+    if (written === undefined) return undefined;
+    if (/%c|^\^|^\.\*$|^#$/.test(written)) {
+      const says = "is no pattern of names; write * for any run of characters and %u for the user";
+      this.findings.add(subject.value.place, below(path, "amqp"), says, written);
+      return undefined;
+    }
+    const verbs = AMQP_VERBS.filter((verb) => words.some(({ text }) => text === verb));
+    return { kind: "amqp", place, written, verbs };
   }
 
   // ------------------------------------------------------------------------------------- channels

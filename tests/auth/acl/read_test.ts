@@ -9,7 +9,7 @@ type Refusal = readonly [rule: string, ...says: readonly string[]];
 
 const REFUSED_RULES: readonly Refusal[] = [
   // The subject.
-  ["{allow: [read]}", " has no subject; write one of channel:, topic: and broker:"],
+  ["{allow: [read]}", " has no subject; write one of channel:, topic:, broker: and amqp:"],
   ["{channel: welds, topic: x, allow: [write]}", " has the subjects channel and topic; write one"],
   [
     "{chanel: welds, allow: [write]}",

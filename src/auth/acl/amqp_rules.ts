@@ -1,0 +1,65 @@
+/** What an ACL file says of AMQP queues and exchanges, by their names. */
+import type { AclDocument, AmqpRule, AmqpVerb, UserEntry } from "./document.ts";
+import { Pattern } from "./pattern.ts";
+
+/** The rule that says aloud what a file without any `amqp:` rule grants. */
+export const EVERY_AMQP_NAME = '{amqp: "*", allow: [configure, write, read]}';
+
+/** Whether one user may do `verb` with `name`. `own`: the user declared it, or is about to. */
+export type AmqpGrant = (verb: AmqpVerb, name: string, own: boolean) => boolean;
+
+/**
+ * A user with `amqp:` rules has what they name. A user without any has what it declares itself, under
+ * names that nobody's rule claims. A file without any such rule grants every name to everybody.
+ */
+export class AmqpRules {
+  readonly #silent: boolean;
+  /** Whoever declared one of these names first would otherwise read what others send there. */
+  readonly #claimed: readonly Pattern[];
+
+  constructor(private readonly document: AclDocument) {
+    this.#silent = rulesOf(document.roles.values()).length === 0;
+    const names = document.entries.flatMap(({ roles, pattern }) =>
+      rulesOf(roles).map((rule) => amqpNames(rule, pattern.text))
+    );
+    this.#claimed = [...new Set(names)].map((text) => new Pattern(text))
+      .filter(({ literals }) => literals > 0);
+  }
+
+  /** The roles that have every queue and exchange only because the file says nothing of them. */
+  get rolesGrantedBySilence(): string[] {
+    if (!this.#silent) return [];
+    return [...this.document.roles.values()]
+      .filter(({ rules }) =>
+        rules.some((rule) => rule.kind === "broker" && rule.subject === "amqp")
+      )
+      .map(({ name }) => name);
+  }
+
+  grant(entry: UserEntry | undefined, user: string): AmqpGrant {
+    if (this.#silent) return () => true;
+    if (entry === undefined) return () => false;
+    const rules = rulesOf(entry.roles);
+    if (rules.length === 0) {
+      return (_verb, name, own) => own && !this.#claimed.some((names) => names.matches(name));
+    }
+    const granted = rules.filter((rule) => !amqpRuleWithheld(rule, user))
+      .map((rule) => ({ verbs: rule.verbs, names: new Pattern(amqpNames(rule, user)) }));
+    return (verb, name) =>
+      granted.some(({ verbs, names }) => verbs.includes(verb) && names.matches(name));
+  }
+}
+
+/** The pattern of a rule as it reads for `user`. */
+export function amqpNames({ written }: AmqpRule, user: string): string {
+  return written.replaceAll("%u", () => user);
+}
+
+/** An empty name, or one with a star, would widen the pattern that it is put into. */
+export function amqpRuleWithheld({ written }: AmqpRule, user: string): boolean {
+  return written.includes("%u") && (user === "" || user.includes("*"));
+}
+
+function rulesOf(roles: Iterable<UserEntry["roles"][number]>): AmqpRule[] {
+  return [...roles].flatMap(({ rules }) => rules.filter((rule) => rule.kind === "amqp"));
+}
