@@ -3,7 +3,7 @@
  * exchanges, queues, bindings, and the copies of persistent messages in durable queues. They are tables
  * of their own in the provider's file, outside the eleven; only a sqlite provider has them.
  */
-import type { Urgency } from "./contract.ts";
+import type { Urgency } from "./contract/urgency.ts";
 
 /** A message in one durable queue: a publish row like the others, so one transaction with them. */
 export interface AmqpCopyRow {

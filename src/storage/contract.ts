@@ -1,6 +1,6 @@
 /**
- * What the broker asks of a storage provider, and nothing about how it is kept (04-storage.md
- * section 2). Two implementations: `memory/` and `sqlite/`; one conformance script drives both.
+ * What the broker asks of a storage provider, and nothing about how it is kept.
+ * Two implementations: `memory/` and `sqlite/`; one conformance script drives both.
  *
  * The rule of every call that keeps something: when it has answered, the thing is kept as well as the
  * provider promises. Counters (`next`, `floor`, `bytes`, `depth`) are fields on the event loop: they
@@ -10,7 +10,12 @@
 import type { Nanoseconds } from "../platform/clock.ts";
 import type { AmqpRow, AmqpStore } from "./amqp.ts";
 import type { IngestRow, IngestStore } from "./ingest.ts";
-import type { Message, Offset, QoS, StoredRecord } from "./record.ts";
+import type { SessionStore } from "./contract/sessions.ts";
+import type { Urgency } from "./contract/urgency.ts";
+import type { Message, Offset, StoredRecord } from "./record.ts";
+
+export type * from "./contract/sessions.ts";
+export type { Urgency };
 
 // ---------------------------------------------------------------------------------------- failures
 
@@ -117,12 +122,6 @@ export interface Position {
 export function sessionReader(clientId: string): string {
   return "mqtt:" + clientId;
 }
-
-/**
- * Who waits for a session write: `answering` a packet that is pending on the store,
- * `departed` sessions that are gone, `connected` ones that go on meanwhile.
- */
-export type Urgency = "answering" | "departed" | "connected";
 
 /** An inbound QoS 2 publish that was answered PUBREC and not yet released. */
 export interface Hold {
@@ -324,131 +323,6 @@ export interface QueueStore extends RecordStore {
     letter: Message,
     into: AppendStore,
   ): Promise<StoredRecord | undefined>;
-}
-
-// -------------------------------------------------------------------------------------- sessions
-
-/** One granted filter with its options. */
-export interface StoredSubscription {
-  readonly filter: string;
-  readonly qos: QoS;
-  readonly noLocal: boolean;
-  readonly retainAsPublished: boolean;
-  readonly retainHandling: 0 | 1 | 2;
-  readonly identifier?: number;
-  /** Declared slices. */
-  readonly partitions?: { readonly count: number; readonly indices: readonly number[] };
-  /** Next offset of the broadcast log when the subscription was made. */
-  readonly logOffset: Offset;
-}
-
-export interface StoredWill {
-  readonly topic: string;
-  readonly payload: Uint8Array;
-  readonly qos: QoS;
-  readonly retain: boolean;
-  /** Seconds. */
-  readonly delay: number;
-  readonly properties: Message["properties"];
-  readonly headers: Message["headers"];
-  /** The authenticated name; empty for none. */
-  readonly user: string;
-}
-
-/** What is kept of a session that outlives its connection. */
-export interface SessionRecord {
-  readonly clientId: string;
-  /** Granted expiry in seconds. */
-  readonly expiry: number;
-  /** 0n while connected. */
-  readonly awaySince: Nanoseconds;
-  readonly subscriptions: readonly StoredSubscription[];
-  readonly will: StoredWill | undefined;
-  /** When a waiting Will fires; 0n when none waits. */
-  readonly willDue: Nanoseconds;
-  /** The Receive Maximum the in-flight table is written under. */
-  readonly window: number;
-}
-
-/** A log message on a session's wire. */
-export interface InFlight {
-  readonly packetId: number;
-  readonly offset: Offset;
-  readonly qos: 1 | 2;
-  /** `sent` awaits PUBACK or PUBREC; `received` has PUBREC and owes PUBREL. */
-  readonly state: "sent" | "received";
-  /** The shared group that handed it over; empty for none. */
-  readonly group: string;
-}
-
-export interface SessionImage {
-  readonly record: SessionRecord;
-  /** Log cursor: lowest unacknowledged log offset. */
-  readonly cursor: Offset;
-  readonly inFlight: readonly InFlight[];
-}
-
-export interface GroupImage {
-  readonly name: string;
-  readonly cursor: Offset;
-  readonly returned: readonly Offset[];
-}
-
-/** A change of one session's window; everything in one transaction. */
-export interface WindowChange {
-  readonly clientId: string;
-  /** Rows added, or replaced under their packet id. */
-  readonly put: readonly InFlight[];
-  /** Rows removed, matched on packet id and offset. */
-  readonly drop: readonly { readonly packetId: number; readonly offset: Offset }[];
-  /** The session's log cursor afterwards; undefined leaves it. */
-  readonly cursor?: Offset;
-  /** Group cursors moved by a hand-over. */
-  readonly groups?: readonly { readonly name: string; readonly cursor: Offset }[];
-  /** Returned deliveries taken by this hand-over. */
-  readonly taken?: readonly { readonly group: string; readonly offset: Offset }[];
-}
-
-/** The sessions of the provider named by `broker.session.storage`. */
-export interface SessionStore {
-  /** Every session and group as stored, with S65 and S98 applied. Once, after `open`. */
-  load(): Promise<{
-    readonly sessions: readonly SessionImage[];
-    readonly groups: readonly GroupImage[];
-  }>;
-  /**
-   * Stores a session as new: whatever is kept under its id (record, window, log cursor, groups it was
-   * the last member of) goes in the same write. `groups` are cursors it founds.
-   */
-  begin(
-    record: SessionRecord,
-    cursor: Offset,
-    urgency: Urgency,
-    groups?: readonly GroupImage[],
-  ): Promise<void>;
-  /** Rewrites the record of a held session; the window and cursor stay. */
-  save(
-    record: SessionRecord,
-    urgency: Urgency,
-    groups?: { readonly found: readonly GroupImage[]; readonly end: readonly string[] },
-  ): Promise<void>;
-  /** Record, window, cursor and the groups named, all in one transaction. */
-  end(
-    clientId: string,
-    urgency: Urgency,
-    groups?: {
-      readonly end: readonly string[];
-      readonly returned: readonly { readonly group: string; readonly offset: Offset }[];
-    },
-  ): Promise<void>;
-  /** Applies a change of a window. Acknowledgements may use the reserve. */
-  change(change: WindowChange, urgency: Urgency): Promise<void>;
-  /**
-   * A packet of this client waits for the store: its queued writes are answering from now on, until
-   * `unmark`. Calls nest.
-   */
-  mark(clientId: string): void;
-  unmark(clientId: string): void;
 }
 
 // -------------------------------------------------------------------------------------- providers

@@ -93,7 +93,10 @@ Deno.test("N2 ingest without a route is refused", () => {
 });
 
 Deno.test("N2 the list of the broker's tables is that of its schema", () => {
-  assert.deepEqual([...BROKER_TABLES].sort(), [...TABLE_NAMES].sort());
+  assert.deepEqual(
+    [...BROKER_TABLES].sort(),
+    TABLE_NAMES.filter((name) => !name.startsWith("saguin_")).sort(),
+  );
 });
 
 Deno.test("N2 a table has a name that nobody else has a claim to", () => {
@@ -105,7 +108,7 @@ Deno.test("N2 a table has a name that nobody else has a claim to", () => {
   for (const name of ["sqlite_x", "SQLite_x", "amqp_msg", "saguin_x"]) {
     refused(name, /begins with \w+_, which is reserved; write another name/);
   }
-  for (const name of [...TABLE_NAMES, "Records"]) {
+  for (const name of [...BROKER_TABLES, "Records"]) {
     refused(name, /is a table of the broker's own; write another name/);
   }
   assert.deepEqual(refusals(routes(`- a:${"a".repeat(63)}`, "- a:r2_D2")), []);

@@ -6,7 +6,9 @@ import type { Offset } from "../record.ts";
 import { openToLook } from "../sqlite/workers/connection.ts";
 import { parseHeaders, parseProperties } from "../sqlite/message_text.ts";
 import { type SizedRow, storedSize } from "../sqlite/workers/opening.ts";
-import { schemaFault, TABLE_NAMES } from "../sqlite/workers/schema.ts";
+import { schemaFault, schemaVersion, tableNames } from "../sqlite/workers/schema.ts";
+import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
+import { partFault } from "../sqlite/workers/upgrade.ts";
 import { type CheckedChannel, letterOf, OffsetCheck } from "./entries.ts";
 import { checkIngestTables } from "./ingest_tables.ts";
 import { type Checked, type CheckReport, Findings } from "./report.ts";
@@ -57,7 +59,7 @@ class DatabaseCheck {
   ) {}
 
   run(): Checked {
-    const fault = schemaFault(this.database);
+    const fault = schemaFault(this.database) ?? partFault(this.database, AMQP_TABLES);
     const none = { channels: 0, entries: 0, sessions: 0 };
     if (fault === "new") return none;
     if (fault !== undefined) {
@@ -95,7 +97,9 @@ class DatabaseCheck {
     }
     const tables = this.#all("SELECT name FROM sqlite_schema WHERE type = 'table'")
       .map(({ name }) => name as string);
-    for (const name of TABLE_NAMES) if (!tables.includes(name)) findings.add("lacks a table", name);
+    for (const name of tableNames(schemaVersion(this.database))) {
+      if (!tables.includes(name)) findings.add("lacks a table", name);
+    }
     findings.end();
   }
 

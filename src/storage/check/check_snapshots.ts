@@ -47,12 +47,17 @@ class SnapshotCheck {
     for (const file of files) {
       if (file === SESSIONS_FILE) continue;
       this.report.progress(file);
-      await this.#file(file, FileKind.Channels, stop, (body) => this.#checkChannels(file, body));
+      await this.#file(
+        file,
+        FileKind.Channels,
+        stop,
+        (body, format) => this.#checkChannels(file, body, format),
+      );
     }
     let sessions = 0;
     if (files.includes(SESSIONS_FILE)) {
-      await this.#file(SESSIONS_FILE, FileKind.Sessions, stop, (body) => {
-        sessions = this.#checkSessions(body);
+      await this.#file(SESSIONS_FILE, FileKind.Sessions, stop, (body, format) => {
+        sessions = this.#checkSessions(body, format);
       });
     }
     return { channels: this.#channels, entries: this.#entries, sessions };
@@ -69,8 +74,8 @@ class SnapshotCheck {
       return undefined;
     }
     try {
-      const { header, body } = openFile(bytes, FileKind.Manifest);
-      for (const { file } of decodeManifest(body)) {
+      const { header, body, format } = openFile(bytes, FileKind.Manifest);
+      for (const { file } of decodeManifest(body, format)) {
         if (!files.includes(file)) {
           this.report.note(`${this.#path(file)} is missing: what it kept is lost`);
         }
@@ -87,12 +92,12 @@ class SnapshotCheck {
     file: string,
     kind: FileKind,
     stop: Nanoseconds | undefined,
-    check: (body: Uint8Array) => void,
+    check: (body: Uint8Array, format: number) => void,
   ): Promise<void> {
     const bytes = await this.directory.read(file);
     if (bytes === undefined) return;
     try {
-      const { header, body } = openFile(bytes, kind);
+      const { header, body, format } = openFile(bytes, kind);
       if (stop !== undefined && header.writtenAt !== stop) {
         const how = header.writtenAt < stop ? "older" : "newer";
         this.report.note(
@@ -100,15 +105,15 @@ class SnapshotCheck {
             moment(stop),
         );
       }
-      check(body);
+      check(body, format);
     } catch (error) {
       if (!(error instanceof SnapshotFault)) throw error;
       this.report.finding(`${this.#path(file)} ${error.message}`);
     }
   }
 
-  #checkChannels(file: string, body: Uint8Array): void {
-    const channels = decodeChannels(body);
+  #checkChannels(file: string, body: Uint8Array, format: number): void {
+    const channels = decodeChannels(body, undefined, format);
     const owner = channelsFiles(channels.map(({ name, kind }) => ({ channel: name, kind })));
     if (owner.length !== 1 || owner[0].file !== file) {
       const names = channels.map(({ name }) => name).join(", ") || "no channel";
@@ -154,8 +159,8 @@ class SnapshotCheck {
     findings.end();
   }
 
-  #checkSessions(body: Uint8Array): number {
-    const { sessions, groups } = decodeSessions(body);
+  #checkSessions(body: Uint8Array, format: number): number {
+    const { sessions, groups } = decodeSessions(body, format);
     const log = this.#log;
     if (log === undefined) throw new SnapshotFault(`has no ${LOG_FILE} beside it that can be read`);
     const { ended } = joinSessions(sessions, log);

@@ -134,8 +134,8 @@ class SnapshotMove {
   async #read(file: string): Promise<ChannelState[]> {
     const bytes = await this.directory.read(file);
     if (bytes === undefined) throw new SnapshotFault("has gone meanwhile");
-    const { header, body } = openFile(bytes, FileKind.Channels);
-    const channels = decodeChannels(body);
+    const { header, body, format } = openFile(bytes, FileKind.Channels);
+    const channels = decodeChannels(body, undefined, format);
     const owner = channelsFiles(channels.map(({ name, kind }) => ({ channel: name, kind })));
     if (owner.length !== 1 || owner[0].file !== file) {
       const names = channels.map(({ name }) => name).join(", ") || "no channel";
@@ -161,8 +161,8 @@ class SnapshotMove {
     try {
       const bytes = await this.directory.read(MANIFEST_FILE);
       if (bytes === undefined) throw new SnapshotFault("is missing");
-      const { header, body } = openFile(bytes, FileKind.Manifest);
-      for (const { file, channels } of decodeManifest(body)) {
+      const { header, body, format } = openFile(bytes, FileKind.Manifest);
+      for (const { file, channels } of decodeManifest(body, format)) {
         if (present.has(file)) continue;
         const lost = channels.length > 0 ? `channels ${channels.join(", ")}` : "what it kept";
         this.report.note(`${this.#path(file)} is missing: ${lost} cannot be moved`);

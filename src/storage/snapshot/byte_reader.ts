@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Offset } from "../record.ts";
-import { SnapshotFault } from "./format.ts";
+import { FORMAT_VERSION, SnapshotFault } from "./format.ts";
 
 /** Strings that repeat (topics, client ids) are kept once, up to so many different ones a file. */
 const SHARED_TEXTS = 4_096;
@@ -19,7 +19,7 @@ export class ByteReader {
   readonly #ascii: Buffer;
   readonly #shared = new Map<string, string>();
 
-  constructor(readonly body: Uint8Array) {
+  constructor(readonly body: Uint8Array, readonly format = FORMAT_VERSION) {
     this.#view = new DataView(body.buffer, body.byteOffset, body.byteLength);
     this.#ascii = Buffer.from(body.buffer, body.byteOffset, body.byteLength);
   }

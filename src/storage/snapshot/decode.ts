@@ -53,15 +53,16 @@ export interface StoredSession {
 export function decodeChannels(
   body: Uint8Array,
   packed: (channel: string) => boolean = () => false,
+  format?: number,
 ): ChannelState[] {
-  const from = new ByteReader(body);
+  const from = new ByteReader(body, format);
   const channels = from.list(SMALLEST.channel, () => channel(from, packed));
   from.end();
   return channels;
 }
 
-export function decodeManifest(body: Uint8Array): ManifestEntry[] {
-  const from = new ByteReader(body);
+export function decodeManifest(body: Uint8Array, format?: number): ManifestEntry[] {
+  const from = new ByteReader(body, format);
   const entries = from.list(SMALLEST.entry, () => ({
     file: from.text(),
     channels: from.list(SMALLEST.text, () => from.text()),
@@ -72,8 +73,9 @@ export function decodeManifest(body: Uint8Array): ManifestEntry[] {
 
 export function decodeSessions(
   body: Uint8Array,
+  format?: number,
 ): { readonly sessions: readonly StoredSession[]; readonly groups: readonly GroupImage[] } {
-  const from = new ByteReader(body);
+  const from = new ByteReader(body, format);
   const sessions = from.list(SMALLEST.session, () => session(from));
   const groups = from.list(SMALLEST.group, () => ({
     name: from.text(),

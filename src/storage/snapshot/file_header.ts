@@ -5,6 +5,7 @@ import {
   CHECKSUM_BYTES,
   FileKind,
   FORMAT_VERSION,
+  FORMATS,
   type Header,
   KIND_AT,
   KIND_NAMES,
@@ -30,7 +31,7 @@ export function headerBytes(header: Header): Uint8Array {
 }
 
 /**
- * The header and the body of a whole file, in the order of checks of S53: length, magic, checksum,
+ * The header and the body of a whole file, checked in this order: length, magic, checksum,
  * version, kind. `kind` undefined accepts any that exists.
  *
  * @throws SnapshotFault
@@ -38,7 +39,7 @@ export function headerBytes(header: Header): Uint8Array {
 export function openFile(
   file: Uint8Array,
   kind: FileKind | undefined,
-): { readonly header: Header; readonly body: Uint8Array } {
+): { readonly header: Header; readonly body: Uint8Array; readonly format: number } {
   if (file.byteLength < SMALLEST_FILE) {
     throw new SnapshotFault(
       `is damaged: it has ${file.byteLength} bytes, and a snapshot has ${SMALLEST_FILE} at least`,
@@ -55,10 +56,10 @@ export function openFile(
   const writer = writerText(file.subarray(WRITER_AT, WRITER_AT + WRITER_BYTES));
   const writtenAt = view.getBigInt64(WRITTEN_AT_AT, true);
   const version = view.getUint32(VERSION_AT, true);
-  if (version !== FORMAT_VERSION) {
+  if (!FORMATS.includes(version)) {
     throw new SnapshotFault(
       `is in format ${version}, written by saguin ${writer} at ${moment(writtenAt)}; ` +
-        `this broker reads format ${FORMAT_VERSION}: ` +
+        `this broker reads format ${FORMATS.join(", ")}: ` +
         "drain the provider with the build that wrote it",
     );
   }
@@ -70,7 +71,7 @@ export function openFile(
     );
   }
   const header = { kind: found as FileKind, writer, writtenAt };
-  return { header, body: file.subarray(BODY_AT, end) };
+  return { header, body: file.subarray(BODY_AT, end), format: version };
 }
 
 function writerText(bytes: Uint8Array): string {

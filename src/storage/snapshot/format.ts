@@ -2,7 +2,15 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 
 /** What a snapshot file begins with in every format version, for ever. */
 export const MAGIC = new TextEncoder().encode("SAGUSNAP");
-export const FORMAT_VERSION = 21;
+
+/**
+ * The formats that this broker reads; it writes the last. A file says which it is in, and the decoders
+ * ask `ByteReader.format` where formats differ. A start changes no file: the next stop writes it anew.
+ */
+export const FORMATS: readonly number[] = [
+  21, // The first that was released.
+];
+export const FORMAT_VERSION = FORMATS[FORMATS.length - 1];
 
 export const VERSION_AT = 8;
 export const KIND_AT = 12;

@@ -130,8 +130,10 @@ export class SnapshotLoader {
       if (snapshots.length > 0) warn("there is none beside the snapshots");
     } else {
       try {
-        const { header, body } = openFile(bytes, FileKind.Manifest);
-        const files = new Map(decodeManifest(body).map(({ file, channels }) => [file, channels]));
+        const { header, body, format } = openFile(bytes, FileKind.Manifest);
+        const files = new Map(
+          decodeManifest(body, format).map(({ file, channels }) => [file, channels]),
+        );
         return { at: header.writtenAt, files };
       } catch (error) {
         if (!(error instanceof SnapshotFault)) throw error;
@@ -161,7 +163,8 @@ export class SnapshotLoader {
   async #channels({ file, stores }: ChannelsFile, last: LastStop): Promise<ChannelState[]> {
     const names = stores.map(({ channel }) => channel);
     // The log loses records from its middle, and its sessions are held against each of them.
-    const decode = (body: Uint8Array) => decodeChannels(body, (name) => name !== BROADCAST_LOG);
+    const decode = (body: Uint8Array, format: number) =>
+      decodeChannels(body, (name) => name !== BROADCAST_LOG, format);
     const whole = await this.#whole(file, FileKind.Channels, names, last, decode);
     if (whole === undefined) return [];
     const { header, content } = whole;
@@ -233,7 +236,7 @@ export class SnapshotLoader {
     kind: FileKind,
     channels: readonly string[],
     last: LastStop,
-    decode: (body: Uint8Array) => T,
+    decode: (body: Uint8Array, format: number) => T,
   ): Promise<{ readonly header: Header; readonly content: T } | undefined> {
     const fields = {
       provider: this.provider,
@@ -251,7 +254,7 @@ export class SnapshotLoader {
     let content: T;
     try {
       opened = openFile(bytes, kind);
-      content = decode(opened.body);
+      content = decode(opened.body, opened.format);
     } catch (error) {
       throw this.#refusal(file, error);
     }

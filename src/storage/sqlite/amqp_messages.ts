@@ -1,4 +1,4 @@
-import type { AmqpChange, AmqpPosition, AmqpRemoval } from "../amqp.ts";
+import type { AmqpChange, AmqpPosition, AmqpRemoval, StoredAmqpMessage } from "../amqp.ts";
 
 /** What a provider asks its writer for the AMQP tables, beside publish rows. */
 export type AmqpWrite =
@@ -30,4 +30,32 @@ export function amqpWriteRelieves(write: AmqpWrite): boolean {
     default:
       return false;
   }
+}
+
+/** What a read hands to the loop: bodies one after another in one buffer. */
+export interface AmqpMessagesAnswer {
+  /** Three numbers each: position, bytes of the properties, bytes of properties and body. */
+  readonly numbers: readonly number[];
+  readonly addresses: readonly string[];
+  /** `buffer` under a name that `worker.ts` hands over instead of copying. */
+  readonly records: { readonly buffer: ArrayBuffer };
+}
+
+/** The messages of an answer; their contents share its buffer. */
+export function unpackMessages(answer: AmqpMessagesAnswer): StoredAmqpMessage[] {
+  const { numbers, addresses, records } = answer;
+  const messages: StoredAmqpMessage[] = [];
+  let at = 0;
+  for (let i = 0, number = 0; number < numbers.length; i += 2, number += 3) {
+    const size = numbers[number + 2];
+    messages.push({
+      seq: numbers[number],
+      exchange: addresses[i],
+      routingKey: addresses[i + 1],
+      content: new Uint8Array(records.buffer, at, size),
+      propertyBytes: numbers[number + 1],
+    });
+    at += size;
+  }
+  return messages;
 }

@@ -12,7 +12,7 @@ import type { IngestTable } from "../ingest.ts";
 import type { Offset } from "../record.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { AmqpRead, AmqpWrite } from "./amqp_messages.ts";
-import type { IngestRead } from "./workers/ingest_reads.ts";
+import type { IngestRead } from "./ingest_messages.ts";
 import type { Unclaimed } from "./unclaimed.ts";
 import type { Pack, PackedRecords } from "./packing.ts";
 
@@ -342,3 +342,27 @@ export interface WriteAnswer {
 
 /** The answer of everything else. */
 export type Answer = Outcome;
+
+/** What one pass of the keeper found and did, in frames of the log. */
+export interface Copied {
+  readonly log: number;
+  readonly copied: number;
+}
+
+/** What `loadSessions` answers with; records and cursors as `SessionStore.load` gives them out. */
+export interface LoadedSessions {
+  readonly sessions: {
+    readonly record: SessionRecord;
+    readonly cursor: Offset;
+    readonly inFlight: InFlight[];
+  }[];
+  readonly groups: GroupImage[];
+}
+
+/** A line for the log. A worker may send it at any time; it is no answer. */
+export interface Said {
+  readonly said: string;
+  readonly fields: Readonly<Record<string, string | number>>;
+}
+
+export type Say = (said: string, fields: Said["fields"]) => void;

@@ -8,7 +8,7 @@ import type {
   StoredMessageIndex,
 } from "../../amqp.ts";
 import type { Urgency } from "../../contract.ts";
-import { type AmqpMessagesAnswer, unpackMessages } from "../workers/amqp_reads.ts";
+import { type AmqpMessagesAnswer, unpackMessages } from "../amqp_messages.ts";
 import type { ReadPool } from "./read_pool.ts";
 import type { WriteQueue } from "./write_queue.ts";
 

@@ -7,7 +7,7 @@ import type {
   IngestStore,
   IngestTable,
 } from "../../ingest.ts";
-import type { IngestPiece } from "../workers/ingest_reads.ts";
+import type { IngestPiece } from "../ingest_messages.ts";
 import type { ReadPool } from "./read_pool.ts";
 import type { WriteQueue } from "./write_queue.ts";
 

@@ -1,7 +1,6 @@
 import type { Clock } from "../../../platform/clock.ts";
 import { errorText, type Log } from "../../../platform/log.ts";
-import type { Copied } from "../workers/keeper.ts";
-import type { Answer, KeeperRequest, Sizes } from "../messages.ts";
+import type { Answer, Copied, KeeperRequest, Sizes } from "../messages.ts";
 import type { WorkerLink } from "./worker_link.ts";
 
 const MIB = 1024 * 1024;

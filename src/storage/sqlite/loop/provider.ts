@@ -156,7 +156,12 @@ export class SqliteProvider implements Provider {
 
   #start<Request>(role: WorkerRole): WorkerLink<Request> {
     const worker = this.options.spawn(workerName(role, this.name));
-    const link = new WorkerLink<Request>(worker, (cause) => this.#died(cause));
+    const { log, filePath: path } = this.options;
+    const link = new WorkerLink<Request>(
+      worker,
+      (cause) => this.#died(cause),
+      (said, fields) => log.info(said, { provider: this.name, path, ...fields }),
+    );
     this.#workers.push(link as WorkerLink<never>);
     return link;
   }

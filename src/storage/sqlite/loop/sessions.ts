@@ -10,7 +10,7 @@ import {
 } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
 import type { SqliteAppend } from "./append.ts";
-import type { LoadedSessions } from "../workers/session_writes.ts";
+import type { LoadedSessions } from "../messages.ts";
 import type { WriteQueue } from "./write_queue.ts";
 
 /** The sessions kept in a sqlite file. */

@@ -1,3 +1,5 @@
+import type { Say } from "../messages.ts";
+
 /** Answered handlers kept at the front of the list before it is moved up. */
 const COMPACT_AT = 64;
 
@@ -11,8 +13,11 @@ export class WorkerLink<Request> {
   #death: Error | undefined;
 
   /** @param died called once, after the waiting handlers were, when the worker ended by itself */
-  constructor(private readonly worker: Worker, died: (cause: Error) => void) {
-    worker.onmessage = ({ data }) => this.#take()?.(data, undefined);
+  constructor(private readonly worker: Worker, died: (cause: Error) => void, say?: Say) {
+    worker.onmessage = ({ data }) => {
+      if (data.said !== undefined) say?.(data.said, data.fields);
+      else this.#take()?.(data, undefined);
+    };
     worker.onmessageerror = () => this.#die(new Error("a message could not be read"), died);
     worker.onerror = (event) => {
       // Unhandled it would end the process before anybody was told.

@@ -1,16 +1,7 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import { INDEX_NUMBERS, type StoredAmqpMessage, type StoredMessageIndex } from "../../amqp.ts";
-import type { AmqpRead } from "../amqp_messages.ts";
+import { INDEX_NUMBERS, type StoredMessageIndex } from "../../amqp.ts";
+import type { AmqpMessagesAnswer, AmqpRead } from "../amqp_messages.ts";
 import { arraysOf } from "./connection.ts";
-
-/** What a read hands to the loop: bodies one after another in one buffer. */
-export interface AmqpMessagesAnswer {
-  /** Three numbers each: position, bytes of the properties, bytes of properties and body. */
-  readonly numbers: readonly number[];
-  readonly addresses: readonly string[];
-  /** `buffer` under a name that `worker.ts` hands over instead of copying. */
-  readonly records: { readonly buffer: ArrayBuffer };
-}
 
 /** Reads of the AMQP tables, prepared when the first one comes: a provider without them has none. */
 export class AmqpReads {
@@ -64,23 +55,4 @@ export class AmqpReads {
     }
     return { numbers, addresses, records: { buffer } };
   }
-}
-
-/** The messages of an answer; their contents share its buffer. */
-export function unpackMessages(answer: AmqpMessagesAnswer): StoredAmqpMessage[] {
-  const { numbers, addresses, records } = answer;
-  const messages: StoredAmqpMessage[] = [];
-  let at = 0;
-  for (let i = 0, number = 0; number < numbers.length; i += 2, number += 3) {
-    const size = numbers[number + 2];
-    messages.push({
-      seq: numbers[number],
-      exchange: addresses[i],
-      routingKey: addresses[i + 1],
-      content: new Uint8Array(records.buffer, at, size),
-      propertyBytes: numbers[number + 1],
-    });
-    at += size;
-  }
-  return messages;
 }

@@ -1,9 +1,6 @@
-import type { DatabaseSync } from "node:sqlite";
+import type { Part } from "./upgrade.ts";
 
-/**
- * The tables of the AMQP door, outside the eleven of `schema.ts`: they come with its
- * configuration and do not move the schema version.
- */
+/** Version 1, which the steps build on. */
 const TABLES = [
   `CREATE TABLE IF NOT EXISTS amqp_exchange (
     name TEXT PRIMARY KEY,
@@ -38,14 +35,10 @@ const TABLES = [
   "CREATE INDEX IF NOT EXISTS amqp_bind_queue ON amqp_bind(queue_id)",
 ];
 
-/** Creates what is missing, in one transaction. */
-export function createAmqpTables(database: DatabaseSync): void {
-  database.prepare("BEGIN IMMEDIATE").run();
-  try {
-    for (const statement of TABLES) database.prepare(statement).run();
-    database.prepare("COMMIT").run();
-  } catch (error) {
-    if (database.isTransaction) database.prepare("ROLLBACK").run();
-    throw error;
-  }
-}
+/** The tables of the AMQP door: they come with its configuration. */
+export const AMQP_TABLES: Part = {
+  name: "amqp",
+  knownBy: "amqp_queue",
+  tables: TABLES,
+  steps: [],
+};

@@ -1,12 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { failureOf, openForKeeping, pragma } from "./connection.ts";
-import type { Answer, KeeperRequest } from "../messages.ts";
-
-/** What one pass of the keeper found and did, in frames of the log. */
-export interface Copied {
-  readonly log: number;
-  readonly copied: number;
-}
+import type { Answer, Copied, KeeperRequest } from "../messages.ts";
 
 /**
  * Copies the log into the file beside the writer, so that no commit waits for it. PASSIVE: takes what

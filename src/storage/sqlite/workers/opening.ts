@@ -2,9 +2,16 @@ import { DatabaseSync } from "node:sqlite";
 import { createPrivate, sqliteCode } from "../../lock.ts";
 import { type Message, recordSize } from "../../record.ts";
 import { openForWriting, pragma, sizeOf } from "./connection.ts";
-import type { Opened, OpenWriter } from "../messages.ts";
+import type { Opened, OpenWriter, Say } from "../messages.ts";
 import { parseHeaders } from "../message_text.ts";
-import { createSchema, schemaFault } from "./schema.ts";
+import {
+  createSchema,
+  SCHEMA_VERSION,
+  schemaFault,
+  schemaVersion,
+  upgradeSchema,
+} from "./schema.ts";
+import { atomically } from "./upgrade.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./stored_channels.ts";
 import { unclaimedIn } from "../unclaimed.ts";
 
@@ -23,7 +30,7 @@ interface OpenedStore {
  * @throws Error with the end of a sentence that began with the path. A file that was not there is then
  *   not there either, and one that was refused is as it was
  */
-export function openStore(request: OpenWriter): OpenedStore {
+export function openStore(request: OpenWriter, say: Say): OpenedStore {
   const { filePath } = request;
   const created = createPrivate(filePath);
   let database: DatabaseSync | undefined;
@@ -33,10 +40,7 @@ export function openStore(request: OpenWriter): OpenedStore {
     if (isNew) createSchema(database, request.revision, request.now);
     const pageSize = Number(pragma(database, "page_size").page_size);
     const ceiling = ceilingOf(request, pageSize);
-    const channels = new StoredChannels(database);
-    database.prepare("BEGIN IMMEDIATE").run();
-    channels.load(database, request.stores);
-    database.prepare("COMMIT").run();
+    const channels = upgradeAndLoad(database, request, say);
     for (const channel of channels.all()) {
       if (channel.kind === "queue") sumJobs(database, channel);
       else if (channel.kind === "latest") countValues(database, channel);
@@ -57,6 +61,29 @@ export function openStore(request: OpenWriter): OpenedStore {
     }
     throw error;
   }
+}
+
+/** One transaction, so that a file whose channels are refused stays of the version it was. */
+function upgradeAndLoad(
+  database: DatabaseSync,
+  { filePath, stores }: OpenWriter,
+  say: Say,
+): StoredChannels {
+  const from = schemaVersion(database);
+  const began = performance.now();
+  const channels = new StoredChannels(database);
+  atomically(database, () => {
+    if (from < SCHEMA_VERSION) upgradeSchema(database, from, { filePath, say });
+    channels.load(database, stores);
+  });
+  if (from < SCHEMA_VERSION) {
+    say("storage is upgraded; an older saguin cannot open it any more", {
+      from,
+      to: SCHEMA_VERSION,
+      milliseconds: Math.round(performance.now() - began),
+    });
+  }
+  return channels;
 }
 
 /**

@@ -1,16 +1,15 @@
 import type { DatabaseSync } from "node:sqlite";
+import { SCHEMA_STEPS } from "./schema_steps.ts";
+import { atomically, runSteps, type Upgrading, versionAfter } from "./upgrade.ts";
 
-/** The one version this broker reads and writes. */
-export const SCHEMA_VERSION = 20;
+/** The first version that was released, and the oldest that this broker reads. */
+export const OLDEST_SCHEMA = 20;
+
+/** The version that this broker writes. */
+export const SCHEMA_VERSION = versionAfter(OLDEST_SCHEMA, SCHEMA_STEPS);
 
 /** Bytes of a page in a file created here; a file made elsewhere keeps its own. */
 export const PAGE_SIZE = 4096;
-
-/**
- * Pages of a database that holds the schema and nothing else: what `max_bytes` must exceed beside
- * twice the reserve. Measured by the test of that name.
- */
-export const EMPTY_FILE_PAGES = 17;
 
 /** Columns of a message less its topic, in the order every statement of this room uses. */
 export const MESSAGE_COLUMNS =
@@ -27,7 +26,9 @@ const MESSAGE_DDL = `message_id TEXT NOT NULL,
     qos INTEGER NOT NULL`;
 
 /**
- * The eleven tables. What carries a payload is a plain rowid table: rows of several channels
+ * The tables of the oldest version, which the steps build on.
+ *
+ * What carries a payload is a plain rowid table: rows of several channels
  * then go to the same last page, where a WITHOUT ROWID table dirties one page a channel (twice the
  * rate at 32 channels and groups of 64, and half the bytes written), and a record up to a page stays
  * on one. What is small and often rewritten is WITHOUT ROWID: one tree, so one page, a change.
@@ -116,41 +117,64 @@ CREATE TABLE share_returned (
 ) STRICT, WITHOUT ROWID;
 `;
 
-/** Names of the eleven; other tables of the file are somebody else's. */
-export const TABLE_NAMES: readonly string[] = [...TABLES.matchAll(/^CREATE TABLE (\w+)/gm)]
-  .map(([, name]) => name);
+/** The broker's tables in a file of this version; other tables of the file are somebody else's. */
+export function tableNames(version: number): string[] {
+  const later = SCHEMA_STEPS.filter(({ to }) => to <= version)
+    .flatMap(({ changes }) => changes.flatMap(({ statements }) => statements));
+  return [...[TABLES, ...later].join("\n").matchAll(/^CREATE TABLE (\w+)/gm)].map(([, name]) =>
+    name
+  );
+}
+
+export const TABLE_NAMES: readonly string[] = tableNames(SCHEMA_VERSION);
+
+/**
+ * Pages of the oldest version's tables when they are empty: what `max_bytes` must exceed beside twice
+ * the reserve. It does not grow with later versions, so that a bound which was accepted stays so.
+ */
+export const EMPTY_FILE_PAGES = 17;
 
 /** Tables, `meta` and version in one transaction: a file has all of them or none. */
 export function createSchema(database: DatabaseSync, revision: string, now: bigint): void {
-  database.prepare("BEGIN IMMEDIATE").run();
-  try {
+  atomically(database, () => {
     for (const statement of TABLES.split(";\n")) {
       if (statement.trim() !== "") database.prepare(statement).run();
     }
     database.prepare("INSERT INTO meta VALUES (?, ?)").run(revision, now);
-    database.prepare(`PRAGMA user_version=${SCHEMA_VERSION}`).run();
-    database.prepare("COMMIT").run();
-  } catch (error) {
-    if (database.isTransaction) database.prepare("ROLLBACK").run();
-    throw error;
-  }
+    upgradeSchema(database, OLDEST_SCHEMA, undefined);
+  });
+}
+
+/** Brings a file of version `from` to this broker's, in the caller's transaction. */
+export function upgradeSchema(
+  database: DatabaseSync,
+  from: number,
+  upgrading: Upgrading | undefined,
+): void {
+  runSteps(database, SCHEMA_STEPS, from, upgrading);
+  database.prepare(`PRAGMA user_version=${SCHEMA_VERSION}`).run();
+}
+
+export function schemaVersion(database: DatabaseSync): number {
+  return Number(database.prepare("PRAGMA user_version").get()!.user_version);
 }
 
 /**
  * What stands against using this file, as the end of a sentence that began with its path; undefined
- * when it holds this version, `"new"` when it states no version and holds no table.
+ * when this broker reads its version, `"new"` when it states no version and holds no table.
  */
 export function schemaFault(database: DatabaseSync): "new" | string | undefined {
-  const version = Number(database.prepare("PRAGMA user_version").get()!.user_version);
-  if (version === SCHEMA_VERSION) return undefined;
+  const version = schemaVersion(database);
+  if (version >= OLDEST_SCHEMA && version <= SCHEMA_VERSION) return undefined;
+  const reads = `this broker reads version ${OLDEST_SCHEMA} to ${SCHEMA_VERSION}`;
   if (version !== 0) {
-    return `schema version ${version} (${
-      creator(database)
-    }); this broker reads version ${SCHEMA_VERSION}`;
+    const advice = version > SCHEMA_VERSION
+      ? ": start the newer saguin that wrote it, or restore a backup from before its upgrade"
+      : "";
+    return `schema version ${version} (${creator(database)}); ${reads}${advice}`;
   }
   const tables = Number(database.prepare("SELECT count(*) AS n FROM sqlite_schema").get()!.n);
-  if (tables === 0) return "new";
-  return `holds tables and states no schema version; this broker reads version ${SCHEMA_VERSION}`;
+  return tables === 0 ? "new" : `holds tables and states no schema version; ${reads}`;
 }
 
 function creator(database: DatabaseSync): string {

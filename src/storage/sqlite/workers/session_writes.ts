@@ -11,7 +11,7 @@ import {
 } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
 import { decodeBase64, encodeBase64 } from "../base64.ts";
-import type { Write } from "../messages.ts";
+import type { LoadedSessions, Write } from "../messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 import { exact } from "./reads.ts";
 import type { StoredChannels } from "./stored_channels.ts";
@@ -33,16 +33,6 @@ type SessionWrite = Extract<
   Write,
   { op: "beginSession" | "saveSession" | "endSession" | "changeWindow" | "loadSessions" }
 >;
-
-/** What `loadSessions` answers with; records and cursors as `SessionStore.load` gives them out. */
-export interface LoadedSessions {
-  readonly sessions: {
-    readonly record: SessionRecord;
-    readonly cursor: Offset;
-    readonly inFlight: InFlight[];
-  }[];
-  readonly groups: GroupImage[];
-}
 
 const SQL = {
   select: "SELECT subscriptions FROM sessions WHERE client = ?",

@@ -1,5 +1,6 @@
 import { Keeper } from "./keeper.ts";
 import { Reader } from "./reader.ts";
+import type { Say } from "../messages.ts";
 import { roleOf } from "../worker_name.ts";
 import { Writer } from "./writer.ts";
 
@@ -19,7 +20,12 @@ interface WorkerScope {
 export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   const scope = globalThis as unknown as WorkerScope;
   const role = roleOf(scope.name);
-  const part = role === "writer" ? new Writer() : role === "reader" ? new Reader() : new Keeper();
+  const say: Say = (said, fields) => scope.postMessage({ said, fields }, []);
+  const part = role === "writer"
+    ? new Writer(undefined, say)
+    : role === "reader"
+    ? new Reader()
+    : new Keeper();
   const handle = (request: unknown) => part.handle(request as never);
   const answerTo = ({ data }: MessageEvent) => {
     const answer = handle(data);

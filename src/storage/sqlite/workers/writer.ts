@@ -1,7 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { BROADCAST_LOG } from "../../contract.ts";
 import { AmqpRows } from "./amqp_rows.ts";
-import { createAmqpTables } from "./amqp_schema.ts";
+import { AMQP_TABLES } from "./amqp_schema.ts";
 import {
   BUSY_TIMEOUT_MS,
   cannotWrite,
@@ -19,6 +19,7 @@ import {
   type Outcome,
   type PublishAnswer,
   type PublishGroup,
+  type Say,
   type Sizes,
   type Write,
   type WriteAnswer,
@@ -33,6 +34,7 @@ import { type Pack, Unpacker } from "../packing.ts";
 import { PublishRows } from "./publish_rows.ts";
 import { Reads } from "./reads.ts";
 import { Refused } from "./refused.ts";
+import { openPart } from "./upgrade.ts";
 import { mayUseReserve, Writes } from "./writes.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./stored_channels.ts";
 
@@ -71,7 +73,10 @@ export class Writer {
   #untilLook = 0;
 
   /** `now`: milliseconds of a clock that never goes back. */
-  constructor(private readonly now: () => number = () => performance.now()) {}
+  constructor(
+    private readonly now: () => number = () => performance.now(),
+    private readonly say: Say = () => {},
+  ) {}
 
   /** @throws whatever a broken request or a transaction that cannot be ended throws: fatal */
   handle(request: WriterRequest): PublishAnswer | WriteAnswer | Answer {
@@ -103,13 +108,13 @@ export class Writer {
   }
 
   #open(request: OpenWriter): Opened {
-    const { database, channels, opened } = openStore(request);
+    const { database, channels, opened } = openStore(request, this.say);
     this.#database = database;
     this.#channels = channels;
     this.#transactions = new Transactions(database, opened.ceiling);
     this.#rows = new PublishRows(database, channels);
     if (request.amqp) {
-      createAmqpTables(database);
+      openPart(database, AMQP_TABLES, { filePath: request.filePath, say: this.say });
       this.#rows.amqp = new AmqpRows(database);
     }
     if (request.ingest !== undefined && request.ingest.length > 0) {

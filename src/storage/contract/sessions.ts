@@ -1,0 +1,127 @@
+/** What a provider keeps of sessions and of shared groups. */
+import type { Nanoseconds } from "../../platform/clock.ts";
+import type { Message, Offset, QoS } from "../record.ts";
+import type { Urgency } from "./urgency.ts";
+
+/** One granted filter with its options. */
+export interface StoredSubscription {
+  readonly filter: string;
+  readonly qos: QoS;
+  readonly noLocal: boolean;
+  readonly retainAsPublished: boolean;
+  readonly retainHandling: 0 | 1 | 2;
+  readonly identifier?: number;
+  /** Declared slices. */
+  readonly partitions?: { readonly count: number; readonly indices: readonly number[] };
+  /** Next offset of the broadcast log when the subscription was made. */
+  readonly logOffset: Offset;
+}
+
+export interface StoredWill {
+  readonly topic: string;
+  readonly payload: Uint8Array;
+  readonly qos: QoS;
+  readonly retain: boolean;
+  /** Seconds. */
+  readonly delay: number;
+  readonly properties: Message["properties"];
+  readonly headers: Message["headers"];
+  /** The authenticated name; empty for none. */
+  readonly user: string;
+}
+
+/** What is kept of a session that outlives its connection. */
+export interface SessionRecord {
+  readonly clientId: string;
+  /** Granted expiry in seconds. */
+  readonly expiry: number;
+  /** 0n while connected. */
+  readonly awaySince: Nanoseconds;
+  readonly subscriptions: readonly StoredSubscription[];
+  readonly will: StoredWill | undefined;
+  /** When a waiting Will fires; 0n when none waits. */
+  readonly willDue: Nanoseconds;
+  /** The Receive Maximum the in-flight table is written under. */
+  readonly window: number;
+}
+
+/** A log message on a session's wire. */
+export interface InFlight {
+  readonly packetId: number;
+  readonly offset: Offset;
+  readonly qos: 1 | 2;
+  /** `sent` awaits PUBACK or PUBREC; `received` has PUBREC and owes PUBREL. */
+  readonly state: "sent" | "received";
+  /** The shared group that handed it over; empty for none. */
+  readonly group: string;
+}
+
+export interface SessionImage {
+  readonly record: SessionRecord;
+  /** Log cursor: lowest unacknowledged log offset. */
+  readonly cursor: Offset;
+  readonly inFlight: readonly InFlight[];
+}
+
+export interface GroupImage {
+  readonly name: string;
+  readonly cursor: Offset;
+  readonly returned: readonly Offset[];
+}
+
+/** A change of one session's window; everything in one transaction. */
+export interface WindowChange {
+  readonly clientId: string;
+  /** Rows added, or replaced under their packet id. */
+  readonly put: readonly InFlight[];
+  /** Rows removed, matched on packet id and offset. */
+  readonly drop: readonly { readonly packetId: number; readonly offset: Offset }[];
+  /** The session's log cursor afterwards; undefined leaves it. */
+  readonly cursor?: Offset;
+  /** Group cursors moved by a hand-over. */
+  readonly groups?: readonly { readonly name: string; readonly cursor: Offset }[];
+  /** Returned deliveries taken by this hand-over. */
+  readonly taken?: readonly { readonly group: string; readonly offset: Offset }[];
+}
+
+/** The sessions of the provider named by `broker.session.storage`. */
+export interface SessionStore {
+  /** Every session and group as stored, with what a crash left half put right. Once, after `open`. */
+  load(): Promise<{
+    readonly sessions: readonly SessionImage[];
+    readonly groups: readonly GroupImage[];
+  }>;
+  /**
+   * Stores a session as new: whatever is kept under its id (record, window, log cursor, groups it was
+   * the last member of) goes in the same write. `groups` are cursors it founds.
+   */
+  begin(
+    record: SessionRecord,
+    cursor: Offset,
+    urgency: Urgency,
+    groups?: readonly GroupImage[],
+  ): Promise<void>;
+  /** Rewrites the record of a held session; the window and cursor stay. */
+  save(
+    record: SessionRecord,
+    urgency: Urgency,
+    groups?: { readonly found: readonly GroupImage[]; readonly end: readonly string[] },
+  ): Promise<void>;
+  /** Record, window, cursor and the groups named, all in one transaction. */
+  end(
+    clientId: string,
+    urgency: Urgency,
+    groups?: {
+      readonly end: readonly string[];
+      readonly returned: readonly { readonly group: string; readonly offset: Offset }[];
+    },
+  ): Promise<void>;
+  /** Applies a change of a window. Acknowledgements may use the reserve. */
+  change(change: WindowChange, urgency: Urgency): Promise<void>;
+  /**
+   * A packet of this client waits for the store: its queued writes are answering from now on, until
+   * `unmark`. Calls nest.
+   */
+  mark(clientId: string): void;
+  unmark(clientId: string): void;
+}
