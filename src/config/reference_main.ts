@@ -1,4 +1,4 @@
 /** Writes the reference where the repository keeps it. */
 import { writeReference } from "./reference.ts";
 
-Deno.writeTextFileSync("rfcs/configuration.md", writeReference());
+Deno.writeTextFileSync("rfcs/manual/configuration.md", writeReference());

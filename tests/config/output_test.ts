@@ -109,8 +109,10 @@ for (const key of SCHEMA.filter(({ kind }) => isScalarKind(kind) || kind.of === 
   });
 }
 
-Deno.test("rfcs/configuration.md is what the table says", () => {
-  const page = Deno.readTextFileSync(new URL("../../rfcs/configuration.md", import.meta.url));
+Deno.test("rfcs/manual/configuration.md is what the table says", () => {
+  const page = Deno.readTextFileSync(
+    new URL("../../rfcs/manual/configuration.md", import.meta.url),
+  );
   assert.equal(
     page,
     writeReference(),

@@ -83,8 +83,8 @@ async function replay(page: string, section?: string): Promise<void> {
 
 Deno.test("the README's tour prints what the README says", () => replay("README.md", "Tour"));
 
-Deno.test("the examples for authors of clients print what rfcs/clients.md says", () =>
-  replay("rfcs/clients.md"));
+Deno.test("the examples for authors of clients print what rfcs/manual/clients.md says", () =>
+  replay("rfcs/manual/clients.md"));
 
 /** A client script prints "ok <check>" a line; every one of these, in this order, and nothing else. */
 async function checks(command: string, args: string[], names: readonly string[]): Promise<void> {

@@ -74,7 +74,7 @@ Deno.test("01 7 every page that is shipped links to what is shipped with it", ()
   const pages = [documents(ROOT), filesBeside(ROOT, "linux"), filesBeside(ROOT, "darwin")];
   for (const files of pages) {
     const names = new Set(files.map(({ name }) => name));
-    assert.ok(names.has("README.md") && names.has("rfcs/clients.md"));
+    assert.ok(names.has("README.md") && names.has("rfcs/manual/clients.md"));
     const text = new Map(files.map(({ name, path }) => [name, `${ROOT}${path}`]));
     assert.deepEqual(
       deadLinks(names, (name) => Deno.readTextFileSync(text.get(name)!)),
