@@ -1,6 +1,6 @@
 # saguin: everything a clone needs, from Node, npm and make alone.
 #
-#   make run      start the broker with fixtures/quickstart.yaml on port 1883
+#   make run      start the broker with fixtures/quickstart.yaml on port 1883, its page on 9883
 #   make test     unit, contract, wire and crash tests
 #   make build    executables in dist/; make deb  packages of them
 #   make ci       what .ci/run calls: check, test-executable, test-built, interop, bench-smoke
@@ -52,6 +52,7 @@ BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 	test-built release-check ci clean dependencies
 
 run: bin/saguin run/saguin.yaml
+	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
 	exec bin/saguin --config run/saguin.yaml
 
 # Some files alone: make test TESTS='tests/topics/tree_test.ts'
@@ -63,7 +64,7 @@ check: dependencies
 	$(DENO) lint --quiet
 	$(DENO) fmt --check --quiet
 	tests/every_test_runs.sh
-	$(DENO) run --allow-read=tests --cached-only tests/coverage_of_rules.ts
+	$(DENO) run --allow-read --cached-only tests/coverage_of_rules.ts
 
 # The clients and servers that `interop`, the benches and the campaigns drive; installs what is missing.
 peers:

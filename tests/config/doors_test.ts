@@ -107,17 +107,17 @@ Deno.test("02b 4.1 two doors on one port are refused, quoting both", () => {
 Deno.test("02b 4.1 ports clash across kinds, with operations, and with the default door", () => {
   assert.deepEqual(
     found(broker(
-      "mqtt: {listen: {ws: {address: 127.0.0.1:9090}}}",
-      "operations: {listen: {tcp: {address: localhost:9090}}}",
+      "mqtt: {listen: {ws: {address: 127.0.0.1:9883}}}",
+      "operations: {listen: {tcp: {address: localhost:9883}}}",
     )),
     [],
   );
   assert.match(
     found(broker(
-      "mqtt: {listen: {ws: {address: :9090}}}",
-      "operations: {listen: {tcp: {address: 127.0.0.1:9090}}}",
+      "mqtt: {listen: {ws: {address: :9883}}}",
+      "operations: {listen: {tcp: {address: 127.0.0.1:9883}}}",
     ))[0],
-    /^11:40 broker\.operations\.listen\.tcp\.address "127\.0\.0\.1:9090" wants the port of broker\.mqtt\.listen\.ws ":9090"/,
+    /^11:40 broker\.operations\.listen\.tcp\.address "127\.0\.0\.1:9883" wants the port of broker\.mqtt\.listen\.ws ":9883"/,
   );
   assert.match(
     found(broker("operations: {listen: {tcp: {address: 127.0.0.1:1883}}}"))[0],
@@ -297,17 +297,17 @@ Deno.test("02b 7.1 an ACL file needs names, and no anonymous clients", () => {
 Deno.test("02b 9 operations beyond this machine must authenticate, and must open something", () => {
   const operations = (...lines: readonly string[]) =>
     found(broker("operations:", ...lines.map((line) => `  ${line}`)));
-  assert.deepEqual(operations("listen: {tcp: {address: 127.0.0.1:9090}}"), []);
-  assert.deepEqual(operations("listen: {tcp: {address: :9090}}", "password_file: /p"), []);
+  assert.deepEqual(operations("listen: {tcp: {address: 127.0.0.1:9883}}"), []);
+  assert.deepEqual(operations("listen: {tcp: {address: :9883}}", "password_file: /p"), []);
   assert.deepEqual(operations("listen: {unix: {path: /s}}"), []);
   assert.match(
-    operations("listen: {tcp: {address: 0.0.0.0:9090}}")[0],
+    operations("listen: {tcp: {address: 0.0.0.0:9883}}")[0],
     /can be reached from other machines and asks nobody who they are; write a password_file/,
   );
   const tls = "cert_file: /c, key_file: /k, client_ca_file: /ca";
-  assert.deepEqual(operations(`listen: {tcp: {address: :9090, tls: {${tls}}}}`), []);
+  assert.deepEqual(operations(`listen: {tcp: {address: :9883, tls: {${tls}}}}`), []);
   assert.equal(
-    operations(`listen: {tcp: {address: :9090, tls: {${tls}, require_certificate: false}}}`).length,
+    operations(`listen: {tcp: {address: :9883, tls: {${tls}, require_certificate: false}}}`).length,
     1,
   );
   assert.deepEqual(operations("listen: {}"), [
@@ -328,7 +328,7 @@ Deno.test("02b 9 operations doors come resolved: the block's file, or the door's
       "  listen:",
       "    unix: {path: /ops.sock, proxy_protocol: true}",
       "    tcp:",
-      "      - {name: box, address: 127.0.0.1:9090, password_file: /box}",
+      "      - {name: box, address: 127.0.0.1:9883, password_file: /box}",
       "      - {name: plant, address: :9443, tls: {cert_file: /c, key_file: /k}}",
     ),
     {},

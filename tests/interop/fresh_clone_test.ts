@@ -1,9 +1,11 @@
 /** What somebody gets who has Node, npm and make, and has just cloned this. */
 import assert from "node:assert/strict";
 import { temporaryPlace } from "../support/broker_process.ts";
+import { freePort } from "../support/ports.ts";
 import { ConnectionEnded, Silence, WireClient } from "../support/wire.ts";
 import { sleep, until, within } from "../support/wait.ts";
 
+const PAGE = `127.0.0.1:${freePort()}`;
 const ROOT = new URL("../../", import.meta.url).pathname;
 /** What a clone does not have: everything .gitignore names, and the history. */
 const NOT_CLONED = new Set([
@@ -75,8 +77,10 @@ async function makeRun(
       }
     }, timeoutMs);
     const elapsed = performance.now() - start;
+    assert.match(await (await fetch(`http://${PAGE}/`)).text(), /<title>/);
     child.kill("SIGTERM");
-    await within("make to end after SIGTERM", output, STOP_MS);
+    const { stdout } = await within("make to end after SIGTERM", output, STOP_MS);
+    assert.ok(new TextDecoder().decode(stdout).includes(`The page is at http://${PAGE}/\n`));
     await until("the port to be closed", () => closed(port), STOP_MS);
     return elapsed;
   } catch (error) {
@@ -116,9 +120,9 @@ Deno.test("make run in a fresh clone starts a broker; the second time within two
   try {
     const clone = directory + "/saguin";
     copyTree(ROOT, clone, NOT_CLONED);
-    // Port 1883 may be taken on this machine; nothing else of the quickstart is touched.
+    // Ports 1883 and 9883 may be taken on this machine; nothing else of the quickstart is touched.
     const fixture = clone + "/fixtures/quickstart.yaml";
-    const text = Deno.readTextFileSync(fixture);
+    const text = Deno.readTextFileSync(fixture).replace("127.0.0.1:9883", PAGE);
     const door = `  mqtt:\n    listen:\n      tcp:\n        address: 127.0.0.1:${port}\n`;
     Deno.writeTextFileSync(fixture, text.replace(/^broker:\n/m, "broker:\n" + door));
 

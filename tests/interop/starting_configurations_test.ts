@@ -8,7 +8,7 @@ Deno.test("home-hub.yaml runs as its first lines say", async () => {
   assert.equal(await hub.publish(1883, "home/hall/sensor/t", ...as("devices")), 0);
   assert.equal(await hub.publish(1883, "zigbee2mqtt/lamp", "-r", ...as("devices")), 0);
   assert.notEqual(await hub.publish(1883, "home/hall/sensor/t"), 0);
-  const page = await fetch(`http://127.0.0.1:${hub.ports.get(9090)}/health`);
+  const page = await fetch(`http://127.0.0.1:${hub.ports.get(9883)}/health`);
   assert.equal(page.status, 200);
   await page.body?.cancel();
 });

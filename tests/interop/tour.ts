@@ -1,4 +1,5 @@
 /** The examples of a page as something to run: their commands, and what they are said to print. */
+import { examples } from "../manual/pages.ts";
 
 export interface Step {
   /** Line of the page, from 1. */
@@ -8,39 +9,35 @@ export interface Step {
   readonly expected: readonly string[];
 }
 
-/** A step, or the broker's death between two steps. */
-export type Stop = Step | "kill";
-
-const KILL = "<!-- tour: kill -9, start again -->";
+/** What a `<!-- tour: ... -->` between two steps does to the broker. */
+export interface Interlude {
+  readonly line: number;
+  readonly action: string;
+}
 
 /**
- * Every `console` block of a section, "Tour" for `## Tour`, or of the whole page: lines that begin with
- * "$ " are commands, a backslash at the end of a line continues it, everything else is output.
- * @throws Error when there is no such section or it has no commands
+ * Every `console` block of a page that has no test of its own: lines that begin with "$ " are commands, a
+ * backslash at the end of a line continues it, everything else is output.
  */
-export function readTour(page: string, section?: string): Stop[] {
-  const stops: Stop[] = [];
-  let inTour = section === undefined;
-  let inBlock = false;
-  let step: { line: number; command: string; expected: string[] } | undefined;
-  for (const [i, line] of page.split("\n").entries()) {
-    if (!inBlock && section !== undefined && line.startsWith("## ")) {
-      inTour = line === `## ${section}`;
+export function readTour(page: string, source: string): (Step | Interlude)[] {
+  const stops: (Step | Interlude)[] = [];
+  for (const { language, testedBy, text, line: fence } of examples(page, source)) {
+    if (language !== "console" || testedBy !== undefined) continue;
+    let step: { line: number; command: string; expected: string[] } | undefined;
+    for (const [i, line] of text.split("\n").slice(0, -1).entries()) {
+      if (step?.command.endsWith("\\")) step.command = step.command.slice(0, -1) + line.trim();
+      else if (line.startsWith("$ ")) {
+        step = { line: fence + i + 1, command: line.slice(2), expected: [] };
+        stops.push(step);
+      } else if (step === undefined) throw new Error(`${page}:${fence} begins with no command`);
+      else step.expected.push(line);
     }
-    if (!inTour) continue;
-    if (line === KILL) stops.push("kill");
-    else if (line.startsWith("```")) {
-      inBlock = !inBlock && line === "```console";
-      step = undefined;
-    } else if (inBlock && step?.command.endsWith("\\")) {
-      step.command = step.command.slice(0, -1) + line.trim();
-    } else if (inBlock && line.startsWith("$ ")) {
-      step = { line: i + 1, command: line.slice(2), expected: [] };
-      stops.push(step);
-    } else if (inBlock && step !== undefined) step.expected.push(line);
   }
-  if (!stops.some((stop) => stop !== "kill")) throw new Error("there is nothing to type");
-  return stops;
+  for (const [i, line] of source.split("\n").entries()) {
+    const action = /<!-- tour: (.+) -->/.exec(line)?.[1];
+    if (action !== undefined) stops.push({ line: i + 1, action });
+  }
+  return stops.sort((a, b) => a.line - b.line);
 }
 
 /** Whether `printed` is what `expected` announces, "..." standing for anything within a line. */

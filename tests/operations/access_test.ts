@@ -34,7 +34,7 @@ async function status(
   path: string,
   headers: Readonly<Record<string, string | readonly string[]>> = {},
 ): Promise<number> {
-  const request = head({ Host: "127.0.0.1:9090", ...headers });
+  const request = head({ Host: "127.0.0.1:9883", ...headers });
   const decision = await decide(request, path, peer, file, new PasswordChecker());
   return decision.served ? 200 : decision.status;
 }
@@ -121,14 +121,14 @@ Deno.test("05 4.3 steps 8 and 9 nobody is served where there is no file, and ask
 Deno.test("05 4.4 an unnamed caller on TCP comes by address or as localhost, against rebound names", async () => {
   const by = (host: string) => status(TCP, undefined, "/metrics", { Host: host });
   for (
-    const host of ["127.0.0.1", "127.0.0.1:9090", "localhost", "LocalHost:1", "[::1]:9", "10.0.0.7"]
+    const host of ["127.0.0.1", "127.0.0.1:9883", "localhost", "LocalHost:1", "[::1]:9", "10.0.0.7"]
   ) {
     assert.equal(await by(host), 200, host);
   }
   for (
     const host of [
       "evil.example",
-      "evil.example:9090",
+      "evil.example:9883",
       "127.0.0.1.evil.example",
       "[evil",
       "256.1.1.1",

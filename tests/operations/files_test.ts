@@ -36,7 +36,7 @@ const CONFIGURATION = broker(
   "    unix: {path: /run/s.sock}",
   "operations:",
   "  password_file: /operators",
-  "  listen: {tcp: {address: 127.0.0.1:9090}}",
+  "  listen: {tcp: {address: 127.0.0.1:9883}}",
 ) + "channels:\n  - !include /more.yaml\n";
 const FILES: Readonly<Record<string, string>> = {
   [FILE]: CONFIGURATION,

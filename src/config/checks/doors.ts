@@ -196,7 +196,7 @@ function checkOperators(operations: Block, doors: readonly Door[], findings: Fin
       (tls?.text("client_ca_file") !== undefined && tls.flag("require_certificate") !== false);
     if (proves || isLoopback(parseAddress(setting.text))) continue;
     const says = "can be reached from other machines and asks nobody who they are; write a " +
-      "password_file, or a loopback address such as 127.0.0.1:9090";
+      "password_file, or a loopback address such as 127.0.0.1:9883";
     findings.add(setting.place, setting.path, says, setting.text);
   }
 }

@@ -1,0 +1,48 @@
+/** The pages that users read, and the fenced examples in them. */
+
+export const ROOT = new URL("../../", import.meta.url).pathname;
+
+export interface Example {
+  readonly page: string;
+  /** Of the opening fence, from 1. */
+  readonly line: number;
+  /** The last heading above it. */
+  readonly heading: string;
+  readonly language: string;
+  readonly text: string;
+  /** The test that a `<!-- tested: FILE -->` directly above it names. */
+  readonly testedBy: string | undefined;
+}
+
+/** The README and every page of the manual, relative to the repository. */
+export function pages(): string[] {
+  const manual = [...Deno.readDirSync(ROOT + "rfcs/manual")].map(({ name }) => name).sort();
+  return ["README.md", ...manual.map((name) => `rfcs/manual/${name}`)];
+}
+
+const HEADING_OR_FENCE =
+  /^#+ (.+)$|(?:<!-- tested: (\S+) -->\s*?\n)?^( *)```(\w*).*\n([^]*?)^\3```$/gm;
+
+/** Every fenced block of a page, also those that are indented in a list. */
+export function examples(page: string, source = Deno.readTextFileSync(ROOT + page)): Example[] {
+  const found: Example[] = [];
+  let heading = "";
+  for (const match of source.matchAll(HEADING_OR_FENCE)) {
+    const [whole, title, testedBy, indent, language, body] = match;
+    if (title !== undefined) {
+      heading = title;
+      continue;
+    }
+    const line = source.slice(0, match.index + whole.indexOf("```")).split("\n").length;
+    const text = body.replaceAll(new RegExp(`^${indent}`, "gm"), "");
+    found.push({ page, line, heading, language, text, testedBy });
+  }
+  return found;
+}
+
+/** The text of the first block of `language` below `heading`. @throws Error when there is none */
+export function example(page: string, heading: string, language: string): string {
+  const found = examples(page).find((one) => one.heading === heading && one.language === language);
+  if (found === undefined) throw new Error(`${page} has no ${language} block below "${heading}"`);
+  return found.text;
+}
