@@ -25,7 +25,7 @@ export class Door {
     const layers = [...this.#listener.layers];
     if (configuration.kind === "ws") {
       this.#origins = configuration;
-      layers.push(webSocketLayer(configuration.tls !== undefined, () => this.#origins!));
+      layers.push(webSocketLayer(() => this.#origins!));
     }
     this.#layers = layers;
   }

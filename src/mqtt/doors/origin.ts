@@ -1,12 +1,13 @@
 /** Which pages may connect to a ws door. */
 export interface OriginRules {
   readonly sameOrigin: boolean;
-  /** Empty checks nothing. */
+  /** Further pages. With none, and without `sameOrigin`, every page may. */
   readonly allowedOrigins: readonly string[];
 }
 
 /**
- * Whether a request with this `Origin` may be upgraded. A request without one comes from no page.
+ * Whether a request with this `Origin` may be upgraded. A request without one comes from no page, and
+ * neither does `file://`, which libraries of devices send.
  *
  * @param origin the field's value; null when it stands there more than once
  * @param host the request's own `Host`
@@ -14,18 +15,16 @@ export interface OriginRules {
 export function originAllowed(
   origin: string | null | undefined,
   host: string,
-  secure: boolean,
   rules: OriginRules,
 ): boolean {
-  if (origin === undefined) return true;
+  if (origin === undefined || origin === "file://") return true;
+  const { sameOrigin, allowedOrigins } = rules;
+  if (!sameOrigin && allowedOrigins.length === 0) return true;
   const page = serialized(origin);
-  if (rules.sameOrigin) {
-    const own = serialized(`${secure ? "https" : "http"}://${host}`);
-    if (page === undefined || page !== own) return false;
-  }
-  if (rules.allowedOrigins.length === 0) return !rules.sameOrigin || page !== undefined;
-  return page !== undefined &&
-    rules.allowedOrigins.some((allowed) => serialized(allowed) === page);
+  if (page === undefined) return false;
+  // The scheme says nothing: a proxy may have ended TLS, and paho for Python says https without any.
+  if (sameOrigin && page === serialized(`${new URL(page).protocol}//${host}`)) return true;
+  return allowedOrigins.some((allowed) => serialized(allowed) === page);
 }
 
 /** An origin as browsers send it: lower case, no default port; undefined for what is none. */

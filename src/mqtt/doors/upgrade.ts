@@ -14,8 +14,8 @@ import {
 export const LONGEST_HEAD_BYTES = 16 * 1024;
 const FIRST_HEAD_BYTES = 1_024;
 
-/** The sub-protocol that MQTT clients offer (MQTT 5 section 6). */
-const SUB_PROTOCOL = "mqtt";
+/** The sub-protocols that MQTT clients offer, the standard's own first. */
+const SUB_PROTOCOLS = ["mqtt", "mqttv3.1"];
 /** RFC 6455 section 1.3 */
 const ACCEPT_SUFFIX = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
@@ -47,7 +47,6 @@ interface Refused {
  */
 export async function readUpgrade(
   link: ByteLink,
-  secure: boolean,
   rules: () => OriginRules,
 ): Promise<Upgrade | undefined> {
   let bytes = new Uint8Array(FIRST_HEAD_BYTES);
@@ -67,7 +66,7 @@ export async function readUpgrade(
     if (end < 0) continue;
     const head = parseRequestHead(bytes.subarray(0, end));
     if ("status" in head) return refused(head);
-    return judge(head, bytes.slice(end, have), secure, rules());
+    return judge(head, bytes.slice(end, have), rules());
   }
 }
 
@@ -75,7 +74,6 @@ export async function readUpgrade(
 function judge(
   head: RequestHead,
   rest: Uint8Array,
-  secure: boolean,
   rules: OriginRules,
 ): Upgrade {
   if (head.version !== "1.1") return refused({ status: 505, reason: "this door speaks HTTP/1.1" });
@@ -99,7 +97,7 @@ function judge(
   }
   const origins = head.fields.get("origin");
   const origin = origins === undefined ? undefined : origins.length === 1 ? origins[0] : null;
-  if (!originAllowed(origin, host, secure, rules)) {
+  if (!originAllowed(origin, host, rules)) {
     const reason =
       "pages of this origin may not connect; same_origin and allowed_origins of the door say which may";
     return { ...refused({ status: 403, reason }), origin: origins!.join(", ") };
@@ -108,13 +106,14 @@ function judge(
   const offered = (head.fields.get("sec-websocket-protocol") ?? []).flatMap((value) =>
     value.split(",").map((name) => name.trim())
   );
-  if (!offered.includes(SUB_PROTOCOL)) {
+  const chosen = SUB_PROTOCOLS.find((name) => offered.includes(name));
+  if (chosen === undefined) {
     return refused({ status: 400, reason: 'the client does not offer the sub-protocol "mqtt"' });
   }
   const accept = createHash("sha1").update(key + ACCEPT_SUFFIX).digest("base64");
   const response = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n" +
     `Connection: Upgrade\r\nSec-WebSocket-Accept: ${accept}\r\n` +
-    `Sec-WebSocket-Protocol: ${SUB_PROTOCOL}\r\n\r\n`;
+    `Sec-WebSocket-Protocol: ${chosen}\r\n\r\n`;
   return { response: encode(response), rest };
 }
 

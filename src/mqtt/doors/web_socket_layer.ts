@@ -5,10 +5,10 @@ import { readUpgrade } from "./upgrade.ts";
 import { WebSocketLink } from "./web_socket_link.ts";
 
 /** @param rules asked at each request, since a reload replaces them */
-export function webSocketLayer(secure: boolean, rules: () => OriginRules): Layer {
+export function webSocketLayer(rules: () => OriginRules): Layer {
   return async (below, { log, listener, ending, onRefused }) => {
     const { link, address } = below;
-    const upgrade = await readUpgrade(link, secure, rules);
+    const upgrade = await readUpgrade(link, rules);
     if (upgrade === undefined) return undefined;
     const opens = "response" in upgrade;
     if (!opens) {

@@ -33,12 +33,12 @@ function raw(text: string): Uint8Array<ArrayBuffer> {
 
 async function answer(
   bytes: Uint8Array,
-  { rules = OPEN, secure = false, piece = bytes.length } = {},
+  { rules = OPEN, piece = bytes.length } = {},
 ) {
   const pipe = new Pipe();
   pipe.receive(pieces(bytes, piece));
   pipe.end();
-  const upgrade = await readUpgrade(pipe, secure, () => rules);
+  const upgrade = await readUpgrade(pipe, () => rules);
   if (upgrade === undefined) return { status: 0, text: "", rest: undefined, origin: undefined };
   const opens = "response" in upgrade;
   const text = new TextDecoder().decode(opens ? upgrade.response : upgrade.refusal);
@@ -89,11 +89,13 @@ Deno.test("field names and the tokens of Upgrade and Connection are of any case"
 });
 
 Deno.test("MQTT-6.0.0-3 a client that does not offer mqtt is refused", async () => {
-  for (const offered of [undefined, "mqttv3.1", "MQTT", "mqtt5, amqp"]) {
+  for (const offered of [undefined, "MQTT", "mqtt5, amqp"]) {
     const { status, text } = await answer(request({ "Sec-WebSocket-Protocol": offered }));
     assert.equal(status, 400);
     assert.match(text, /sub-protocol "mqtt"/);
   }
+  const old = await answer(request({ "Sec-WebSocket-Protocol": "mqttv3.1" }));
+  assert.match(old.text, /^Sec-WebSocket-Protocol: mqttv3\.1\r$/m);
   for (const offered of ["mqttv3.1, mqtt", ["amqp", "mqtt"], " mqtt ,x"]) {
     assert.equal(await status(request({ "Sec-WebSocket-Protocol": offered })), 101);
   }
@@ -172,30 +174,29 @@ Deno.test("a stream that ends before its head does is not answered", async () =>
   assert.equal(await status(request().slice(0, -1)), 0);
 });
 
-Deno.test("02b 4.3 same_origin compares scheme, host and port with the request's own", async () => {
-  const cases: [string | undefined, string, boolean, number][] = [
-    [undefined, "broker.example:8083", false, 101],
-    ["http://broker.example:8083", "broker.example:8083", false, 101],
-    ["http://BROKER.example:8083", "broker.example:8083", false, 101],
-    ["https://broker.example:8083", "broker.example:8083", true, 101],
-    ["https://broker.example:8083", "broker.example:8083", false, 403],
-    ["http://broker.example:8083", "broker.example:8083", true, 403],
-    ["http://broker.example:8084", "broker.example:8083", false, 403],
-    ["http://broker.example", "broker.example:8083", false, 403],
-    ["http://broker.example", "broker.example:80", false, 101],
-    ["https://broker.example:443", "broker.example", true, 101],
-    ["http://evil.example", "broker.example:8083", false, 403],
-    ["http://broker.example.evil.example:8083", "broker.example:8083", false, 403],
-    ["http://[::1]:8083", "[::1]:8083", false, 101],
-    ["null", "broker.example:8083", false, 403],
-    ["", "broker.example:8083", false, 403],
-    ["http://broker.example:8083/", "broker.example:8083", false, 101],
-    ["http://broker.example:8083/path", "broker.example:8083", false, 403],
-    ["http://user@broker.example:8083", "broker.example:8083", false, 403],
+Deno.test("02b 4.3 same_origin compares host and port with the request's own", async () => {
+  const cases: [string | undefined, string, number][] = [
+    [undefined, "broker.example:8083", 101],
+    ["http://broker.example:8083", "broker.example:8083", 101],
+    ["http://BROKER.example:8083", "broker.example:8083", 101],
+    ["https://broker.example:8083", "broker.example:8083", 101],
+    ["file://", "broker.example:8083", 101],
+    ["http://broker.example:8084", "broker.example:8083", 403],
+    ["http://broker.example", "broker.example:8083", 403],
+    ["http://broker.example", "broker.example:80", 101],
+    ["https://broker.example:443", "broker.example", 101],
+    ["http://evil.example", "broker.example:8083", 403],
+    ["http://broker.example.evil.example:8083", "broker.example:8083", 403],
+    ["http://[::1]:8083", "[::1]:8083", 101],
+    ["null", "broker.example:8083", 403],
+    ["", "broker.example:8083", 403],
+    ["http://broker.example:8083/", "broker.example:8083", 101],
+    ["http://broker.example:8083/path", "broker.example:8083", 403],
+    ["http://user@broker.example:8083", "broker.example:8083", 403],
   ];
-  for (const [origin, host, secure, expected] of cases) {
+  for (const [origin, host, expected] of cases) {
     const bytes = request({ "Origin": origin, "Host": host });
-    assert.equal(await status(bytes, { rules: SAME, secure }), expected, `${origin} to ${host}`);
+    assert.equal(await status(bytes, { rules: SAME }), expected, `${origin} to ${host}`);
   }
 });
 
@@ -226,12 +227,13 @@ Deno.test("02b 4.3 allowed_origins lists pages, port included", async () => {
   }
 });
 
-Deno.test("02b 4.3 with both rules both must pass, with neither every page is admitted", async () => {
+Deno.test("02b 4.3 with both rules either is enough, with neither every page is admitted", async () => {
   const both = { sameOrigin: true, allowedOrigins: ["http://panel.example"] };
   const own = { sameOrigin: true, allowedOrigins: ["http://broker.example:8083"] };
   const page = (origin: string) => request({ "Origin": origin });
-  assert.equal(await status(page("http://panel.example"), { rules: both }), 403);
-  assert.equal(await status(page("http://broker.example:8083"), { rules: both }), 403);
+  assert.equal(await status(page("http://panel.example"), { rules: both }), 101);
+  assert.equal(await status(page("http://broker.example:8083"), { rules: both }), 101);
+  assert.equal(await status(page("http://evil.example"), { rules: both }), 403);
   assert.equal(await status(page("http://broker.example:8083"), { rules: own }), 101);
   for (const origin of ["null", "http://anything.example", "chrome-extension://abc"]) {
     assert.equal(await status(page(origin), { rules: OPEN }), 101);

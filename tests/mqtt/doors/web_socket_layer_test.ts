@@ -11,7 +11,7 @@ function layered(request: Uint8Array) {
   pipe.held = new Promise((resolve) => letGo = resolve);
   pipe.receive(request);
   let endings = 0;
-  const layer = webSocketLayer(false, () => ({ sameOrigin: true, allowedOrigins: [] }));
+  const layer = webSocketLayer(() => ({ sameOrigin: true, allowedOrigins: [] }));
   const carried = layer({ link: pipe, address: "peer", certified: true, proved: "name" }, {
     log: new RecordingLog(),
     timers: new ManualTime(),
