@@ -13,6 +13,12 @@ const BACKLOG = 1_024;
 /** How long accepting rests when the process is out of descriptors. */
 const EXHAUSTED_MS = 100;
 
+const PEER_GONE = [
+  Deno.errors.NotConnected,
+  Deno.errors.ConnectionReset,
+  Deno.errors.ConnectionAborted,
+];
+
 /** What a listener needs of its door's configuration, whatever protocol is spoken there. */
 export type ListenerConfiguration = PortConfiguration | SocketConfiguration;
 
@@ -131,10 +137,9 @@ export class Listener {
       }
       let accepted: Accepted;
       try {
-        accepted = this.#accepted(await listener.accept());
+        accepted = await this.#next(listener);
       } catch (error) {
         if (this.#closed) return;
-        // A client gone between its handshake and the accept, or no descriptor left.
         if (!failing) {
           log.warn("cannot accept a connection", {
             listener: this.configuration.name,
@@ -148,6 +153,17 @@ export class Listener {
       failing = false;
       if (this.#closed) accepted.link.close();
       else take(accepted);
+    }
+  }
+
+  /** The next connection that is still there: a health check that has reset its own costs nobody time. */
+  async #next(listener: Deno.Listener): Promise<Accepted> {
+    for (;;) {
+      try {
+        return this.#accepted(await listener.accept());
+      } catch (error) {
+        if (!PEER_GONE.some((kind) => error instanceof kind)) throw error;
+      }
     }
   }
 

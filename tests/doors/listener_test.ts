@@ -1,5 +1,7 @@
 /** What every front door has of its listener, without a protocol. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect } from "node:net";
 import { ConnectRate } from "../../src/doors/admission.ts";
 import { drain, type Ending } from "../../src/doors/drain.ts";
 import { Handshakes } from "../../src/doors/handshakes.ts";
@@ -162,4 +164,25 @@ Deno.test("a drain waits for who ends in time, and cuts the others", async () =>
   await within("a drain without a lingerer", drain(new Set([soon]), 60_000));
   await drain(new Set([soon, never]), 10);
   assert.equal(cuts, 1);
+});
+
+Deno.test("health checks that connect and reset are no reason to rest from accepting", async () => {
+  const listener = new Listener(port());
+  listener.bind();
+  for (let i = 0; i < 20; i++) {
+    const check = connect(portOf(listener), "127.0.0.1");
+    await once(check, "connect");
+    await once(check.resetAndDestroy(), "close");
+  }
+  using device = await Deno.connect({ port: portOf(listener) });
+  const log = new RecordingLog();
+  const first = await within(
+    "a connection",
+    new Promise<Accepted>((take) => listener.accept(take, log)),
+  );
+  first.link.close();
+  listener.close();
+  await listener.ended();
+  assert.equal(first.address, `127.0.0.1:${device.localAddr.port}`);
+  assert.deepEqual(log.lines, []);
 });
