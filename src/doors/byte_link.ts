@@ -14,6 +14,8 @@ export interface ByteLink {
    * them, so that a peer that reads nothing keeps it pending. Rejects when the peer is gone.
    */
   write(bytes: Uint8Array): Promise<void>;
+  /** Bytes that have come and cannot be read yet: the beginning of a TLS record. */
+  readonly arriving?: number;
   /** Idempotent. Pending reads answer null, pending writes reject. */
   close(): void;
 }

@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import { Duplex } from "node:stream";
 import type { ByteLink } from "./byte_link.ts";
+import { askedFragmentBytes, HandshakeCutter, missingOfRecord } from "./tls_fragments.ts";
 import { handshakeTurns } from "./turns.ts";
 
 /** A link that waits for its peer holds a buffer of this size; it grows after a read that filled it. */
@@ -22,6 +23,11 @@ export class LinkDuplex extends Duplex {
   #reading = false;
   #shakingHands = true;
   #first: Buffer | undefined;
+  #cutter: HandshakeCutter | undefined;
+  /** Plain bytes that the peer takes in one record; undefined where it has not said. */
+  fragmentBytes: number | undefined;
+  /** Bytes read since whoever reads above set it to 0. */
+  arriving = 0;
 
   constructor(private readonly link: ByteLink) {
     super({ readableHighWaterMark: LARGEST_BYTES, writableHighWaterMark: LARGEST_BYTES });
@@ -34,12 +40,19 @@ export class LinkDuplex extends Duplex {
     if (wanted) this.#pull();
   }
 
-  /** Waits until the peer has said something, which the first read then brings; false when it left. */
+  /** Waits until the peer has said hello, which the first read then brings; false when it left. */
   async opened(): Promise<boolean> {
-    const bytes = new Uint8Array(this.#size);
-    const count = await this.link.read(bytes);
-    if (count === null) return false;
-    this.#first = Buffer.from(bytes.buffer, 0, count);
+    let bytes = Buffer.alloc(this.#size);
+    let have = 0;
+    for (let missing = 1; missing > 0; missing = missingOfRecord(bytes.subarray(0, have))) {
+      if (have === bytes.length) bytes = Buffer.concat([bytes], have + missing);
+      const count = await this.link.read(bytes.subarray(have));
+      if (count === null) return false;
+      have += count;
+    }
+    this.#first = bytes.subarray(0, have);
+    this.fragmentBytes = askedFragmentBytes(this.#first);
+    if (this.fragmentBytes !== undefined) this.#cutter = new HandshakeCutter(this.fragmentBytes);
     return true;
   }
 
@@ -53,7 +66,14 @@ export class LinkDuplex extends Duplex {
     _encoding: string,
     done: (error?: Error | null) => void,
   ): void {
-    this.link.write(bytes).then(() => done(), done);
+    this.link.write(this.#cutter?.cut(bytes) ?? bytes).then(() => done(), done);
+  }
+
+  /** The runtime destroys the stream of a failed handshake first and writes its alert afterwards. */
+  override destroy(error?: Error): this {
+    if (!this.#shakingHands) return super.destroy(error);
+    setImmediate(() => super.destroy(error));
+    return this;
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
@@ -80,6 +100,7 @@ export class LinkDuplex extends Duplex {
       this.push(null);
       return;
     }
+    this.arriving += count;
     if (count === this.#size) this.#size = Math.min(this.#size * 4, LARGEST_BYTES);
     else if (count * 16 < this.#size) this.#size = Math.max(SMALLEST_BYTES, this.#size / 4);
     const read = Buffer.from(bytes.buffer, 0, count);

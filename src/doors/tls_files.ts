@@ -1,5 +1,5 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import type { SecureContextOptions } from "node:tls";
+import { createSecureContext, type SecureContextOptions } from "node:tls";
 import type { Configuration, TlsConfiguration } from "../config/configuration.ts";
 import type { Findings } from "../config/finding.ts";
 import type { ReadFile } from "../config/named_files.ts";
@@ -21,6 +21,9 @@ interface TlsFault {
   /** The end of a sentence that begins with the file. */
   readonly says: string;
 }
+
+const SERVED_KEYS = "RSA of 2048 to 8192 bits, ECDSA on P-256, P-384 or P-521, or Ed25519";
+const SERVED_CURVES = ["prime256v1", "secp384r1", "secp521r1"];
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
@@ -70,10 +73,10 @@ class TlsFiles {
     const ca = tls.clientCaFile === undefined
       ? undefined
       : this.#text("client_ca_file", tls.clientCaFile);
-    const own = cert && this.#certificates("cert_file", tls.certFile, cert)?.[0];
-    const privateKey = key && this.#key(tls.keyFile, key);
+    const own = cert !== undefined && this.#certificates("cert_file", tls.certFile, cert)?.[0];
+    const privateKey = key !== undefined && this.#key(tls.keyFile, key);
     if (ca !== undefined) this.#certificates("client_ca_file", tls.clientCaFile!, ca);
-    if (own && privateKey && !own.checkPrivateKey(privateKey)) {
+    if (own && privateKey && !isKeyOf(own, privateKey)) {
       this.#fault(
         "key_file",
         tls.keyFile,
@@ -81,7 +84,7 @@ class TlsFiles {
       );
     }
     if (this.faults.length > 0) return;
-    this.material = {
+    const material: TlsMaterial = {
       context: {
         cert,
         key,
@@ -90,6 +93,13 @@ class TlsFiles {
       },
       expires: (own as X509Certificate).validToDate,
     };
+    try {
+      // A reload does the same when it can no longer turn back.
+      createSecureContext(material.context);
+      this.material = material;
+    } catch (error) {
+      this.#fault("cert_file", tls.certFile, `cannot be served: ${errorText(error)}`);
+    }
   }
 
   #fault(key: TlsFault["key"], file: string, says: string): undefined {
@@ -115,13 +125,23 @@ class TlsFiles {
         return this.#fault(key, file, `has no readable certificate ${number}: ${errorText(error)}`);
       }
     }
+    if (certificates.length < text.split("-----BEGIN CERTIFICATE").length - 1) {
+      return this.#fault(key, file, "ends in the middle of a certificate; write it whole");
+    }
     if (certificates.length > 0) return certificates;
     return this.#fault(key, file, "holds no certificate in PEM; write one, or convert the file");
   }
 
   #key(file: string, text: string): KeyObject | undefined {
     try {
-      return createPrivateKey(text);
+      const key = createPrivateKey(text);
+      const unserved = unservedKind(key);
+      if (unserved === undefined) return key;
+      return this.#fault(
+        "key_file",
+        file,
+        `holds a key that TLS cannot be served with (${unserved}); write ${SERVED_KEYS}`,
+      );
     } catch {
       // What the runtime says of a key may quote from it.
       return this.#fault(
@@ -130,5 +150,24 @@ class TlsFiles {
         "holds no private key in PEM, or an encrypted one; write it without a passphrase",
       );
     }
+  }
+}
+
+/** What kind of key it is, where the runtime would fail every handshake with it. */
+function unservedKind(
+  { asymmetricKeyType: type, asymmetricKeyDetails }: KeyObject,
+): string | undefined {
+  const { modulusLength: bits = 0, namedCurve = "an unnamed curve" } = asymmetricKeyDetails ?? {};
+  if (type === "rsa") return bits >= 2048 && bits <= 8192 ? undefined : `RSA of ${bits} bits`;
+  if (type === "ec") return SERVED_CURVES.includes(namedCurve) ? undefined : namedCurve;
+  return type === "ed25519" ? undefined : String(type);
+}
+
+function isKeyOf(certificate: X509Certificate, key: KeyObject): boolean {
+  try {
+    return certificate.checkPrivateKey(key);
+  } catch {
+    // The certificate is for a kind of key that the runtime cannot read, which this one is not.
+    return false;
   }
 }

@@ -35,6 +35,7 @@ export class TlsLink implements ByteLink {
         const count = Math.min(bytes.length, buffer.length);
         buffer.set(bytes.subarray(0, count));
         this.#rest = count < bytes.length ? bytes.subarray(count) : undefined;
+        this.below.arriving = 0;
         return count;
       }
       if (this.#ended) return null;
@@ -45,7 +46,19 @@ export class TlsLink implements ByteLink {
     }
   }
 
-  write(bytes: Uint8Array): Promise<void> {
+  get arriving(): number {
+    return this.below.arriving;
+  }
+
+  async write(bytes: Uint8Array): Promise<void> {
+    // The runtime makes one record of each write that is short enough.
+    const step = this.below.fragmentBytes ?? bytes.length;
+    for (let at = 0; at < bytes.length; at += step) {
+      await this.#write(bytes.subarray(at, at + step));
+    }
+  }
+
+  #write(bytes: Uint8Array): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (error?: Error | null) => {
         // The TLS layer goes on taking bytes for a while when there is nothing below it any more.

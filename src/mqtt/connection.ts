@@ -105,7 +105,7 @@ export class MqttConnection implements Requester, PacketTaker {
     this.#broker = broker;
     this.listener = context.listener;
     this.address = arrival.address;
-    this.keepAlive = new KeepAlive(clock, timers, () => this.end(SILENT));
+    this.keepAlive = new KeepAlive(clock, timers, link, () => this.end(SILENT));
     this.output = new OutputQueue(
       link,
       broker.context.counters,

@@ -42,7 +42,7 @@ export class Pacing {
 
   /** Resolves when the connection may be read on. The client's silence meanwhile says nothing. */
   async untilReady(): Promise<void> {
-    this.keepAlive.hold();
+    this.keepAlive.suspend();
     while (this.mustWait) {
       if (this.busy !== undefined) {
         await this.busy;

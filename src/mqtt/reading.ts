@@ -48,7 +48,7 @@ export async function readPackets(
     if (count === null || !taker.reading) break;
     counters.bytesReceived += count;
     let turn = clock.monotonic();
-    keepAlive.packet(turn);
+    keepAlive.heard(turn);
     let fault = decoder.decode(space.subarray(0, count), onPacket);
     while (fault === undefined && taker.reading) {
       if (pacing.mustWait) await pacing.untilReady();

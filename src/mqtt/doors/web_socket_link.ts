@@ -71,6 +71,10 @@ export class WebSocketLink implements ByteLink {
     }
   }
 
+  get arriving(): number | undefined {
+    return this.link.arriving;
+  }
+
   async #fill(buffer: Uint8Array): Promise<number | null> {
     const rest = this.#rest;
     if (rest === undefined) return await this.link.read(buffer);

@@ -1,0 +1,63 @@
+/**
+ * The maximum fragment length that small devices ask for (RFC 6066). The runtime ignores it, so records
+ * are kept short from outside. The extension cannot be confirmed, since the ServerHello is signed.
+ */
+import { Buffer } from "node:buffer";
+
+const HEADER_BYTES = 5;
+const HANDSHAKE = 22;
+const MAX_FRAGMENT_LENGTH = 1;
+/** The headers of record and message, the version and the random of a ClientHello. */
+const HELLO_FIXED_BYTES = HEADER_BYTES + 4 + 2 + 32;
+const LONGEST_FRAGMENT_BYTES = 16 * 1024;
+
+/** Bytes that are missing from the handshake record that `bytes` begin; 0 where they begin none. */
+export function missingOfRecord(bytes: Buffer): number {
+  if (bytes[0] !== HANDSHAKE) return 0;
+  if (bytes.length < HEADER_BYTES) return HEADER_BYTES - bytes.length;
+  const length = bytes.readUInt16BE(3);
+  return length > LONGEST_FRAGMENT_BYTES ? 0 : Math.max(0, HEADER_BYTES + length - bytes.length);
+}
+
+/** The bytes a record that a ClientHello asks for; undefined where it asks for nothing or is none. */
+export function askedFragmentBytes(hello: Buffer): number | undefined {
+  let at = HELLO_FIXED_BYTES;
+  // The session id, the suites and the compression methods stand before the extensions.
+  for (const lengthBytes of [1, 2, 1]) {
+    if (at + lengthBytes > hello.length) return undefined;
+    at += lengthBytes + hello.readUIntBE(at, lengthBytes);
+  }
+  for (at += 2; at + 4 < hello.length; at += 4 + hello.readUInt16BE(at + 2)) {
+    if (hello.readUInt16BE(at) !== MAX_FRAGMENT_LENGTH) continue;
+    const code = hello[at + 4];
+    return code >= 1 && code <= 4 ? 256 << code : undefined;
+  }
+  return undefined;
+}
+
+/** Cuts the server's records for as long as they are not encrypted: in TLS 1.2, past its certificate. */
+export class HandshakeCutter {
+  #rest: Uint8Array = new Uint8Array(0);
+  #encrypted = false;
+
+  constructor(private readonly longest: number) {}
+
+  /** What is sent in place of `written`. A record that is not whole waits for the next call. */
+  cut(written: Uint8Array): Uint8Array {
+    if (this.#encrypted) return written;
+    let bytes = Buffer.concat([this.#rest, written]);
+    const pieces: Uint8Array[] = [];
+    while (bytes[0] === HANDSHAKE && missingOfRecord(bytes) === 0) {
+      const end = HEADER_BYTES + bytes.readUInt16BE(3);
+      for (let at = HEADER_BYTES; at < end; at += this.longest) {
+        const piece = bytes.subarray(at, Math.min(end, at + this.longest));
+        pieces.push(bytes.subarray(0, 3), Uint8Array.of(piece.length >> 8, piece.length), piece);
+      }
+      bytes = bytes.subarray(end);
+    }
+    this.#encrypted = bytes.length > 0 && bytes[0] !== HANDSHAKE;
+    if (this.#encrypted) pieces.push(bytes);
+    else this.#rest = bytes;
+    return Buffer.concat(pieces);
+  }
+}
