@@ -1,7 +1,8 @@
 import type { PublishCommit } from "../../../config/configuration.ts";
-import type { Timer, Timers } from "../../../platform/timers.ts";
+import type { Timers } from "../../../platform/timers.ts";
 import { type ClosedBy, type PublishEntry, StorageFailure, type Urgency } from "../../contract.ts";
 import { applyCounters, type ChannelState } from "./channel_state.ts";
+import { CommitInterval } from "./commit_interval.ts";
 import { Fifo } from "../../../platform/fifo.ts";
 import type {
   Answer,
@@ -83,9 +84,7 @@ export class WriteQueue {
   #refusing: StorageFailure | undefined;
   #onceIdle: (() => void) | undefined;
 
-  /** Set while an interval batch is open; `#intervalIsOver` once it may commit unfilled. */
-  #intervalTimer: Timer | undefined;
-  #intervalIsOver = false;
+  readonly #interval: CommitInterval | undefined;
 
   waitingEntries = 0;
   waitingBytes = 0;
@@ -108,7 +107,14 @@ export class WriteQueue {
   });
   readonly #heard = (entry: PublishEntry) => this.#settled(1, entry.bytes);
 
-  constructor(private readonly options: WriteQueueOptions) {}
+  constructor(private readonly options: WriteQueueOptions) {
+    const { publishCommit, timers } = options;
+    if (publishCommit.kind !== "interval") return;
+    this.#interval = new CommitInterval(publishCommit.intervalMs, timers, () => {
+      this.#signal();
+      this.#pump();
+    });
+  }
 
   /** Most entries of one publish transaction; 0 where each has its own. */
   get publishMost(): number {
@@ -121,6 +127,7 @@ export class WriteQueue {
     const refusal = this.#closed ?? this.#refusing;
     if (refusal !== undefined) return entry.settled(refusal);
     this.#publishes.push(entry);
+    this.#interval?.add(entry);
     this.waitingEntries++;
     this.waitingBytes += entry.bytes;
     if (this.waitingEntries >= MOST_WAITING_ENTRIES || this.waitingBytes >= MOST_WAITING_BYTES) {
@@ -179,7 +186,6 @@ export class WriteQueue {
   /** Refuses new work, and resolves when all that is queued has been answered. */
   drain(closed: StorageFailure): Promise<void> {
     this.#closed = closed;
-    this.#intervalIsOver = true;
     return new Promise((resolve) => {
       this.#onceIdle = resolve;
       this.#pumpSoon();
@@ -197,7 +203,7 @@ export class WriteQueue {
   /** The writer is gone: nothing that waits was kept. */
   fail(failure: StorageFailure): void {
     this.#closed = failure;
-    this.#intervalTimer?.cancel();
+    this.#interval?.stop();
     this.#outcomes.finish();
     this.#dismiss(failure);
     for (const answered of this.#resets.splice(0)) answered(undefined);
@@ -260,17 +266,8 @@ export class WriteQueue {
   #publishesAreDue(): boolean {
     const waiting = this.#publishes.length;
     if (waiting === 0) return false;
-    const { publishCommit } = this.options;
-    if (publishCommit.kind !== "interval") return true;
-    if (waiting >= publishCommit.maxRecords || this.#intervalIsOver) return true;
-    if (this.#intervalTimer === undefined) {
-      this.#intervalTimer = this.options.timers.after(publishCommit.intervalMs, () => {
-        this.#intervalIsOver = true;
-        this.#signal();
-        this.#pump();
-      });
-    }
-    return false;
+    return this.#interval === undefined || this.#closed !== undefined ||
+      waiting >= this.publishMost || this.#interval.isOver();
   }
 
   #signal(): void {
@@ -310,9 +307,7 @@ export class WriteQueue {
   // ----------------------------------------------------------------------------------- requests
 
   #runPublishes(): void {
-    this.#intervalTimer?.cancel();
-    this.#intervalTimer = undefined;
-    this.#intervalIsOver = this.#closed !== undefined;
+    const intervalCommitted = this.#interval?.next();
     const group = new PublishGroup(this.#packer);
     const { kind } = this.options.publishCommit;
     const most = this.publishMost || 1;
@@ -349,6 +344,7 @@ export class WriteQueue {
       applyCounters(this.options.states, counters);
       if (failure === undefined) {
         this.#committed(sizes, group.length);
+        intervalCommitted?.();
         this.publishCommits[closedBy]++;
         this.publishRecords += group.length - group.refused - (answer.failures?.size ?? 0);
       } else this.options.failed(failure);
