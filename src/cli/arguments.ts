@@ -9,7 +9,7 @@ import { type PasswdCommand, readPasswd } from "./passwd.ts";
 import type { RouteCommand } from "./route.ts";
 
 export type Command =
-  | { readonly kind: "config"; readonly file: string }
+  | { readonly kind: "config"; readonly file: string; readonly readyFile?: string }
   | { readonly kind: "check-config"; readonly file: string; readonly output: boolean }
   | { readonly kind: "check-storage"; readonly path: string }
   | AclCommand
@@ -26,7 +26,7 @@ export type Command =
  */
 export function readArguments(argv: readonly string[]): Command | { readonly refusal: string } {
   const { tokens } = parseArgs({
-    args: twoDashes(behindPasswd(argv)),
+    args: switchesFirst(twoDashes(behindPasswd(argv))),
     options: Object.fromEntries(FLAGS.map(({ name, operands }) => [name, {
       type: operands === "" ? "boolean" as const : "string" as const,
     }])),
@@ -84,8 +84,12 @@ function command(
     return { refusal: `--${chosen} takes nothing more; remove ${plain(operands[taken])}` };
   }
   switch (chosen) {
-    case "config":
-      return { kind: "config", file };
+    case "config": {
+      if (!given.has("ready-file")) return { kind: "config", file };
+      const readyFile = given.get("ready-file")?.value;
+      if (readyFile) return { kind: "config", file, readyFile };
+      return { refusal: "--ready-file names no file; write --ready-file FILE" };
+    }
     case "check-config":
       return { kind: "check-config", file, output: given.has("output") };
     case "check-storage":
@@ -121,6 +125,17 @@ function behindPasswd(argv: readonly string[]): readonly string[] {
   const mark = operands.indexOf("--");
   if (mark >= 0) operands.splice(mark, 1);
   return [...argv.slice(0, behind), "--", ...operands];
+}
+
+/** In `--check-config --output FILE` the switch is not the file: it changes places with the flag. */
+function switchesFirst(args: string[]): string[] {
+  const flagAt = (i: number) => FLAGS.find(({ name }) => args[i] === `--${name}`);
+  for (let i = 0; i + 1 < args.length && args[i] !== "--"; i++) {
+    if (flagAt(i)?.operands && flagAt(i + 1)?.operands === "") {
+      [args[i], args[i + 1]] = [args[i + 1], args[i]];
+    }
+  }
+  return args;
 }
 
 /** What fingers type: the only flags of one letter. */

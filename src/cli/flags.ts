@@ -19,6 +19,13 @@ export const FLAGS: readonly Flag[] = [
     doc: "start the broker",
   },
   {
+    name: "ready-file",
+    operands: "FILE",
+    command: false,
+    with: ["config"],
+    doc: "write the process id there as soon as signals are taken",
+  },
+  {
     name: "check-config",
     operands: "FILE",
     command: true,

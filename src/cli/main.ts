@@ -7,11 +7,14 @@ import { writeOut } from "../config/output.ts";
 import type { Settings } from "../config/settings.ts";
 import { REAL_SURROUNDINGS, type Surroundings } from "../config/walk.ts";
 import { checkTlsFiles } from "../doors/tls_files.ts";
+import { systemClock } from "../platform/clock.ts";
 import { readNamedFile } from "../platform/files.ts";
+import { LogfmtLog } from "../platform/log.ts";
 import { StorageFailure } from "../storage/contract.ts";
 import { versionLine } from "../version.ts";
 import { readArguments } from "./arguments.ts";
 import { helpText } from "./flags.ts";
+import { missingFolders } from "./folders.ts";
 import { type Input, TerminalInput } from "./input.ts";
 
 export interface Dependencies {
@@ -23,10 +26,13 @@ export interface Dependencies {
     configuration: Configuration,
     credentials: Credentials,
     settings: Settings,
+    readyFile?: string,
   ) => Promise<number>;
   readonly stdout: (text: string) => void;
   readonly stderr: (text: string) => void;
   readonly input: Input;
+  /** Sentences about the folders that are not there; absent where files are not real. */
+  readonly missingFolders?: typeof missingFolders;
   readonly surroundings: Surroundings;
 }
 
@@ -43,6 +49,7 @@ export function realDependencies(
     stdout: (text) => writeAll(Deno.stdout, text),
     stderr: (text) => writeAll(Deno.stderr, text),
     input: new TerminalInput(),
+    missingFolders,
     surroundings: {
       ...REAL_SURROUNDINGS,
       readFile: (path) => readNamedFile(path, true),
@@ -72,7 +79,7 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
     case "check-config":
       return checkConfig(command.file, command.output, on);
     case "config":
-      return await run(command.file, on);
+      return await run(command.file, command.readyFile, on);
     case "acl":
       return await (await import("./acl.ts")).aclCommand(command, on);
     case "passwd":
@@ -95,13 +102,10 @@ interface Loaded {
   readonly findings: string;
 }
 
-/** Undefined, with the findings printed, when the configuration itself is wrong. */
-function load(file: string, on: Dependencies): Loaded | undefined {
+/** Only the findings when the configuration itself is wrong. */
+function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings"> {
   const loading = loadConfiguration(file, on.surroundings, true);
-  if ("findings" in loading) {
-    on.stderr(loading.findings);
-    return undefined;
-  }
+  if ("findings" in loading) return loading;
   const findings = new Findings();
   const { readFile } = on.surroundings;
   const credentials = loadCredentials(loading.configuration, readFile, findings);
@@ -112,7 +116,10 @@ function load(file: string, on: Dependencies): Loaded | undefined {
 /** The findings, or a summary; with `output` the whole document, and the summary beside it. */
 function checkConfig(file: string, output: boolean, on: Dependencies): number {
   const loaded = load(file, on);
-  if (loaded === undefined) return REFUSED;
+  if (!("configuration" in loaded)) {
+    on.stderr(loaded.findings);
+    return REFUSED;
+  }
   const { configuration, settings, findings } = loaded;
   const good = findings === "";
   const summary = good ? summaryOf(file, configuration) : "";
@@ -142,6 +149,9 @@ function summaryOf(file: string, configuration: Configuration): string {
 
 /** What a start logs as a warning, and a check says beside its summary. */
 function warn(configuration: Configuration, on: Dependencies): void {
+  for (const sentence of on.missingFolders?.(configuration) ?? []) {
+    on.stderr(`warning: ${plain(sentence)}\n`);
+  }
   for (const door of doorsWithoutIdentity(configuration)) {
     on.stderr(
       `warning: ${door.path} asks nobody who they are; what acl_file grants to * is granted to ` +
@@ -150,19 +160,22 @@ function warn(configuration: Configuration, on: Dependencies): void {
   }
 }
 
-async function run(file: string, on: Dependencies): Promise<number> {
+/** A refusal is told twice: whole on standard error, and as a line for whoever watches the log. */
+async function run(file: string, readyFile: string | undefined, on: Dependencies): Promise<number> {
   const loaded = load(file, on);
-  if (loaded === undefined) return REFUSED;
-  if (loaded.findings !== "") {
-    on.stderr(loaded.findings);
-    return REFUSED;
-  }
-  try {
-    return await on.start(loaded.configuration, loaded.credentials, loaded.settings);
-  } catch (error) {
-    on.stderr(`saguin: ${failure(error)}\n`);
-    return REFUSED;
-  }
+  let error = loaded.findings.trim().replace(/\n */g, " ");
+  if ("configuration" in loaded && loaded.findings === "") {
+    try {
+      return await on.start(loaded.configuration, loaded.credentials, loaded.settings, readyFile);
+    } catch (thrown) {
+      error = failure(thrown);
+      on.stderr(`saguin: ${error}\n`);
+    }
+  } else on.stderr(loaded.findings);
+  const id = "configuration" in loaded ? loaded.configuration.brokerId : "";
+  const log = new LogfmtLog(id, "error", systemClock, on.stdout);
+  log.error("the broker does not start", { file, error });
+  return REFUSED;
 }
 
 /** What can go wrong in a start is one sentence; what cannot is a fault of ours, with its stack. */

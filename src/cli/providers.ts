@@ -1,7 +1,8 @@
 import { providersInUse } from "../broker/broker.ts";
-import type { Configuration, ProviderConfiguration } from "../config/configuration.ts";
+import type { Channel, Configuration, ProviderConfiguration } from "../config/configuration.ts";
 import type { Clock } from "../platform/clock.ts";
-import type { Log } from "../platform/log.ts";
+import { behindLinks } from "../platform/files.ts";
+import type { Log, LogFields } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import { MemoryProvider } from "../storage/memory/provider.ts";
@@ -41,16 +42,43 @@ export function makeProviders(
       });}
   }
   const inUse = [...configuration.storage.providers.values()].filter(({ name }) => used.has(name));
-  sayWhatIsLost(inUse, surroundings.log);
+  sayWhatIsLost(inUse, configuration.channels, surroundings.log);
   saySumOfMemory(inUse, surroundings.log);
   return providers;
 }
 
 /** A configuration that keeps nothing anywhere is never silent about it. */
-function sayWhatIsLost(inUse: readonly ProviderConfiguration[], log: Log): void {
-  if (inUse.every((each) => each.type === "memory" && each.snapshotDir === undefined)) {
-    log.warn("nothing outlives this process: every provider in use is memory without a snapshot");
+function sayWhatIsLost(
+  inUse: readonly ProviderConfiguration[],
+  channels: readonly Channel[],
+  log: Log,
+): void {
+  const forgetful = inUse.filter((each) =>
+    each.type === "memory" && each.snapshotDir === undefined
+  );
+  const emptied = channels.filter(({ storage }) => forgetful.some(({ name }) => name === storage));
+  const fields = emptied.length === 0
+    ? {}
+    : { channels: emptied.length, names: emptied.map(({ name }) => name).join(",") };
+  if (forgetful.length === inUse.length) {
+    log.warn(
+      "nothing outlives this process: every provider in use is memory without a snapshot",
+      fields,
+    );
+  } else if (emptied.length > 0 && emptied.length === channels.length) {
+    log.warn("no channel outlives this process: each is in memory without a snapshot", fields);
+  } else if (emptied.length > 0) {
+    log.info("a stop empties the channels that are in memory without a snapshot", fields);
   }
+}
+
+/** How far a stop has come. Writing snapshots is the one step that may take minutes. */
+export function stopProgress(providers: ReadonlyMap<string, Provider>): LogFields {
+  for (const [name, provider] of providers) {
+    const saving = provider instanceof MemoryProvider ? provider.saving : undefined;
+    if (saving !== undefined) return { step: "writing snapshots", provider: name, ...saving };
+  }
+  return { step: "closing connections and storage" };
 }
 
 /** What the bounds of memory providers come to together, to be held against the machine's memory. */
@@ -88,7 +116,7 @@ function make(
   }
   return new SqliteProvider({
     name,
-    filePath: settings.filePath,
+    filePath: behindLinks(settings.filePath),
     maxBytes,
     reserveBytes,
     acknowledge: settings.acknowledge,

@@ -7,8 +7,8 @@ export function run(argv: readonly string[], spawn: (name: string) => Worker): P
   return main(
     argv,
     realDependencies(
-      (configuration, credentials, settings) =>
-        startBroker(configuration, credentials, settings, spawn),
+      (configuration, credentials, settings, readyFile) =>
+        startBroker(configuration, credentials, settings, spawn, readyFile),
       EMPTY_FILE_PAGES * PAGE_SIZE,
     ),
   );

@@ -10,21 +10,19 @@ import { Door } from "../mqtt/doors/door.ts";
 import { systemClock } from "../platform/clock.ts";
 import { randomIds } from "../platform/ids.ts";
 import { CoalescingLog } from "../platform/coalescing_log.ts";
-import { keepInspectorClosed } from "../platform/inspector.ts";
 import { lineWriter, type Log, LogfmtLog } from "../platform/log.ts";
 import { HeapTimers } from "../platform/timers.ts";
 import { REVISION, VERSION } from "../version.ts";
-import { removePidFile, writePidFile } from "./pid_file.ts";
+import { removePidFile, writePidFile, writeReadyFile } from "./pid_file.ts";
 import type { AmqpService } from "./amqp.ts";
+import { MadeFolders } from "./folders.ts";
+import { FAILED, Signals } from "./signals.ts";
 import { Identities } from "./identities.ts";
-import { makeProviders } from "./providers.ts";
+import { makeProviders, stopProgress } from "./providers.ts";
 import { reload, reloadDoor, reloadLogLevel } from "./reload.ts";
 
 /** How long connections have to take their last packet when the broker stops. */
 const GOODBYE_MS = 2_000;
-
-const STOPPED = 0;
-const FAILED = 1;
 
 /**
  * Runs a broker until a signal stops it. Doors are bound before storage is touched and serve only once
@@ -36,6 +34,7 @@ export async function startBroker(
   credentials: Credentials,
   settings: Settings,
   spawn: (name: string) => Worker,
+  readyFile?: string,
 ): Promise<number> {
   const clock = systemClock;
   const startedAt = clock.monotonic();
@@ -86,9 +85,13 @@ export async function startBroker(
     ...amqp === undefined ? [] : [() => amqp.reread()],
     reloadLogLevel(lines, configuration),
   ];
-  const stop = new StopSignal(log, () => reload(configuration.file, settings, parts, log));
+  const stop = new Signals(log, () => reload(configuration.file, settings, parts, log));
   stop.listen();
+  if (readyFile !== undefined) writeReadyFile(readyFile, log);
+  const folders = new MadeFolders();
+  let started = false;
   try {
+    folders.make(configuration, log);
     for (const door of doors) door.bind();
     amqp?.bind();
     operations?.bind();
@@ -134,6 +137,8 @@ export async function startBroker(
       amqp: amqp && (() => amqp.overview()),
     });
     log.info("the broker is running", { version: VERSION, revision: REVISION, pid: Deno.pid });
+    started = true;
+    stop.progress = () => stopProgress(providers);
     stop.running();
     const code = await stop.requested;
     operations?.stop();
@@ -144,12 +149,13 @@ export async function startBroker(
     log.info("the broker has stopped");
     return whole ? code : FAILED;
   } finally {
-    stop.close();
     for (const door of doors) door.stopAccepting();
     amqp?.stopAccepting();
     ingest?.stop();
     operations?.stop();
     timers.stop();
+    if (!started) folders.abandon();
+    if (readyFile !== undefined) removePidFile(readyFile);
   }
 }
 
@@ -188,74 +194,4 @@ async function shutDown(
   await broker.stopSessions();
   await Promise.all(doors.map((door) => door.drain(GOODBYE_MS)));
   return await broker.close();
-}
-
-/**
- * The signals of 05 section 12.3 as this runtime can take them (spec README: SIGHUP reloads). They are
- * taken from before the start on, which may have much to read: one that comes during it neither kills
- * the process nor is forgotten, but is obeyed once the broker runs.
- */
-class StopSignal {
-  readonly requested: Promise<number>;
-  #resolve!: (code: number) => void;
-  #stopping = false;
-  #running = false;
-  #reloadAsked = false;
-  readonly #handlers: [Deno.Signal, () => void][];
-
-  constructor(private readonly log: Log, private readonly reload: () => void) {
-    this.requested = new Promise((resolve) => this.#resolve = resolve);
-    this.#handlers = [
-      ["SIGTERM", () => this.#stop()],
-      ["SIGINT", () => this.#stop()],
-      ["SIGHUP", () => this.#reload()],
-      ["SIGUSR1", () => this.#userSignal()],
-    ];
-  }
-
-  listen(): void {
-    for (const [signal, handler] of this.#handlers) Deno.addSignalListener(signal, handler);
-  }
-
-  close(): void {
-    for (const [signal, handler] of this.#handlers) Deno.removeSignalListener(signal, handler);
-  }
-
-  /** The start is over: what was asked for meanwhile is done. */
-  running(): void {
-    this.#running = true;
-    if (this.#reloadAsked && !this.#stopping) this.reload();
-  }
-
-  /** The broker cannot go on; it stops and the process reports a failure. */
-  fail(error: Error): void {
-    this.log.error("the broker stops because its storage failed", { error: error.message });
-    this.#stopping = true;
-    this.#resolve(FAILED);
-  }
-
-  #stop(): void {
-    if (this.#stopping) {
-      this.log.error(
-        "a second signal: the broker ends at once; a memory provider keeps its last snapshot",
-      );
-      Deno.exit(FAILED);
-    }
-    this.#stopping = true;
-    this.#resolve(STOPPED);
-  }
-
-  #reload(): void {
-    if (this.#running) this.reload();
-    else this.#reloadAsked = true;
-  }
-
-  #userSignal(): void {
-    this.log.warn("SIGUSR1 does nothing; SIGHUP is the reload signal");
-    keepInspectorClosed(
-      () => this.log.warn("closed the debugger port that the runtime opens on SIGUSR1"),
-      (why) =>
-        this.log.error("cannot close the debugger port that the runtime opened", { error: why }),
-    );
-  }
 }

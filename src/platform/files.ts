@@ -1,5 +1,5 @@
 /** Files that operators name, and files that are whole or not there, also after a power cut. */
-import { dirname } from "node:path/posix";
+import { dirname, resolve } from "node:path/posix";
 
 /** Largest file that is read whole: half a million users of a password file, or any configuration. */
 export const LARGEST_NAMED_FILE_BYTES = 64 * 1024 * 1024;
@@ -76,6 +76,8 @@ export function replaceFile(
   prepare: (beside: string) => void = () => {},
 ): void {
   const beside = `${path}.${Deno.pid}.tmp`;
+  // In a container every run has the same process id, also the one that was killed here.
+  removeIfThere(beside);
   const file = Deno.openSync(beside, { write: true, createNew: true, mode });
   try {
     try {
@@ -93,4 +95,31 @@ export function replaceFile(
     throw error;
   }
   syncDirectory(dirname(path));
+}
+
+export function removeIfThere(path: string): void {
+  try {
+    Deno.removeSync(path);
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+  }
+}
+
+/** As many as Linux follows. */
+const MOST_LINKS = 40;
+
+/**
+ * The file that `path` names, behind symbolic links; it need not be there yet. SQLite keeps a database's
+ * log beside that file, so the lock belongs there too.
+ */
+export function behindLinks(path: string): string {
+  for (let links = 0; links < MOST_LINKS; links++) {
+    try {
+      path = resolve(Deno.realPathSync(dirname(path)), Deno.readLinkSync(path));
+    } catch {
+      // It is no link, or it cannot be looked at, which whoever opens it is told.
+      break;
+    }
+  }
+  return path;
 }

@@ -3,7 +3,9 @@ import { errorText } from "../platform/log.ts";
 import { StorageFailure } from "./contract.ts";
 
 const SQLITE_BUSY = 5;
+const SQLITE_READONLY = 8;
 const SQLITE_FULL = 13;
+const SQLITE_CANTOPEN = 14;
 const SQLITE_NOTADB = 26;
 
 /**
@@ -67,6 +69,19 @@ export class ProviderLock {
     }
   }
 
+  /**
+   * As `takeFor`, for who only reads. Undefined on a read-only medium, where no lock can be written; a
+   * broker that holds it through another mount is still found.
+   */
+  static takeToRead(path: string, guarded: string): ProviderLock | undefined {
+    try {
+      return ProviderLock.takeFor(path, guarded);
+    } catch (error) {
+      if (!isReadOnly((error as Error).cause)) throw error;
+      return undefined;
+    }
+  }
+
   /** Gives the lock back. The file stays: the next start finds an ordinary file. */
   release(): void {
     this.#database?.close();
@@ -114,6 +129,13 @@ export function createPrivate(path: string): boolean {
     if (error instanceof Deno.errors.AlreadyExists) return false;
     throw error;
   }
+}
+
+/** Whether the system or SQLite refused because nothing may be written there. */
+export function isReadOnly(error: unknown): boolean {
+  const code = sqliteCode(error);
+  return code === SQLITE_READONLY || code === SQLITE_CANTOPEN ||
+    error instanceof Deno.errors.PermissionDenied || /\(os error 30\)/.test(String(error));
 }
 
 function inodeAt(path: string): number | null | undefined {

@@ -85,7 +85,11 @@ Deno.test("07 C1 --check-config lists AMQP doors and ingest routes", async () =>
 Deno.test("02b 16 --check-config and a start refuse identically, on standard error", async () => {
   const checked = await run(["--check-config", "c.yaml"], BROKEN);
   const started = await run(["--config", "c.yaml"], BROKEN);
-  assert.deepEqual(checked, started);
+  assert.deepEqual(checked, { ...started, stdout: "" });
+  assert.match(
+    started.stdout,
+    /^time=\S+ level=ERROR .* error="configuration is invalid: c.yaml: - \d.*\n$/,
+  );
   assert.deepEqual([checked.code, checked.stdout, checked.started], [1, "", undefined]);
   assert.equal(
     checked.stderr,
@@ -142,7 +146,11 @@ Deno.test("02b 16 files that the configuration names are opened by a check and b
   const refuse = () => assert.fail("a broker was started");
   const checked = await run(["--check-config", "c.yaml"], text, refuse, ALL_BUILT);
   const started = await run(["--config", "c.yaml"], text, refuse, ALL_BUILT);
-  assert.deepEqual(checked, started);
+  assert.deepEqual(checked, { ...started, stdout: "" });
+  assert.match(
+    started.stdout,
+    /^time=\S+ level=ERROR .* error="configuration is invalid: c.yaml: - \d.*\n$/,
+  );
   assert.deepEqual([checked.code, checked.stdout], [1, ""]);
   assert.equal(
     checked.stderr,

@@ -45,7 +45,8 @@ Deno.test("02b 16 a configuration that is a FIFO, a device or a directory is ref
     const says = `cannot be read: it is ${kind}, not a file; name a readable file`;
     for (const flag of kind === "a FIFO" ? ["--check-config", "--config"] : ["--check-config"]) {
       const { code, stdout, stderr } = await runToEnd([flag, path]);
-      assert.deepEqual([code, stdout], [1, ""]);
+      assert.equal(code, 1);
+      assert.match(stdout, flag === "--config" ? /^time=\S+ level=ERROR .*\n$/ : /^$/);
       // There is no line to point at.
       assert.equal(stderr, `configuration is invalid:\n${path}:\n  - ${says}\n`);
     }

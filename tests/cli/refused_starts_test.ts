@@ -27,6 +27,7 @@ async function refusedStart(place: Place, text: string) {
 function assertRefused(outcome: Awaited<ReturnType<typeof refusedStart>>, ...named: string[]) {
   assert.notEqual(outcome.code, 0, "the exit code of a refused start");
   assert.equal(outcome.signal, null);
+  assert.match(outcome.stdout, /^time=\S+ level=ERROR .*msg="the broker does not start".* error=/m);
   for (const name of named) {
     assert.ok(outcome.stderr.includes(name), `${name} is named in: ${outcome.stderr}`);
   }
@@ -57,7 +58,11 @@ Deno.test("a refused start: the configuration is not there", async () => {
 Deno.test("a refused start: the port is in use, and no database is created", async () => {
   const place = temporaryPlace();
   using _taken = Deno.listen({ hostname: "127.0.0.1", port: place.port });
-  const outcome = await refusedStart(place, configurationText(place, { channels: CHANNELS }));
+  const database = place.directory + "/new/folder/broker.db";
+  const outcome = await refusedStart(
+    place,
+    configurationText({ ...place, database }, { channels: CHANNELS }),
+  );
   assertRefused(outcome, `127.0.0.1:${place.port}`, "broker.mqtt.listen.tcp");
 });
 
@@ -73,8 +78,9 @@ Deno.test("S89 a refused start: the database is of another user_version", async 
   assert.deepEqual(Deno.readFileSync(place.database), bytes, "the file is as it was");
 });
 
-Deno.test("a refused start: the directory of the database is missing", async () => {
+Deno.test("a refused start: the folder of the database is a link to a disk that is not mounted", async () => {
   const place = temporaryPlace();
+  Deno.symlinkSync(place.directory + "/disk/saguin", place.directory + "/missing");
   const database = place.directory + "/missing/broker.db";
   const text = configurationText({ ...place, database }, { channels: CHANNELS });
   assertRefused(await refusedStart(place, text), database);
@@ -112,13 +118,14 @@ Deno.test("a refused start: files where the runtime lets no program go, said wit
 
 Deno.test("02a 12.1 a refused start: the pid file cannot be written, and the database is closed again", async () => {
   const place = temporaryPlace();
-  const missing = `${place.directory}/missing/saguin.pid`;
-  const text = configurationText(place, { channels: CHANNELS, broker: `pid_file: ${missing}` });
+  const taken = `${place.directory}/saguin.pid`;
+  Deno.mkdirSync(taken);
+  const text = configurationText(place, { channels: CHANNELS, broker: `pid_file: ${taken}` });
   const { code, stderr, after } = await refusedStart(place, text);
   assert.equal(code, 1);
   assert.equal(
     stderr,
-    `saguin: broker.pid_file ${missing} cannot be written: No such file or directory\n`,
+    `saguin: broker.pid_file ${taken} cannot be written: Is a directory\n`,
   );
   assert.ok(after.includes("broker.db") && !after.includes("broker.db-wal"), after.join(" "));
 });

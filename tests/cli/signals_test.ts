@@ -221,7 +221,7 @@ Deno.test("02b 17 SIGHUP takes everything over, and with any one file bad nothin
   assert.deepEqual(broker.lines.slice(before), [], "the level is error now");
 });
 
-Deno.test("02b 17 a first SIGTERM or SIGINT stops in order, a second one of either at once", async () => {
+Deno.test("02b 17 a first SIGTERM or SIGINT stops in order, and a second one does not cut that short", async () => {
   for (const [signal, again] of [["SIGTERM", "SIGINT"], ["SIGINT", "SIGINT"]] as const) {
     const amqp = freePort();
     await using broker = await BrokerProcess.start((place) =>
@@ -235,10 +235,9 @@ Deno.test("02b 17 a first SIGTERM or SIGINT stops in order, a second one of eith
     await broker.line(/the broker is stopping/);
     assert.ok(broker.running);
     broker.signal(again);
-    // A stop that ended in order, five seconds later, would end with 0.
-    assert.deepEqual(await within("the end", broker.ended), { code: 1, signal: null });
-    await broker.line(/level=ERROR .*a second signal: the broker ends at once/);
+    await broker.line(/level=WARN .*a second signal: the stop goes on.* step="closing conn/);
     silent[Symbol.dispose]();
+    assert.deepEqual(await within("the end", broker.ended), { code: 0, signal: null });
     await broker.startAgain();
     assert.equal((await broker.stop()).code, 0, "and what it left starts again");
   }

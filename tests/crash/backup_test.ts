@@ -33,7 +33,6 @@ const WAYS: Record<string, (from: string, into: string) => Promise<void>> = {
     database.close();
     return Promise.resolve();
   },
-  ".backup": (from, into) => program("sqlite3", from, ".timeout 10000", `.backup '${into}'`),
   ...(has("sqlite3_rsync") && {
     sqlite3_rsync: (from: string, into: string) => program("sqlite3_rsync", from, into),
   }),

@@ -29,6 +29,8 @@ export async function checkSnapshots(
 class SnapshotCheck {
   #channels = 0;
   #entries = 0;
+  /** The files that the last stop was to write. */
+  #listed = new Set<string>();
   #log: ChannelState | undefined;
   #owners = new Map<string, string>();
 
@@ -76,6 +78,7 @@ class SnapshotCheck {
     try {
       const { header, body, format } = openFile(bytes, FileKind.Manifest);
       for (const { file } of decodeManifest(body, format)) {
+        this.#listed.add(file);
         if (!files.includes(file)) {
           this.report.note(`${this.#path(file)} is missing: what it kept is lost`);
         }
@@ -98,7 +101,9 @@ class SnapshotCheck {
     if (bytes === undefined) return;
     try {
       const { header, body, format } = openFile(bytes, kind);
-      if (stop !== undefined && header.writtenAt !== stop) {
+      if (stop !== undefined && header.writtenAt < stop && !this.#listed.has(file)) {
+        this.report.note(`${this.#path(file)} was left out of the last run, and is as it was`);
+      } else if (stop !== undefined && header.writtenAt !== stop) {
         const how = header.writtenAt < stop ? "older" : "newer";
         this.report.note(
           `${this.#path(file)} is of ${moment(header.writtenAt)}, ${how} than the last stop at ` +

@@ -47,6 +47,8 @@ export class MemoryProvider implements Provider {
   readonly kind = "memory";
   readonly name: string;
   readonly accepting = true;
+  /** While `close` writes snapshots: how many stores there are, and how many are on the disk. */
+  saving: { written: number; readonly stores: number } | undefined;
 
   #count: ByteCount;
   #appends = new Map<string, MemoryAppendStore>();
@@ -300,7 +302,14 @@ export class MemoryProvider implements Provider {
   async close(): Promise<void> {
     const keeper = this.#snapshots;
     this.#snapshots = undefined;
-    await keeper?.close(this.copy());
+    if (keeper === undefined) return;
+    const state = this.copy();
+    const saving = this.saving = { written: 0, stores: state.channels.length };
+    try {
+      await keeper.close(state, ({ channels }) => saving.written += channels.length);
+    } finally {
+      this.saving = undefined;
+    }
   }
 
   abandon(): Promise<void> {

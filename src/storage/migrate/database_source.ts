@@ -1,4 +1,5 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
+import { removeIfThere } from "../../platform/files.ts";
 import { BROADCAST_LOG, type Job, type Position, type StoreKind } from "../contract.ts";
 import { sqliteCode } from "../lock.ts";
 import type { Offset, StoredRecord } from "../record.ts";
@@ -14,7 +15,7 @@ import {
   unpackRecords,
 } from "../sqlite/packing.ts";
 import { schemaFault, TABLE_NAMES } from "../sqlite/workers/schema.ts";
-import { BESIDE_DATABASE, lookAt, refusal, removeIfThere } from "./places.ts";
+import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
 import { ENTRIES_PER_REPORT } from "./report.ts";
 
 const SQLITE_NOTADB = 26;

@@ -1,5 +1,6 @@
 import { dirname } from "node:path/posix";
 import type { DatabaseSync, StatementSync } from "node:sqlite";
+import { removeIfThere } from "../../platform/files.ts";
 import { syncDirectory } from "../../platform/files.ts";
 import type { StoreKind } from "../contract.ts";
 import { createPrivate } from "../lock.ts";
@@ -8,7 +9,7 @@ import { type Message, type Offset, recordSize } from "../record.ts";
 import { openForWriting, pragma } from "../sqlite/workers/connection.ts";
 import { headersText, propertiesText } from "../sqlite/message_text.ts";
 import { createSchema, MESSAGE_COLUMNS } from "../sqlite/workers/schema.ts";
-import { BESIDE_DATABASE, removeIfThere } from "./places.ts";
+import { BESIDE_DATABASE } from "./places.ts";
 import { ENTRIES_PER_REPORT } from "./report.ts";
 
 /** The write-ahead log is copied into the file between transactions once it has so many pages. */

@@ -71,11 +71,3 @@ export function lookAt(path: string): Deno.FileInfo | undefined {
     throw refusal(`${path} cannot be looked at: ${errorText(error)}`, error);
   }
 }
-
-export function removeIfThere(path: string): void {
-  try {
-    Deno.removeSync(path);
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
-  }
-}

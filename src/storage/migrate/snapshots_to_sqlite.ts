@@ -43,7 +43,7 @@ export async function snapshotsToSqlite(
 ): Promise<MigrationOutcome> {
   const directory = sourceDirectory(from);
   freeForDatabase(into);
-  const source = ProviderLock.takeFor(`${from}/${LOCK_FILE}`, from);
+  const source = ProviderLock.takeToRead(`${from}/${LOCK_FILE}`, from);
   try {
     const target = ProviderLock.takeFor(`${into}.lock`, into);
     try {
@@ -53,7 +53,7 @@ export async function snapshotsToSqlite(
       target.abandon();
     }
   } finally {
-    source.abandon();
+    source?.abandon();
   }
 }
 
@@ -62,6 +62,7 @@ class SnapshotMove {
   #target: DatabaseTarget | undefined;
   #moved = 0;
   #failed = 0;
+  #listed = new Set<string>();
   #stoppedAt: Nanoseconds = 0n;
 
   constructor(
@@ -142,7 +143,7 @@ class SnapshotMove {
       throw new SnapshotFault(`holds ${names}, which belongs to a file of another name`);
     }
     for (const channel of channels) checkChannel(channel);
-    if (header.writtenAt < this.#stoppedAt) {
+    if (header.writtenAt < this.#stoppedAt && this.#listed.has(file)) {
       this.report.note(
         `${this.#path(file)} is of ${moment(header.writtenAt)}, before the last stop at ` +
           `${moment(this.#stoppedAt)}: what came after it is not in it`,
@@ -163,6 +164,7 @@ class SnapshotMove {
       if (bytes === undefined) throw new SnapshotFault("is missing");
       const { header, body, format } = openFile(bytes, FileKind.Manifest);
       for (const { file, channels } of decodeManifest(body, format)) {
+        this.#listed.add(file);
         if (present.has(file)) continue;
         const lost = channels.length > 0 ? `channels ${channels.join(", ")}` : "what it kept";
         this.report.note(`${this.#path(file)} is missing: ${lost} cannot be moved`);

@@ -1,3 +1,4 @@
+import { behindLinks, removeIfThere } from "../../platform/files.ts";
 import { dirname } from "node:path/posix";
 import { syncDirectory } from "../../platform/files.ts";
 import type { StoreSpec } from "../contract.ts";
@@ -12,7 +13,7 @@ import {
 } from "../snapshot/file_names.ts";
 import { saveContent } from "../snapshot/save.ts";
 import { DatabaseSource, type SourceChannel } from "./database_source.ts";
-import { freeForSnapshots, removeIfThere, sourceDatabase } from "./places.ts";
+import { freeForSnapshots, sourceDatabase } from "./places.ts";
 import {
   isUnused,
   type MigrationOutcome,
@@ -39,9 +40,9 @@ export async function sqliteToSnapshots(
 ): Promise<MigrationOutcome> {
   sourceDatabase(from);
   const createdDirectory = await freeForSnapshots(into);
-  const source = ProviderLock.takeFor(`${from}.lock`, from);
+  const source = ProviderLock.takeToRead(`${behindLinks(from)}.lock`, from);
   try {
-    const database = DatabaseSource.open(from);
+    const database = DatabaseSource.open(behindLinks(from));
     try {
       if (createdDirectory) Deno.mkdirSync(into, { mode: OWNER_ONLY });
       let moved = 0;
@@ -65,7 +66,7 @@ export async function sqliteToSnapshots(
       database.close();
     }
   } finally {
-    source.abandon();
+    source?.abandon();
   }
 }
 

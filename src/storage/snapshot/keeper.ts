@@ -5,6 +5,7 @@ import { ProviderLock } from "../lock.ts";
 import type { ChannelState, ProviderState } from "../memory/state.ts";
 import type { SnapshotDirectory } from "./directory.ts";
 import { LOCK_FILE } from "./file_names.ts";
+import type { ManifestEntry } from "./format.ts";
 import { type LoadedSnapshot, SnapshotLoader } from "./load.ts";
 import { saveSnapshot } from "./save.ts";
 
@@ -68,7 +69,7 @@ export class SnapshotKeeper {
    * Writes `state` and gives the lock back last.
    * @throws StorageFailure when a file did not land; each was logged
    */
-  async close(state: ProviderState): Promise<void> {
+  async close(state: ProviderState, landed?: (entry: ManifestEntry) => void): Promise<void> {
     const lock = this.#lock;
     if (lock === undefined) return;
     this.#lock = undefined;
@@ -78,7 +79,7 @@ export class SnapshotKeeper {
     const writtenAt = now > this.#lastStop ? now : this.#lastStop + 1n;
     const begun = this.clock.monotonic();
     try {
-      const failures = await saveSnapshot(directory, state, { writtenAt, revision });
+      const failures = await saveSnapshot(directory, state, { writtenAt, revision }, landed);
       for (const { file, channels, error } of failures) {
         this.log.error("a snapshot was not written: the one before it is kept", {
           provider: this.provider,

@@ -260,7 +260,12 @@ export class SnapshotLoader {
     }
     const { header } = opened;
     const times = { written_at: moment(header.writtenAt), stopped_at: moment(last.at) };
-    if (header.writtenAt < last.at) {
+    if (header.writtenAt < last.at && last.files?.has(file) === false) {
+      this.log.info("a snapshot that the last run left out is back as it was", {
+        ...fields,
+        ...times,
+      });
+    } else if (header.writtenAt < last.at) {
       this.log.warn("a snapshot is older than the last stop: what came after it is lost", {
         ...fields,
         ...times,

@@ -48,6 +48,7 @@ export function saveSnapshot(
   directory: SnapshotDirectory,
   state: ProviderState,
   stamp: Stamp,
+  landed?: (entry: ManifestEntry) => void,
 ): Promise<readonly SaveFailure[]> {
   const byName = new Map<string, ChannelState>();
   for (const channel of state.channels) byName.set(channel.name, channel);
@@ -56,7 +57,7 @@ export function saveSnapshot(
     stored: (channel: string) => asStored(byName.get(channel)!, state),
     sessions: byName.has(BROADCAST_LOG) ? state : undefined,
   };
-  return saveContent(directory, content, stamp);
+  return saveContent(directory, content, stamp, landed);
 }
 
 /**

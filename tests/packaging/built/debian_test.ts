@@ -56,7 +56,16 @@ function setting(unit: string, name: string): string {
 async function served(debian: Debian, port: number, use: () => Promise<void>): Promise<void> {
   const unit = debian.read("/usr/lib/systemd/system/saguin.service");
   const cache = `/var/cache/${setting(unit, "CacheDirectory")}`;
-  await debian.run("install", "-d", "-o", "saguin", "-g", "saguin", cache);
+  await debian.run(
+    "install",
+    "-d",
+    "-o",
+    "saguin",
+    "-g",
+    "saguin",
+    cache,
+    `/run/${setting(unit, "RuntimeDirectory")}`,
+  );
   const user = setting(unit, "User");
   const command = setting(unit, "ExecStart").split(" ");
   await debian.serve(
@@ -64,6 +73,7 @@ async function served(debian: Debian, port: number, use: () => Promise<void>): P
     port,
     use,
   );
+  await debian.run("rmdir", `/run/${setting(unit, "RuntimeDirectory")}`);
 }
 
 Deno.test("a Debian package installs, starts, upgrades and purges cleanly", async () => {

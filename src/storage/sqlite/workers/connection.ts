@@ -1,6 +1,7 @@
 import { DatabaseSync, type StatementSync } from "node:sqlite";
+import { behindLinks } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log.ts";
-import { sqliteCode } from "../../lock.ts";
+import { isReadOnly, sqliteCode } from "../../lock.ts";
 import type { Failure } from "../messages.ts";
 import { PAGE_SIZE } from "./schema.ts";
 
@@ -69,7 +70,49 @@ export function openForReading(filePath: string): DatabaseSync {
  * beside it the last one out would copy it in: there the connection may write nothing at all. Where none
  * does, SQLite takes away at the close what it put beside the file.
  */
-export function openToLook(filePath: string): DatabaseSync {
+export function openToLook(path: string): DatabaseSync {
+  const filePath = behindLinks(path);
+  const database = openInPlace(filePath);
+  if (!isReadOnly(firstReadFailure(database))) return database;
+  database.close();
+  return openCopy(filePath);
+}
+
+/** The first read opens the log. Damage that it meets is met again by the caller, who reports it. */
+function firstReadFailure(database: DatabaseSync): unknown {
+  try {
+    pragma(database, "user_version");
+    return undefined;
+  } catch (error) {
+    return error;
+  }
+}
+
+/**
+ * SQLite reads a file in WAL mode only where it may write beside it, and this runtime has no way to say
+ * `immutable`. The copy loses its name once it is open, so that it goes with the process.
+ */
+function openCopy(filePath: string): DatabaseSync {
+  let folder: string | undefined;
+  try {
+    folder = Deno.makeTempDirSync({ prefix: "saguin-" });
+    const copy = `${folder}/copy.db`;
+    Deno.copyFileSync(filePath, copy);
+    if (sizeOf(filePath + "-wal") > 0) Deno.copyFileSync(filePath + "-wal", copy + "-wal");
+    const database = openInPlace(copy);
+    firstReadFailure(database);
+    return database;
+  } catch (error) {
+    throw new Deno.errors.InvalidData(
+      `its folder is read-only, and a copy to read cannot be made: ${errorText(error)}; ` +
+        "set TMPDIR to a folder with room for it",
+    );
+  } finally {
+    if (folder !== undefined) Deno.removeSync(folder, { recursive: true });
+  }
+}
+
+function openInPlace(filePath: string): DatabaseSync {
   const readOnly = sizeOf(filePath + "-wal") > 0;
   const database = new DatabaseSync(filePath, { readOnly, timeout: BUSY_TIMEOUT_MS });
   try {

@@ -1,0 +1,115 @@
+/** The folders that a broker writes into: a check names those that are missing, and a start makes them. */
+import { dirname } from "node:path/posix";
+import { providersInUse } from "../broker/broker.ts";
+import type { Configuration } from "../config/configuration.ts";
+import { reason } from "../config/walk.ts";
+import { syncDirectory } from "../platform/files.ts";
+import type { Log } from "../platform/log.ts";
+
+/** Others have to reach a socket or a pid file, whose own mode says who may use it. */
+const REACHABLE = 0o755;
+const PRIVATE = 0o700;
+
+interface Needed {
+  /** The key and its value, which begin a sentence. */
+  readonly by: string;
+  readonly folder: string;
+  readonly mode: number;
+}
+
+/** The reachable ones come first, since a socket and a database may share a folder. */
+function* neededBy(configuration: Configuration): Generator<Needed> {
+  const { pidFile, mqtt, operations, storage } = configuration;
+  const around = (key: string, file: string, mode: number) => ({
+    by: `${key} ${file}`,
+    folder: dirname(file),
+    mode,
+  });
+  if (pidFile !== undefined) yield around("broker.pid_file", pidFile, REACHABLE);
+  for (const door of [...mqtt.doors, ...operations?.doors ?? []]) {
+    if (door.kind !== "unix" || door.socket.startsWith("@")) continue;
+    yield around(`${door.path}.path`, door.socket, REACHABLE);
+  }
+  const used = providersInUse(configuration);
+  for (const [name, provider] of storage.providers) {
+    if (!used.has(name)) continue;
+    const key = `broker.storage.providers.${name}`;
+    if (provider.type === "sqlite") yield around(`${key}.file_path`, provider.filePath, PRIVATE);
+    else if (provider.snapshotDir !== undefined) {
+      const folder = provider.snapshotDir;
+      yield { by: `${key}.snapshot_dir ${folder}`, folder, mode: PRIVATE };
+    }
+  }
+}
+
+/**
+ * What is missing on the way to `folder`, from the outermost on.
+ * @throws Error when something stands in the way. A link that leads nowhere does: its disk is not mounted
+ */
+function missingUpTo(folder: string): string[] {
+  const found = lookAt(folder, Deno.statSync);
+  if (found?.isDirectory) return [];
+  if (found !== undefined) throw new Error(`${folder} is no folder`);
+  if (lookAt(folder, Deno.lstatSync) !== undefined) {
+    throw new Error(`${folder} is a link to ${Deno.readLinkSync(folder)}, which is not there`);
+  }
+  return [...missingUpTo(dirname(folder)), folder];
+}
+
+function lookAt(path: string, stat: typeof Deno.statSync): Deno.FileInfo | undefined {
+  try {
+    return stat(path);
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory) {
+      return undefined;
+    }
+    throw error;
+  }
+}
+
+function cannotMake({ by, folder }: Needed, error: unknown): string {
+  return `${by} needs the folder ${folder}, which cannot be made: ${reason(error)}`;
+}
+
+/** One sentence for each folder that is not there. Changes nothing. */
+export function missingFolders(configuration: Configuration): string[] {
+  return [...neededBy(configuration)].flatMap((needed) => {
+    const { by, folder } = needed;
+    try {
+      if (missingUpTo(folder).length === 0) return [];
+      return `${by} needs the folder ${folder}, which is not there; a start makes it if it may`;
+    } catch (error) {
+      return cannotMake(needed, error);
+    }
+  });
+}
+
+/** The folders that one start made. */
+export class MadeFolders {
+  readonly #made: string[] = [];
+
+  /** @throws Error naming the key and the folder */
+  make(configuration: Configuration, log: Log): void {
+    for (const needed of neededBy(configuration)) {
+      try {
+        for (const folder of missingUpTo(needed.folder)) {
+          const mode = folder === needed.folder ? needed.mode : REACHABLE;
+          Deno.mkdirSync(folder, { mode, recursive: true });
+          this.#made.push(folder);
+          // A power cut must not take the folder away from under a synced database.
+          syncDirectory(dirname(folder));
+          log.info("made a folder that was missing", { folder, for: needed.by });
+        }
+      } catch (error) {
+        throw new Error(cannotMake(needed, error), { cause: error });
+      }
+    }
+  }
+
+  /** A refused start takes away those that stayed empty. */
+  abandon(): void {
+    for (const folder of this.#made.splice(0).reverse()) {
+      if ([...Deno.readDirSync(folder)].length === 0) Deno.removeSync(folder);
+    }
+  }
+}
