@@ -344,7 +344,8 @@ Deno.test("a client that leaves, or speaks no TLS, in its handshake costs a line
   for (const [i, bytes] of plain.entries()) {
     const conn = await tcpConnection(port("door"));
     await sendAll(conn, bytes);
-    assert.equal((await readToEnd(conn)).length, 0);
+    const answer = await readToEnd(conn);
+    assert.deepEqual([answer[0], answer.length], [21, 7], "an alert and nothing else");
     conn.close();
     const said = /reason="the client does not speak TLS: /;
     await until("the line", () => broker.lines.filter((line) => said.test(line)).length > i);

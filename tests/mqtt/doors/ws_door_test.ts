@@ -128,13 +128,13 @@ Deno.test("wss: MQTT over WebSocket over TLS, whose pages are https", async () =
   await client.expectPuback(1);
   await client.disconnect();
   assert.equal(carriage.closeCode, 1000);
-  const plainPage = await tlsConnection(port, { trust: authority });
+  const otherPage = await tlsConnection(port, { trust: authority });
   const { head } = await request(
-    plainPage,
-    upgradeRequest({ ...host, "Origin": `http://localhost:${port}` }),
+    otherPage,
+    upgradeRequest({ ...host, "Origin": "https://localhost:1" }),
   );
   assert.match(head, /^HTTP\/1\.1 403 Forbidden\r\n/);
-  plainPage.close();
+  otherPage.close();
   await broker.line(/msg="a client connected" client=secure listener=ws /);
 });
 
