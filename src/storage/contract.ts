@@ -43,6 +43,12 @@ export interface Window {
   readonly records: readonly StoredRecord[];
 }
 
+/** The records that some filters take of a stretch. */
+export interface Selection extends Window {
+  /** Where the stretch ends, and the next read begins. */
+  readonly next: Offset;
+}
+
 // ---------------------------------------------------------------------------- the publish path
 
 /**
@@ -179,8 +185,21 @@ export interface AppendStore extends RecordStore {
    * At `next()` the window is empty.
    */
   readFrom(offset: Offset, max: number, maxBytes: number): Promise<Window | BelowFloor>;
-  /** Lowest offset whose time is at or after `time`, looking at every record. */
-  firstAtOrAfter(time: Nanoseconds): Promise<{ readonly offset: Offset; readonly found: boolean }>;
+  /**
+   * As `readFrom`, of the records that one of `filters` matches (at most `MOST_FILTERS`). The others are
+   * stepped over by an index. The work of one call is bounded: it may find nothing before the end.
+   */
+  readMatching(
+    offset: Offset,
+    filters: readonly string[],
+    max: number,
+    maxBytes: number,
+  ): Promise<Selection | BelowFloor>;
+  /** Lowest offset from `from` on whose time is at or after `time`. Times need not rise with offsets. */
+  firstAtOrAfter(
+    time: Nanoseconds,
+    from?: Offset,
+  ): Promise<{ readonly offset: Offset; readonly found: boolean }>;
   /** Removes from the oldest: older than `before` (0n: none) or over `maxBytes`, floor moved with it. */
   trim(before: Nanoseconds, maxBytes: number | undefined): Promise<Removed>;
   /** Removes these offsets, wherever they stand; the floor becomes the lowest kept. */
@@ -223,6 +242,8 @@ export interface LatestStore extends RecordStore {
   topics(outside: readonly string[]): TopicScan;
   /** Removes values older than `valuesBefore`, deletions older than `deletionsBefore` (0n: none). */
   trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds): Promise<Removed>;
+  /** Removes the values whose Message Expiry Interval has run out. */
+  removeExpired(now: Nanoseconds): Promise<Removed>;
   /** Removes these values if they still carry the offset given. */
   removeMany(values: readonly { topic: string; offset: Offset }[]): Promise<Removed>;
 }

@@ -66,13 +66,15 @@ export class Faults {
   watch(provider: Provider, channels: readonly (readonly [string, object])[], session: boolean) {
     for (const [name, store] of channels) {
       for (const method of METHODS) {
-        if (method in store) this.#wrap(store as Wrapped, method, `${name}.${method}`);
+        if (method in store) {
+          this.#wrap(store as Wrapped, method, `${name}.${ALIKE[method] ?? method}`);
+        }
       }
     }
     if (session) {
       const sessions = provider.sessions();
       for (const method of ["begin", "save", "end", "change"]) {
-        this.#wrap(sessions as unknown as Wrapped, method, `sessions.${method}`);
+        this.#wrap(sessions as unknown as Wrapped, method, `sessions.${ALIKE[method] ?? method}`);
       }
     }
     const submit = provider.submit.bind(provider);
@@ -118,11 +120,15 @@ export class Faults {
 
 type Wrapped = Record<string, (...args: unknown[]) => unknown>;
 
+/** Methods that share the place of another: each is a narrower form of it. */
+const ALIKE: Record<string, string> = { readMatching: "readFrom", resubscribe: "save" };
+
 const METHODS = [
   "savePosition",
   "dropPosition",
   "position",
   "readFrom",
+  "readMatching",
   "removeMany",
   "releaseHold",
   "abandonHold",

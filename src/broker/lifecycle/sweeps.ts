@@ -1,11 +1,10 @@
 import type { Configuration } from "../../config/configuration.ts";
-import { fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
+import { fromMilliseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { LatestStore, Removed } from "../../storage/contract.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import type { Context } from "../context.ts";
-import { isExpired } from "../session/delivery.ts";
 import type { Channel } from "../channels/channel.ts";
 
 /** How often channels over `retention_bytes` are trimmed. */
@@ -19,8 +18,6 @@ const SHORTEST_AGE_SWEEP_MS = 1_000;
  * are not served meanwhile; this only gives their room back.
  */
 const RETAINED_EXPIRY_SWEEP_MS = 60_000;
-
-const SCAN_PAGE = 256;
 
 interface AppendRetention {
   readonly channel: AppendChannel;
@@ -43,8 +40,9 @@ export class Sweeps {
     private readonly retained: LatestStore,
   ) {
     const deadlines: number[] = [];
+    const byName = new Map(channels.map((channel) => [channel.name, channel]));
     for (const settings of configuration.channels) {
-      const channel = channels.find(({ name }) => name === settings.name);
+      const channel = byName.get(settings.name);
       if (settings.type === "append" && channel?.kind === "append") {
         const { retentionPeriodMs: periodMs, retentionBytes: bytes } = settings;
         this.#appends.push({ channel, periodMs, bytes });
@@ -128,21 +126,7 @@ export class Sweeps {
   /** Removes retained values that their publisher let expire. */
   async retainedExpirySweep(): Promise<void> {
     const now = this.context.clock.wall();
-    await this.#guard(this.retained.channel, () => this.#removeExpired(now));
-  }
-
-  async #removeExpired(now: Nanoseconds): Promise<void> {
-    const expired: { topic: string; offset: number }[] = [];
-    const scan = this.retained.scan("#", 0, false);
-    for (;;) {
-      const page = await scan.next(SCAN_PAGE);
-      if (page.length === 0) break;
-      for (const { offset, message } of page) {
-        if (isExpired(message, now)) expired.push({ topic: message.topic, offset });
-      }
-      if (expired.length >= SCAN_PAGE) await this.retained.removeMany(expired.splice(0));
-    }
-    if (expired.length > 0) await this.retained.removeMany(expired);
+    await this.#guard(this.retained.channel, () => this.retained.removeExpired(now));
   }
 
   async #sweep(
@@ -164,7 +148,7 @@ export class Sweeps {
   }
 
   /** A sweep that fails is said, and runs again at its next turn. */
-  async #guard(channel: string, work: () => Promise<void>): Promise<void> {
+  async #guard(channel: string, work: () => Promise<unknown>): Promise<void> {
     if (this.#stopped) return;
     try {
       await work();

@@ -2,16 +2,21 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 import {
   type AppendStore,
   type BelowFloor,
+  BROADCAST_LOG,
   type Position,
   type Removed,
+  type Selection,
   StorageFailure,
   type Urgency,
   type Window,
 } from "../contract.ts";
 import { FirstFew } from "../first_few.ts";
+import { SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
+import { select } from "../index/selector.ts";
 import { PackedRecords } from "../snapshot/packed_records.ts";
 import { type Message, type Offset, recordSize, type StoredRecord } from "../record.ts";
 import type { ByteCount } from "./byte_count.ts";
+import { type HeadWalk, LogIndex } from "./log_index.ts";
 import { MemoryStore, overBound } from "./memory_store.ts";
 import { RecordList } from "./record_list.ts";
 import type { ChannelState } from "./state.ts";
@@ -23,6 +28,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   /** What a snapshot brought; all of `#records` is above it. */
   #packed = PackedRecords.none();
   #records = new RecordList<StoredRecord>();
+  #index = new LogIndex((from, visit) => this.#walkHeads(from, visit));
   #bytes = 0;
   #maxBytes: number | undefined;
   #positions = new Map<string, Position>();
@@ -59,6 +65,9 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     const record = { offset: this.nextOffset++, message: this.own(message) };
     this.#records.push(record);
     this.#bytes += bytes;
+    if (this.nextOffset % SEGMENT_RECORDS === 0 && this.channel !== BROADCAST_LOG) {
+      this.#index.segment(segmentOf(record.offset), this.nextOffset);
+    }
     return record;
   }
 
@@ -78,25 +87,62 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return Promise.resolve({ belowFloor: false, floor, records });
   }
 
-  async firstAtOrAfter(
-    time: Nanoseconds,
-  ): Promise<{ readonly offset: Offset; readonly found: boolean }> {
-    for (let from = this.floorOffset;;) {
-      let found: Offset | undefined;
-      let looked = 0;
-      const look = (offset: Offset, timestamp: Nanoseconds) => {
-        if (timestamp >= time && timestamp !== 0n) found = offset;
-        from = offset + 1;
-        return found === undefined && ++looked < ENTRIES_A_TURN;
-      };
-      this.#packed.walkTimes(from, look);
-      if (found === undefined && looked < ENTRIES_A_TURN) {
-        this.#records.walk(from, ({ offset, message }) => look(offset, message.timestamp));
-      }
-      if (found !== undefined) return { offset: found, found: true };
-      if (looked < ENTRIES_A_TURN) return { offset: this.nextOffset, found: false };
+  async readMatching(
+    from: Offset,
+    filters: readonly string[],
+    max: number,
+    maxBytes: number,
+  ): Promise<Selection | BelowFloor> {
+    const floor = this.floorOffset;
+    if (from < floor) return { belowFloor: true, floor };
+    const { rows: records, next } = select<StoredRecord>({
+      end: this.nextOffset,
+      segment: (number, end) => this.#index.segment(number, end),
+      walk: (from, end, visit) =>
+        this.#walk(from, (record) => {
+          const { offset, message } = record;
+          return offset < end && visit(record, offset, message.topic, recordSize(message));
+        }),
+    }, { from, filters, max, maxBytes });
+    // A long search is many calls, and others have their turn in between.
+    if (records.length < max && next < this.nextOffset && next - from >= SEGMENT_RECORDS) {
       await nextTurn();
     }
+    return { belowFloor: false, floor, records, next };
+  }
+
+  async firstAtOrAfter(
+    time: Nanoseconds,
+    lowest: Offset = 0,
+  ): Promise<{ readonly offset: Offset; readonly found: boolean }> {
+    let looked = 0;
+    for (let from = lowest; (from = Math.max(from, this.floorOffset)) < this.nextOffset;) {
+      const end = Math.min(this.nextOffset, (segmentOf(from) + 1) * SEGMENT_RECORDS);
+      const { newest, read } = this.#index.segment(segmentOf(from), end);
+      let found: Offset | undefined;
+      if (newest >= time) {
+        this.#walkHeads(from, (offset, timestamp) => {
+          if (timestamp >= time && timestamp !== 0n) found = offset;
+          return found === undefined && offset < end;
+        });
+      }
+      if (found !== undefined) return { offset: found, found: true };
+      from = end;
+      if ((looked += read) < ENTRIES_A_TURN) continue;
+      looked = 0;
+      await nextTurn();
+    }
+    return { offset: this.nextOffset, found: false };
+  }
+
+  #walkHeads(...[from, visit]: Parameters<HeadWalk>): void {
+    let more = true;
+    this.#packed.walkHeads(from, (offset, time, topic) => more = visit(offset, time, topic));
+    if (!more) return;
+    this.#records.walk(
+      from,
+      ({ offset, message }) => visit(offset, message.timestamp, message.topic),
+    );
   }
 
   trim(before: Nanoseconds, maxBytes: number | undefined): Promise<Removed> {
@@ -181,7 +227,9 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
 
   #gone(freed: number): void {
     this.#bytes -= freed;
-    this.floorOffset = this.#packed.first ?? this.#records.first()?.offset ?? this.nextOffset;
+    const floor = this.#packed.first ?? this.#records.first()?.offset ?? this.nextOffset;
+    this.#index.drop(this.floorOffset, floor);
+    this.floorOffset = floor;
     this.count.adjust(-freed);
   }
 

@@ -1,6 +1,8 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { matches } from "../../topics/filter.ts";
 import type { LatestStore, Removed, Scan, StorageFailure, TopicScan } from "../contract.ts";
+import { literalsOf } from "../index/levels.ts";
+import { type Due, expiryOf } from "../index/value_summary.ts";
 import {
   type Message,
   type Offset,
@@ -11,13 +13,14 @@ import {
 import { MemoryStore } from "./memory_store.ts";
 import type { ChannelState } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
+import { ValueBlocks } from "./value_blocks.ts";
 
 const WILDCARD = /[+#]/;
 
 /** One value per topic, kept in process: `latest` channels and the retained store. */
 export class MemoryLatestStore extends MemoryStore implements LatestStore {
   readonly kind = "latest";
-  #values = new Map<string, StoredRecord>();
+  #values = new ValueBlocks();
 
   size(): number {
     return this.#values.size;
@@ -40,7 +43,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
       if (held === undefined || isDeletion(held)) return undefined;
     }
     const record = { offset: this.nextOffset++, message: ownedMessage(message) };
-    this.#values.set(message.topic, record);
+    this.#values.set(record);
     return record;
   }
 
@@ -62,10 +65,10 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   scan(filter: string, from: Offset, deletions: boolean): Scan {
     const wanted = (record: StoredRecord) =>
       record.offset >= from && (deletions || !isDeletion(record));
-    if (!WILDCARD.test(filter)) return new ValueScan(this.#one(filter), 1, wanted);
+    if (!WILDCARD.test(filter)) return new ValueScan(this.#one(filter), wanted);
+    const literals = literalsOf(filter);
     return new ValueScan(
-      this.#values.values(),
-      this.#values.size,
+      this.#values.values((summary) => summary.mayHave(literals, from)),
       (record) => wanted(record) && matches(filter, record.message.topic),
     );
   }
@@ -73,7 +76,6 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   topics(outside: readonly string[]): TopicScan {
     const scan = new ValueScan(
       this.#values.values(),
-      this.#values.size,
       (record) =>
         !isDeletion(record) && !outside.some((filter) => matches(filter, record.message.topic)),
     );
@@ -85,24 +87,39 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     if (record !== undefined) yield record;
   }
 
-  async trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds): Promise<Removed> {
+  trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds): Promise<Removed> {
+    return this.#remove({ valuesBefore, deletionsBefore, expiredAt: 0n });
+  }
+
+  removeExpired(now: Nanoseconds): Promise<Removed> {
+    return this.#remove({ valuesBefore: 0n, deletionsBefore: 0n, expiredAt: now });
+  }
+
+  async #remove(due: Due): Promise<Removed> {
     let removed = 0;
     let freed = 0;
     let looked = 0;
-    // Set values go to the end of the map only after they were taken out: this walk ends.
-    for (const [topic, record] of this.#values) {
-      const { timestamp } = record.message;
-      const before = isDeletion(record) ? deletionsBefore : valuesBefore;
-      if (timestamp !== 0n && timestamp < before) {
-        const bytes = recordSize(record.message);
-        this.#values.delete(topic);
-        this.count.adjust(-bytes);
+    for (const block of this.#values.blocks((summary) => summary.mayBeDue(due))) {
+      for (const record of block.places) {
+        if (record === undefined || !isDue(record, due)) continue;
+        freed += this.#takeOut(record);
         removed++;
-        freed += bytes;
       }
-      if (++looked % ENTRIES_A_TURN === 0) await nextTurn();
+      block.summarize();
+      looked += block.places.length;
+      if (looked < ENTRIES_A_TURN) continue;
+      looked = 0;
+      await nextTurn();
     }
     return { removed, freed };
+  }
+
+  /** @return its size */
+  #takeOut({ message }: StoredRecord): number {
+    const bytes = recordSize(message);
+    this.#values.delete(message.topic);
+    this.count.adjust(-bytes);
+    return bytes;
   }
 
   removeMany(
@@ -113,11 +130,9 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     for (const { topic, offset } of values) {
       const record = this.#values.get(topic);
       if (record === undefined || record.offset !== offset) continue;
-      this.#values.delete(topic);
       removed++;
-      freed += recordSize(record.message);
+      freed += this.#takeOut(record);
     }
-    this.count.adjust(-freed);
     return Promise.resolve({ removed, freed });
   }
 
@@ -137,7 +152,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   override restore(state: ChannelState): void {
     super.restore(state);
     for (const { offset, message } of state.records) {
-      this.#values.set(message.topic, { offset, message: ownedMessage(message) });
+      this.#values.set({ offset, message: ownedMessage(message) });
       this.count.adjust(recordSize(message));
     }
   }
@@ -147,31 +162,25 @@ function isDeletion(record: StoredRecord): boolean {
   return record.message.payload.byteLength === 0;
 }
 
-/**
- * Walks the living map in pieces, so nothing is copied but what a page returns. A value that is replaced
- * keeps its place; one that was taken out and set again moves to the end. Looking at as many values as
- * there were at the start passes every one that stayed.
- */
-class ValueScan implements Scan {
-  #left: number;
+function isDue(record: StoredRecord, due: Due): boolean {
+  const { timestamp, properties } = record.message;
+  if (timestamp === 0n) return false;
+  return timestamp < (isDeletion(record) ? due.deletionsBefore : due.valuesBefore) ||
+    expiryOf(timestamp, properties.messageExpiry) <= due.expiredAt;
+}
 
+/** Walks the living values in pieces, so nothing is copied but what a page returns. */
+class ValueScan implements Scan {
   constructor(
     private readonly values: Iterator<StoredRecord>,
-    size: number,
     private readonly wanted: (record: StoredRecord) => boolean,
-  ) {
-    this.#left = size;
-  }
+  ) {}
 
   async next(max: number): Promise<readonly StoredRecord[]> {
     const page: StoredRecord[] = [];
-    for (let looked = 1; page.length < max && this.#left > 0; looked++) {
-      this.#left--;
+    for (let looked = 1; page.length < max; looked++) {
       const { value, done } = this.values.next();
-      if (done === true) {
-        this.#left = 0;
-        break;
-      }
+      if (done === true) break;
       if (this.wanted(value)) page.push(value);
       if (looked % ENTRIES_A_TURN === 0) await nextTurn();
     }

@@ -123,12 +123,22 @@ export class PackedRecords {
 
   /** As `RecordList.walk`. */
   walk(from: Offset, visit: (record: StoredRecord) => boolean): void {
-    this.#places(from, (piece, place) => visit(this.#record(piece, place)));
+    this.#places(
+      from,
+      (piece, place) => visit(decodeRecord(this.#readerAt(piece, piece.starts[place]))),
+    );
   }
 
-  /** As `walk`, with no more of each record than its offset and its receipt time. */
-  walkTimes(from: Offset, visit: (offset: Offset, time: Nanoseconds) => boolean): void {
-    this.#places(from, (piece, place) => visit(offsetAt(piece, place), timeAt(piece, place)));
+  /** As `walk`, with no more of each record than its offset, its receipt time and its topic. */
+  walkHeads(
+    from: Offset,
+    visit: (offset: Offset, time: Nanoseconds, topic: string) => boolean,
+  ): void {
+    this.#places(from, (piece, place) => {
+      const id = piece.starts[place] + 8;
+      const topic = this.#readerAt(piece, id + 4 + piece.view.getUint32(id, true)).text();
+      return visit(offsetAt(piece, place), timeAt(piece, place), topic);
+    });
   }
 
   /** The records as they stand in a file, one after the other. */
@@ -175,14 +185,14 @@ export class PackedRecords {
     }
   }
 
-  #record(piece: Piece, place: number): StoredRecord {
+  #readerAt(piece: Piece, at: number): ByteReader {
     if (this.#readerOf !== piece) {
       this.#readerOf = piece;
       this.#reader = new ByteReader(piece.bytes);
     }
     const reader = this.#reader!;
-    reader.at = piece.starts[place];
-    return decodeRecord(reader);
+    reader.at = at;
+    return reader;
   }
 }
 

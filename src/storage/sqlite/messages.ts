@@ -8,6 +8,9 @@ import type {
   StoreSpec,
   WindowChange,
 } from "../contract.ts";
+import type { Wanted } from "../index/selector.ts";
+import type { TopicRange } from "../index/topic_ranges.ts";
+import type { Due } from "../index/value_summary.ts";
 import type { IngestTable } from "../ingest.ts";
 import type { Offset } from "../record.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
@@ -171,10 +174,9 @@ export type Read =
     readonly op: "firstAtOrAfter";
     readonly store: number;
     readonly time: Nanoseconds;
-    /** Looks from here, below `end`. */
     readonly from: Offset;
-    readonly end: Offset;
   }
+  | { readonly op: "matching"; readonly store: number } & Wanted
   | { readonly op: "position"; readonly store: number; readonly reader: string }
   | { readonly op: "lowestPositions"; readonly store: number; readonly max: number }
   | {
@@ -185,14 +187,11 @@ export type Read =
   }
   | { readonly op: "oldest"; readonly store: number }
   | { readonly op: "value"; readonly store: number; readonly topic: string }
-  | {
+  | ValuePass & {
     readonly op: "values";
-    readonly store: number;
     readonly filter: string;
     readonly from: Offset;
     readonly deletions: boolean;
-    /** The last topic examined; empty at the start. */
-    readonly after: string;
     readonly max: number;
   }
   | {
@@ -204,13 +203,13 @@ export type Read =
     readonly after: string;
     readonly max: number;
   }
+  | { readonly op: "dueValues" } & ValuePass & Due
   | {
-    /** Values older than `valuesBefore`, stored deletions older than `deletionsBefore`. */
-    readonly op: "oldValues";
+    /** Asked of the writer alone. */
+    readonly op: "valueRanges";
     readonly store: number;
-    readonly valuesBefore: Nanoseconds;
-    readonly deletionsBefore: Nanoseconds;
-    readonly after: string;
+    readonly range: TopicRange;
+    readonly sought: Sought;
   }
   | {
     readonly op: "jobs";
@@ -243,10 +242,34 @@ export interface ReadRequest {
 
 export type WindowAnswer = { readonly floor: Offset; readonly records?: PackedRecords };
 
+export type MatchingAnswer = WindowAnswer & { readonly next: Offset };
+
+/** The record that was found, or where to look on. */
+export type TimeAnswer = { readonly offset: Offset; readonly found: boolean };
+
+/** A pass over values ends in the first range that has more than `rows` of them. */
+export interface ValuePass {
+  readonly store: number;
+  readonly ranges: readonly TopicRange[];
+  readonly rows: number;
+}
+
+/** What a walk over values looks for. */
+export type Sought = { readonly filter: string; readonly from: Offset } | Due;
+
+export interface RangesAnswer {
+  readonly ranges: readonly TopicRange[];
+  readonly rest: TopicRange | undefined;
+}
+
 export interface ValuesAnswer {
   readonly records: PackedRecords;
-  /** The last topic examined; undefined when that was the end. */
-  readonly after: string | undefined;
+  /** What the pass did not come to. */
+  readonly left: readonly TopicRange[];
+}
+
+export interface DueAnswer extends Pick<ValuesAnswer, "left"> {
+  readonly values: { readonly topic: string; readonly offset: Offset }[];
 }
 
 export interface TopicsAnswer {

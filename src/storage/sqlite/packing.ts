@@ -249,6 +249,9 @@ export type MessageRow = [
   ...rest: unknown[],
 ];
 
+export const TOPIC_COLUMN = 1;
+export const PAYLOAD_COLUMN = 7;
+
 /** Records on their way from a worker to the event loop. */
 export interface PackedRecords extends Pack {
   readonly offsets: Float64Array;

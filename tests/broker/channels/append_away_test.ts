@@ -15,10 +15,10 @@ function channelOf(rig: Rig) {
     channel: "log",
     next: () => 6,
     floor: () => 1,
-    readFrom: (from: number) => {
+    readMatching: (from: number) => {
       reads.from.push(from);
       const window = { records: records.filter(({ offset }) => offset >= from), floor: 1 };
-      return Promise.resolve({ ...window, belowFloor: false });
+      return Promise.resolve({ ...window, belowFloor: false, next: 6 });
     },
   } as unknown as AppendStore;
   const channel: AppendChannel = new AppendChannel(

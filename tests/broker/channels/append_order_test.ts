@@ -21,7 +21,14 @@ async function rigOf() {
   );
   const session = rig.session("c");
   sessions.push(session);
-  session.grant = () => ({ qos: 1, retainAsPublished: false, identifiers: [], several: false });
+  session.subscribe({
+    filter: "#",
+    qos: 1,
+    noLocal: false,
+    retainAsPublished: false,
+    retainHandling: 0,
+    logOffset: 1,
+  }, false);
   session.outbox.wait(channel.join(session, undefined, false));
   await quiet();
   const stored = (payload: string) => {

@@ -145,6 +145,7 @@ class ObservedStore implements LatestStore {
   abandonHold: LatestStore["abandonHold"] = (...args) => this.inner.abandonHold(...args);
   topics: LatestStore["topics"] = (...args) => this.inner.topics(...args);
   trim: LatestStore["trim"] = (...args) => this.inner.trim(...args);
+  removeExpired: LatestStore["removeExpired"] = (now) => this.inner.removeExpired(now);
   removeMany: LatestStore["removeMany"] = (...args) => this.inner.removeMany(...args);
 
   scan(filter: string, from: Offset, deletions: boolean): Scan {

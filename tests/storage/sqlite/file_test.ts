@@ -61,7 +61,7 @@ Deno.test("S87 S88 S152 no statement attaches, compacts, or replaces a row unsee
   ]);
 });
 
-Deno.test("S93 S96 tables have their key and no other index, and the log and the retained store are rows of them", () =>
+Deno.test("S93 S96 tables that a publish writes have their key and no other index, and the log and the retained store are rows of them", () =>
   inTempDir(async (file) => {
     await withProvider(file, SPECS, async ({ provider }) => {
       const log = provider.append(BROADCAST_LOG);
@@ -74,7 +74,8 @@ Deno.test("S93 S96 tables have their key and no other index, and the log and the
         offset: 0,
       });
     });
-    const indexes = "SELECT count(*) FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL";
+    const indexes =
+      "SELECT count(*) FROM sqlite_master WHERE type = 'index' AND tbl_name NOT LIKE 'saguin_%' AND sql IS NOT NULL";
     assert.deepEqual(rowsOf(file, indexes), [[0]]);
     assert.deepEqual(
       rowsOf(file, "SELECT name, kind, next FROM channels ORDER BY name"),

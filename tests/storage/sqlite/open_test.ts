@@ -61,6 +61,7 @@ Deno.test("S88 S91 a new file has its tables, all STRICT, at user_version 21", (
       "queue_items",
       "records",
       "saguin_parts",
+      "saguin_segments",
       "session_inflight",
       "sessions",
       "share_groups",

@@ -4,18 +4,16 @@ import {
   type BelowFloor,
   type Position,
   type Removed,
+  type Selection,
   type Urgency,
   type Window,
 } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
-import type { WindowAnswer } from "../messages.ts";
+import type { MatchingAnswer, TimeAnswer, WindowAnswer } from "../messages.ts";
 import { SqliteRecordStore } from "./record_store.ts";
 
 /** Offsets one removal takes in one transaction. */
 const OFFSETS_PER_REMOVAL = 500;
-
-/** Offsets one read of a search by time looks at, so that other reads come between. */
-const OFFSETS_PER_SEARCH = 20_000;
 
 const MQTT = "mqtt:";
 
@@ -42,19 +40,28 @@ export class SqliteAppend extends SqliteRecordStore implements AppendStore {
     return { belowFloor: false, floor, records: this.unpack(records) };
   }
 
-  async firstAtOrAfter(
-    time: Nanoseconds,
-  ): Promise<{ readonly offset: Offset; readonly found: boolean }> {
+  async readMatching(
+    from: Offset,
+    filters: readonly string[],
+    max: number,
+    maxBytes: number,
+  ): Promise<Selection | BelowFloor> {
+    const { index: store } = this.state;
+    const { floor, records, next } = await this.parts.reads.read<MatchingAnswer>(
+      { op: "matching", store, from, filters, max, maxBytes },
+    );
+    if (records === undefined) return { belowFloor: true, floor };
+    return { belowFloor: false, floor, records: this.unpack(records), next };
+  }
+
+  async firstAtOrAfter(time: Nanoseconds, lowest: Offset = 0): Promise<TimeAnswer> {
     const { state } = this;
-    for (let from = state.floor; from < state.next; from += OFFSETS_PER_SEARCH) {
-      const offset = await this.parts.reads.read<Offset | undefined>({
-        op: "firstAtOrAfter",
-        store: state.index,
-        time,
-        from,
-        end: from + OFFSETS_PER_SEARCH,
-      });
-      if (offset !== undefined) return { offset, found: true };
+    for (let from = Math.max(lowest, state.floor); from < state.next;) {
+      const answer = await this.parts.reads.read<TimeAnswer>(
+        { op: "firstAtOrAfter", store: state.index, time, from },
+      );
+      if (answer.found) return answer;
+      from = answer.offset;
     }
     return { offset: state.next, found: false };
   }

@@ -1,9 +1,14 @@
 import type { Nanoseconds } from "../../../platform/clock.ts";
 import type { LatestStore, Removed, Scan, TopicScan } from "../../contract.ts";
-import type { Offset, StoredRecord } from "../../record.ts";
-import type { TopicsAnswer, ValuesAnswer } from "../messages.ts";
+import { EVERY_TOPIC, rangesOf } from "../../index/topic_ranges.ts";
+import type { Due } from "../../index/value_summary.ts";
+import { FIRST_OFFSET, type Offset, type StoredRecord } from "../../record.ts";
+import type { DueAnswer, TopicsAnswer, ValuesAnswer } from "../messages.ts";
 import type { PackedRecords } from "../packing.ts";
 import { SqliteRecordStore } from "./record_store.ts";
+import { ValueWalk } from "./value_walk.ts";
+
+const LITERAL_AFTER_WILDCARD = /\+\/(?![+#])/;
 
 /** Values one removal takes in one transaction. */
 const VALUES_PER_REMOVAL = 500;
@@ -26,23 +31,19 @@ export class SqliteLatest extends SqliteRecordStore implements LatestStore {
   }
 
   scan(filter: string, from: Offset, deletions: boolean): Scan {
-    let after: string | undefined = "";
+    const { reads } = this.parts;
+    const sought = from > FIRST_OFFSET || LITERAL_AFTER_WILDCARD.test(filter)
+      ? { filter, from }
+      : undefined;
+    const walk = new ValueWalk(reads, this.state.index, rangesOf(filter), sought);
     const page = async (max: number): Promise<readonly StoredRecord[]> => {
-      // A pass that found nothing among the rows it looked at is followed by the next one.
-      while (after !== undefined) {
-        const answer: ValuesAnswer = await this.parts.reads.read<ValuesAnswer>({
-          op: "values",
-          store: this.state.index,
-          filter,
-          from,
-          deletions,
-          after,
-          max,
-        });
-        after = answer.after;
+      for (;;) {
+        const answer = await walk.pass((pass) =>
+          reads.read<ValuesAnswer>({ op: "values", ...pass, filter, from, deletions, max })
+        );
+        if (answer === undefined) return [];
         if (answer.records.rows > 0) return this.unpack(answer.records);
       }
-      return [];
     };
     return { next: page };
   }
@@ -66,24 +67,30 @@ export class SqliteLatest extends SqliteRecordStore implements LatestStore {
     return { next: page };
   }
 
+  trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds): Promise<Removed> {
+    return this.#remove({ valuesBefore, deletionsBefore, expiredAt: 0n });
+  }
+
+  removeExpired(now: Nanoseconds): Promise<Removed> {
+    return this.#remove({ valuesBefore: 0n, deletionsBefore: 0n, expiredAt: now });
+  }
+
   /** Looks on a read worker, and writes only what is to go, if it is still the value seen. */
-  async trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds): Promise<Removed> {
+  async #remove(due: Due): Promise<Removed> {
+    const { reads } = this.parts;
+    const walk = new ValueWalk(reads, this.state.index, EVERY_TOPIC, due);
     let removed = 0;
     let freed = 0;
-    for (let after = "";;) {
-      const old = await this.parts.reads.read<readonly (readonly [string, Offset])[]>({
-        op: "oldValues",
-        store: this.state.index,
-        valuesBefore,
-        deletionsBefore,
-        after,
-      });
-      if (old.length === 0) return { removed, freed };
-      const went = await this.removeMany(old.map(([topic, offset]) => ({ topic, offset })));
+    while (this.size() > 0) {
+      const answer = await walk.pass((pass) =>
+        reads.read<DueAnswer>({ op: "dueValues", ...pass, ...due })
+      );
+      if (answer === undefined) break;
+      const went = await this.removeMany(answer.values);
       removed += went.removed;
       freed += went.freed;
-      after = old[old.length - 1][0];
     }
+    return { removed, freed };
   }
 
   async removeMany(

@@ -47,10 +47,19 @@ export class ReadPool {
 
   /** @throws StorageFailure */
   read<T>(read: Read): Promise<T> {
+    return this.#submit(read, this.#started === 0);
+  }
+
+  /** A read of what the writer alone knows. @throws StorageFailure */
+  askWriter<T>(read: Read): Promise<T> {
+    return this.#submit(read, true);
+  }
+
+  #submit<T>(read: Read, toWriter: boolean): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#closed !== undefined) return reject(this.#closed);
       const queued = { read, resolve: resolve as (value: unknown) => void, reject };
-      if (this.#started === 0) return this.#ask(this.options.writer, queued, () => {});
+      if (toWriter) return this.#ask(this.options.writer, queued, () => {});
       this.#waiting.push(queued);
       this.#next();
     });

@@ -1,7 +1,8 @@
 import { DatabaseSync } from "node:sqlite";
+import { SEGMENT_RECORDS } from "../../index/segment.ts";
 import { createPrivate, sqliteCode } from "../../lock.ts";
 import { type Message, recordSize } from "../../record.ts";
-import { openForWriting, pragma, sizeOf } from "./connection.ts";
+import { isFull, openForWriting, pragma, sizeOf } from "./connection.ts";
 import type { Opened, OpenWriter, Say } from "../messages.ts";
 import { parseHeaders } from "../message_text.ts";
 import {
@@ -16,6 +17,9 @@ import { countersOf, type StoredChannel, StoredChannels } from "./stored_channel
 import { unclaimedIn } from "../unclaimed.ts";
 
 const SQLITE_NOTADB = 26;
+
+const SEGMENTS_A_TRANSACTION = 64;
+const PROGRESS_EVERY_MS = 2_000;
 
 interface OpenedStore {
   readonly database: DatabaseSync;
@@ -71,10 +75,11 @@ function upgradeAndLoad(
 ): StoredChannels {
   const from = schemaVersion(database);
   const began = performance.now();
-  const channels = new StoredChannels(database);
-  atomically(database, () => {
+  const channels = atomically(database, () => {
     if (from < SCHEMA_VERSION) upgradeSchema(database, from, { filePath, say });
+    const channels = new StoredChannels(database);
     channels.load(database, stores);
+    return channels;
   });
   if (from < SCHEMA_VERSION) {
     say("storage is upgraded; an older saguin cannot open it any more", {
@@ -84,6 +89,30 @@ function upgradeAndLoad(
     });
   }
   return channels;
+}
+
+/**
+ * Makes the segments that an upgraded or migrated file lacks. A kill costs one transaction of this work,
+ * and the next start goes on from there.
+ */
+export function indexRecords(database: DatabaseSync, channels: StoredChannels, say: Say): void {
+  let saidAt = -Infinity;
+  for (const { name, floor, next } of channels.all().filter(({ segmented }) => segmented)) {
+    const seal = (most: number) => channels.segments.seal(name, floor, next, most);
+    for (let left = seal(0); left > 0;) {
+      const fields = { channel: name, records_left: left * SEGMENT_RECORDS };
+      if (performance.now() - saidAt >= PROGRESS_EVERY_MS) {
+        saidAt = performance.now();
+        say("records are being indexed", fields);
+      }
+      try {
+        left = atomically(database, () => seal(SEGMENTS_A_TRANSACTION));
+      } catch (error) {
+        if (!isFull(error)) throw error;
+        return say("storage is too full for an index; the rest is made once there is room", fields);
+      }
+    }
+  }
 }
 
 /**

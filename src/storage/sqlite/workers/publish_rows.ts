@@ -155,11 +155,13 @@ export class PublishRows {
       row.topic,
     ];
     const replace = empty ? this.#storeDeletion : this.#updateValue;
-    if (Number(replace.run(...values).changes) === 0) {
+    const isNew = Number(replace.run(...values).changes) === 0;
+    if (isNew) {
       if (empty) return 0;
       this.#insertValue.run(...values);
       channel.depth++;
     }
+    channel.ranges!.set(row, channel.next, isNew);
     this.channels.touch(channel);
     return channel.next++;
   }

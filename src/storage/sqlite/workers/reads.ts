@@ -1,14 +1,15 @@
 import type { DatabaseSync, SQLOutputValue, StatementSync } from "node:sqlite";
 import { matches } from "../../../topics/filter.ts";
 import type { JobSketch, Position } from "../../contract.ts";
+import { select } from "../../index/selector.ts";
 import type { Offset } from "../../record.ts";
 import type {
   JobsAnswer,
+  MatchingAnswer,
   Read,
   StoredHold,
   StoredPosition,
   TopicsAnswer,
-  ValuesAnswer,
   WindowAnswer,
 } from "../messages.ts";
 import { AmqpReads } from "./amqp_reads.ts";
@@ -20,18 +21,17 @@ import {
   type MessageRow,
   type PackedRecords,
   packRows,
+  PAYLOAD_COLUMN,
   RECORD_FLAGS_SQL,
+  TOPIC_COLUMN,
 } from "../packing.ts";
+import { Segments } from "./segments.ts";
+import { ValueReads } from "./value_reads.ts";
 
 /** Rows of one pass over values, matching or not: what one read may take of a read worker's time. */
 const VALUES_PER_PASS = 4096;
-/** Bytes of matching values one pass answers with. */
-const VALUES_PASS_BYTES = 1024 * 1024;
 /** Rows of one page of positions or holds. */
 const ROWS_PER_PAGE = 1024;
-
-/** Where the payload stands in a row selected for `packRows`. */
-const PAYLOAD_COLUMN = 7;
 
 /**
  * Every read a provider makes on a connection, prepared when it opens. Each is one read
@@ -42,15 +42,15 @@ export class Reads {
   #commit: StatementSync;
   #floor: StatementSync;
   #window: StatementSync;
-  #firstAtOrAfter: StatementSync;
+  #stretch: StatementSync;
+  #segments: Segments;
   #position: StatementSync;
   #lowestPositions: StatementSync;
   #hold: StatementSync;
   #oldest: StatementSync;
   #value: StatementSync;
-  #values: StatementSync;
+  #values: ValueReads;
   #topics: StatementSync;
-  #oldValues: StatementSync;
   #jobs: StatementSync;
   #overdueJobs: StatementSync;
   #worstJobs: StatementSync;
@@ -64,16 +64,16 @@ export class Reads {
   ) {
     this.#begin = database.prepare("BEGIN");
     this.#commit = database.prepare("COMMIT");
-    this.#floor = database.prepare("SELECT floor FROM channels WHERE name = ?");
+    this.#floor = database.prepare("SELECT floor, next FROM channels WHERE name = ?");
     const rows = (sql: string) => arraysOf(database, sql);
     const record = `SELECT offset, ${messageColumns(RECORD_FLAGS_SQL, "client", "only_for")} `;
     this.#window = rows(
       `${record} FROM records WHERE channel = ? AND offset >= ? ORDER BY offset LIMIT ?`,
     );
-    this.#firstAtOrAfter = database.prepare(
-      "SELECT offset FROM records WHERE channel = ? AND offset >= ? AND offset < ? " +
-        "AND timestamp >= ? ORDER BY offset LIMIT 1",
+    this.#stretch = rows(
+      `${record} FROM records WHERE channel = ? AND offset >= ? AND offset < ? ORDER BY offset`,
     );
+    this.#segments = new Segments(database);
     this.#position = database.prepare(
       "SELECT offset, expiry, last_seen FROM positions WHERE channel = ? AND reader = ?",
     );
@@ -93,19 +93,10 @@ export class Reads {
     this.#oldest.setReadBigInts(true);
     const value = `SELECT offset, ${messageColumns(FLAGS_SQL)} `;
     this.#value = rows(`${value} FROM latest_values WHERE channel = ? AND topic = ?`);
-    // What a pass skips is decided before its payload is read.
-    this.#values = rows(
-      "SELECT topic, offset, length(payload) FROM latest_values " +
-        "WHERE channel = ? AND topic > ? AND topic < ? ORDER BY topic LIMIT ?",
-    );
+    this.#values = new ValueReads(database);
     this.#topics = database.prepare(
       "SELECT json_group_array(topic) AS topics FROM (SELECT topic FROM latest_values " +
         "WHERE channel = ? AND topic > ? AND length(payload) > 0 ORDER BY topic LIMIT ?)",
-    );
-    this.#oldValues = rows(
-      "SELECT topic, offset FROM latest_values WHERE channel = ?1 AND topic > ?2 " +
-        "AND timestamp > 0 AND timestamp < CASE WHEN length(payload) = 0 THEN ?4 ELSE ?3 END " +
-        "ORDER BY topic LIMIT ?5",
     );
     const job = `SELECT offset, ${messageColumns(FLAGS_SQL)}, ` +
       "attempts, CAST(first_delivered AS TEXT), CAST(last_delivered AS TEXT) FROM queue_items ";
@@ -141,10 +132,12 @@ export class Reads {
         return readIngested(this.database, read.read);
       case "window":
         return this.#inTransaction(() => this.#readWindow(read));
-      case "firstAtOrAfter": {
-        const { store, from, end, time } = read;
-        return this.#firstAtOrAfter.get(this.channels[store], from, end, time)?.offset;
-      }
+      case "matching":
+        return this.#inTransaction(() => this.#readMatching(read));
+      case "firstAtOrAfter":
+        return this.#inTransaction(() =>
+          this.#segments.firstAtOrAfter(this.channels[read.store], read.time, read.from)
+        );
       case "position": {
         const row = this.#position.get(this.channels[read.store], read.reader);
         return row === undefined ? undefined : positionOf({ ...row, reader: read.reader });
@@ -160,17 +153,11 @@ export class Reads {
       case "value":
         return packOne(this.#value.get(this.channels[read.store], read.topic));
       case "values":
-        return this.#inTransaction(() => this.#readValues(read));
+        return this.#inTransaction(() => this.#values.matching(this.channels[read.store], read));
       case "topics":
         return this.#readTopics(read);
-      case "oldValues":
-        return this.#oldValues.all(
-          this.channels[read.store],
-          read.after,
-          read.valuesBefore,
-          read.deletionsBefore,
-          ROWS_PER_PAGE,
-        );
+      case "dueValues":
+        return this.#inTransaction(() => this.#values.due(this.channels[read.store], read));
       case "jobs":
         return this.#packJobs(
           this.#jobs,
@@ -241,35 +228,24 @@ export class Reads {
     return taken;
   }
 
-  #readValues(read: Extract<Read, { op: "values" }>): ValuesAnswer {
+  #readMatching(read: Extract<Read, { op: "matching" }>): MatchingAnswer {
     const channel = this.channels[read.store];
-    const { start, end } = topicRange(read.filter);
-    const after = read.after > start ? read.after : start;
-    const found: MessageRow[] = [];
-    let bytes = 0;
-    let examined = 0;
-    let last = "";
-    let full = false;
-    const candidates = this.#values.iterate(
-      channel,
-      after,
+    const { floor, next: end } = this.#floor.get(channel) as Record<string, Offset>;
+    if (read.from < floor) return { floor, next: floor };
+    const { rows, next } = select<MessageRow>({
       end,
-      VALUES_PER_PASS,
-    ) as unknown as Iterable<[topic: string, offset: Offset, payloadBytes: number]>;
-    for (const [topic, offset, payloadBytes] of candidates) {
-      const wanted = offset >= read.from && (read.deletions || payloadBytes > 0) &&
-        matches(read.filter, topic);
-      full = wanted &&
-        (found.length === read.max || found.length > 0 && bytes + payloadBytes > VALUES_PASS_BYTES);
-      if (full) break;
-      examined++;
-      last = topic;
-      if (!wanted) continue;
-      bytes += payloadBytes;
-      found.push(this.#value.get(channel, topic) as unknown as MessageRow);
-    }
-    const more = full || examined === VALUES_PER_PASS;
-    return { records: packRows(found), after: more ? last : undefined };
+      segment: (number, end) => this.#segments.get(channel, number, end),
+      walk: (from, end, visit) => {
+        // An iterator costs more to make than one row does to read.
+        const found = end === from + 1
+          ? this.#stretch.all(channel, from, end)
+          : this.#stretch.iterate(channel, from, end);
+        for (const row of found as unknown as Iterable<MessageRow>) {
+          if (!visit(row, row[0], row[TOPIC_COLUMN], row[PAYLOAD_COLUMN].byteLength)) return;
+        }
+      },
+    }, read);
+    return { floor, next, records: packRows(rows) };
   }
 
   /** As many topics as fit a page are one value here: a row each costs five times as much. */
@@ -319,18 +295,4 @@ export function exact(value: unknown): Offset {
   const offset = Number(value);
   if (!Number.isSafeInteger(offset)) throw new Error(`stored offset ${value} is out of range`);
   return offset;
-}
-
-/**
- * The topics a filter can match lie strictly between these two, in byte order: those that begin with
- * its levels before the first wildcard.
- */
-function topicRange(filter: string): { readonly start: string; readonly end: string | Uint8Array } {
-  const wildcard = filter.search(/[+#]/);
-  const prefix = wildcard < 0 ? filter : filter.slice(0, wildcard);
-  // "a/#" matches "a" too, and a topic without wildcard is its own prefix: begin one character early.
-  const stem = wildcard < 0 ? prefix : prefix.replace(/\/$/, "");
-  // In SQLite's order every text comes before every blob.
-  if (stem === "") return { start: "", end: new Uint8Array() };
-  return { start: stem.slice(0, -1), end: stem + "\u{10ffff}" };
 }

@@ -16,5 +16,20 @@ export const SCHEMA_STEPS: readonly Step[] = [{
 ) STRICT, WITHOUT ROWID`,
       ],
     },
+    {
+      what: "index of records",
+      // Its rows are made after the step, in transactions of their own.
+      writes:
+        "SELECT 8 * total(next - floor) FROM channels WHERE kind = 'append' AND name <> '$saguin/broadcast'",
+      statements: [
+        `CREATE TABLE saguin_segments (
+    channel TEXT NOT NULL,
+    segment INTEGER NOT NULL,
+    newest INTEGER NOT NULL,
+    levels BLOB NOT NULL
+) STRICT`,
+        "CREATE INDEX saguin_segments_in_order ON saguin_segments (channel, segment, newest)",
+      ],
+    },
   ],
 }];

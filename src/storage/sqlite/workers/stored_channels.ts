@@ -1,6 +1,9 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import type { StoreKind, StoreSpec } from "../../contract.ts";
+import { BROADCAST_LOG, type StoreKind, type StoreSpec } from "../../contract.ts";
+import { segmentOf } from "../../index/segment.ts";
 import { FIRST_OFFSET, type Offset } from "../../record.ts";
+import { Segments } from "./segments.ts";
+import { SUMMARY_SQL, ValueRanges } from "./value_ranges.ts";
 
 /**
  * The writer's counters of one store: what the running transaction has made of them, and what was
@@ -15,6 +18,8 @@ export class StoredChannel {
   depth = 0;
   committed: { next: Offset; floor: Offset; bytes: number; depth: number };
   changed = false;
+  /** Of a latest store. */
+  ranges: ValueRanges | undefined;
 
   constructor(
     readonly index: number,
@@ -27,6 +32,11 @@ export class StoredChannel {
     this.bytes = row.bytes;
     this.committed = { ...row, depth: 0 };
   }
+
+  /** Whether it has segments. The broadcast log is read by offsets alone. */
+  get segmented(): boolean {
+    return this.kind === "append" && this.name !== BROADCAST_LOG;
+  }
 }
 
 /**
@@ -37,8 +47,12 @@ export class StoredChannels {
   #channels: StoredChannel[] = [];
   #changed: StoredChannel[] = [];
   #update: StatementSync;
+  /** Latest stores that changed since `settleRanges`. */
+  #unsettled = new Set<StoredChannel>();
+  readonly segments: Segments;
 
   constructor(database: DatabaseSync) {
+    this.segments = new Segments(database);
     this.#update = database.prepare(
       "UPDATE channels SET next = ?, floor = ?, bytes = ? WHERE name = ?",
     );
@@ -51,6 +65,7 @@ export class StoredChannels {
   load(database: DatabaseSync, stores: readonly StoreSpec[]): void {
     const select = database.prepare("SELECT kind, next, floor, bytes FROM channels WHERE name = ?");
     const insert = database.prepare("INSERT INTO channels VALUES (?, ?, 1, 1, 0)");
+    const summary = database.prepare(SUMMARY_SQL);
     for (const { channel, kind } of stores) {
       const row = select.get(channel) as
         | { kind: string; next: number; floor: number; bytes: number }
@@ -63,7 +78,9 @@ export class StoredChannels {
         );
       }
       const counters = row ?? { next: FIRST_OFFSET, floor: FIRST_OFFSET, bytes: 0 };
-      this.#channels.push(new StoredChannel(this.#channels.length, channel, kind, counters));
+      const stored = new StoredChannel(this.#channels.length, channel, kind, counters);
+      if (kind === "latest") stored.ranges = new ValueRanges(channel, summary);
+      this.#channels.push(stored);
     }
   }
 
@@ -94,13 +111,31 @@ export class StoredChannels {
       const rowHad = channel.kind === "queue" ? 0 : committed.bytes;
       if (next === committed.next && floor === committed.floor && rowBytes === rowHad) continue;
       this.#update.run(next, floor, rowBytes, channel.name);
+      if (channel.segmented) this.#writeSegments(channel);
     }
+  }
+
+  #writeSegments({ name, next, floor, committed }: StoredChannel): void {
+    if (segmentOf(floor) > segmentOf(committed.floor)) this.segments.dropBelow(name, floor);
+    const completed = segmentOf(next) - segmentOf(committed.next);
+    // One more catches up with what a full file had no room for at the start.
+    if (completed > 0) this.segments.seal(name, floor, next, completed + 1);
+  }
+
+  /** Called between transactions: a summary must not miss a row that a rollback brings back. */
+  settleRanges(): void {
+    if (this.#unsettled.size === 0) return;
+    for (const { ranges, depth } of this.#unsettled) ranges?.settle(depth);
+    this.#unsettled.clear();
   }
 
   /** After a commit: what was changed is now what was committed. Adds the stores to `touched`. */
   keep(touched: Set<StoredChannel>): void {
     for (const channel of this.#changed) {
       const { committed } = channel;
+      if (channel.ranges !== undefined && channel.depth !== committed.depth) {
+        this.#unsettled.add(channel);
+      }
       committed.next = channel.next;
       committed.floor = channel.floor;
       committed.bytes = channel.bytes;

@@ -34,11 +34,12 @@ export function versionAfter(first: number, steps: readonly Step[]): number {
 }
 
 /** Runs `work` in one transaction: a kill leaves all of it or none. */
-export function atomically(database: DatabaseSync, work: () => void): void {
+export function atomically<T>(database: DatabaseSync, work: () => T): T {
   database.prepare("BEGIN IMMEDIATE").run();
   try {
-    work();
+    const result = work();
     database.prepare("COMMIT").run();
+    return result;
   } catch (error) {
     if (database.isTransaction) database.prepare("ROLLBACK").run();
     throw error;

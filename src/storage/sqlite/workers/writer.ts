@@ -19,6 +19,7 @@ import {
   type Outcome,
   type PublishAnswer,
   type PublishGroup,
+  type Read,
   type Say,
   type Sizes,
   type Write,
@@ -29,7 +30,7 @@ import {
 import { IngestRows } from "./ingest_rows.ts";
 import { createIngestTables } from "./ingest_schema.ts";
 import { LogRoom } from "./log_room.ts";
-import { openStore } from "./opening.ts";
+import { indexRecords, openStore } from "./opening.ts";
 import { type Pack, Unpacker } from "../packing.ts";
 import { PublishRows } from "./publish_rows.ts";
 import { Reads } from "./reads.ts";
@@ -86,7 +87,7 @@ export class Writer {
       case "write":
         return this.#write(request);
       case "read":
-        return this.#attempt(() => this.#reads.read(request.read));
+        return this.#attempt(() => this.#read(request.read));
       case "resetLog":
         return this.#attempt(() => this.#resetLog());
       case "open":
@@ -97,6 +98,11 @@ export class Writer {
       default:
         throw new Error(`unknown request ${JSON.stringify(request)}`);
     }
+  }
+
+  #read(read: Read): unknown {
+    if (read.op !== "valueRanges") return this.#reads.read(read);
+    return this.#channels.at(read.store).ranges!.narrow(read.range, read.sought);
   }
 
   #attempt(run: () => unknown): Answer {
@@ -121,6 +127,7 @@ export class Writer {
       createIngestTables(database, request.ingest);
       this.#rows.ingest = new IngestRows(database, request.ingest);
     }
+    indexRecords(database, channels, this.say);
     this.#writes = new Writes(database, channels, this.#rows);
     this.#logRoom = new LogRoom(database, channels);
     this.#reads = new Reads(database, request.stores.map((store) => store.channel));
@@ -137,6 +144,7 @@ export class Writer {
       const offsets = new Float64Array(rows.rows);
       rows.rewind();
       try {
+        this.#channels.settleRanges();
         this.#transactions.begin();
         for (let i = 0; rows.next(); i++) {
           offsets[i] = this.#rows.write(rows, rows.kind & ~FIRST_OF_ENTRY);

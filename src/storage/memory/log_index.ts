@@ -1,0 +1,41 @@
+import type { Nanoseconds } from "../../platform/clock.ts";
+import { Segment, segmentOf } from "../index/segment.ts";
+import type { Offset } from "../record.ts";
+
+/** Calls `visit` with the records from `from` on, until it answers false. */
+export type HeadWalk = (
+  from: Offset,
+  visit: (offset: Offset, time: Nanoseconds, topic: string) => boolean,
+) => void;
+
+/** The segments of a log in memory. Each is made from the records when it is first asked for. */
+export class LogIndex {
+  readonly #known = new Map<number, { readonly segment: Segment; newest: Nanoseconds }>();
+
+  constructor(private readonly walk: HeadWalk) {}
+
+  /** `IndexedLog.segment`, with the newest time in it. */
+  segment(number: number, end: Offset): { segment: Segment; newest: Nanoseconds; read: number } {
+    const known = this.#known.get(number) ?? { segment: new Segment(number), newest: 0n };
+    const { segment } = known;
+    const read = Math.max(0, end - segment.end);
+    if (read > 0) {
+      this.#known.set(number, known);
+      this.walk(segment.end, (offset, time, topic) => {
+        if (offset >= end) return false;
+        segment.add(offset, topic);
+        if (time > known.newest) known.newest = time;
+        return true;
+      });
+      segment.end = end;
+    }
+    return { segment, newest: known.newest, read };
+  }
+
+  /** Forgets the segments from that of `from` on that lie wholly below `end`. */
+  drop(from: Offset, end: Offset): void {
+    for (let number = segmentOf(from); number < segmentOf(end); number++) {
+      this.#known.delete(number);
+    }
+  }
+}

@@ -1,0 +1,102 @@
+import type { DatabaseSync, StatementSync } from "node:sqlite";
+import { matches } from "../../../topics/filter.ts";
+import { after, type TopicRange } from "../../index/topic_ranges.ts";
+import type { DueAnswer, Read, ValuePass, ValuesAnswer } from "../messages.ts";
+import {
+  FLAGS_SQL,
+  messageColumns,
+  type MessageRow,
+  packRows,
+  PAYLOAD_COLUMN,
+  TOPIC_COLUMN,
+} from "../packing.ts";
+import { arraysOf } from "./connection.ts";
+
+/** Bytes of matching values that one pass answers with. */
+const PASS_BYTES = 1024 * 1024;
+
+/** SQLite refuses very long patterns; the topics of such a filter are all looked at here. */
+const LONGEST_PATTERN = 1024;
+
+export const IN_RANGE = "FROM latest_values WHERE channel = ? AND topic >= ? AND topic < ?";
+
+/** When the Message Expiry Interval of a row runs out; NULL for one without. */
+export const EXPIRY_SQL =
+  "timestamp + 1000000000 * CASE WHEN json_valid(props) THEN props ->> 'messageExpiry' END";
+
+/** In SQLite's order every text comes before every blob. */
+const PAST_EVERY_TOPIC = new Uint8Array(1);
+
+export function boundOf(end: string | undefined): string | Uint8Array {
+  return end ?? PAST_EVERY_TOPIC;
+}
+
+/** Passes over ranges of the values of a latest store. The transaction is the caller's. */
+export class ValueReads {
+  readonly #nth: StatementSync;
+  readonly #matching: StatementSync;
+  readonly #due: StatementSync;
+
+  constructor(database: DatabaseSync) {
+    this.#nth = database.prepare(`SELECT topic ${IN_RANGE} ORDER BY topic LIMIT 1 OFFSET ?`);
+    // The pattern is an expression, or SQLite would prepare the statement anew for each one.
+    this.#matching = arraysOf(
+      database,
+      `SELECT offset, ${messageColumns(FLAGS_SQL)} ${IN_RANGE} AND topic GLOB (? || '') ` +
+        "AND offset >= ? AND length(payload) >= ? ORDER BY topic",
+    );
+    this.#due = database.prepare(
+      `SELECT topic, offset ${IN_RANGE} AND timestamp > 0 AND ` +
+        `(timestamp < CASE WHEN length(payload) > 0 THEN ? ELSE ? END OR ${EXPIRY_SQL} <= ?)`,
+    );
+  }
+
+  matching(channel: string, read: Extract<Read, { op: "values" }>): ValuesAnswer {
+    const { filter, from, deletions, max } = read;
+    const pattern = patternOf(filter);
+    const found: MessageRow[] = [];
+    let bytes = 0;
+    const left = this.#pass(channel, read, (start, end) => {
+      const rows = this.#matching.iterate(channel, start, end, pattern, from, deletions ? 0 : 1);
+      for (const row of rows as unknown as Iterable<MessageRow>) {
+        const topic = row[TOPIC_COLUMN];
+        if (!matches(filter, topic)) continue;
+        bytes += row[PAYLOAD_COLUMN].byteLength;
+        if (found.length > 0 && bytes > PASS_BYTES) return topic;
+        if (found.push(row) >= max) return after(topic);
+      }
+    });
+    return { records: packRows(found), left };
+  }
+
+  due(channel: string, read: Extract<Read, { op: "dueValues" }>): DueAnswer {
+    const { valuesBefore, deletionsBefore, expiredAt } = read;
+    const values: DueAnswer["values"] = [];
+    const left = this.#pass(channel, read, (start, end) => {
+      const rows = this.#due.all(channel, start, end, valuesBefore, deletionsBefore, expiredAt);
+      values.push(...rows as unknown as DueAnswer["values"]);
+      return undefined;
+    });
+    return { values, left };
+  }
+
+  /** @param look answers where to go on when it has had enough @return the ranges that are left */
+  #pass(
+    channel: string,
+    { ranges, rows }: ValuePass,
+    look: (start: string, end: string | Uint8Array) => string | undefined,
+  ): TopicRange[] {
+    for (const [at, [start, end]] of ranges.entries()) {
+      const cut = this.#nth.get(channel, start, boundOf(end), rows)?.topic as string | undefined;
+      const stop = look(start, boundOf(cut ?? end)) ?? cut;
+      if (stop !== undefined) return [[stop, end], ...ranges.slice(at + 1)];
+    }
+    return [];
+  }
+}
+
+/** A GLOB pattern for at least the topics of `filter`, so that SQLite steps over most others in its index. */
+function patternOf(filter: string): string {
+  if (filter.length > LONGEST_PATTERN) return "*";
+  return filter.replace(/[*?[]/g, "[$&]").replace(/\+|\/?#/g, "*");
+}
