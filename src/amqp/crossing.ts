@@ -1,6 +1,6 @@
 import type { AccessControl, ClientAccess } from "../auth/acl/access.ts";
 import type { Copies, Copying, Origin } from "../broker/publishing/copies.ts";
-import { LiveOrder } from "../broker/publishing/live_order.ts";
+import { InOrder } from "../platform/in_order.ts";
 import type { Publisher, PublishRequest } from "../broker/publishing/publish.ts";
 import { type Message, NO_PROPERTIES, utf8Length } from "../storage/record.ts";
 import { levels } from "../topics/filter.ts";
@@ -38,7 +38,7 @@ export interface CrossingSurroundings {
 export class Crossing implements Copying, Elsewhere {
   readonly #topics: Exchange<AmqpQueue>;
   /** By topic: what was published first to one is delivered first. */
-  readonly #order = new LiveOrder();
+  readonly #order = new InOrder<string>();
   #logins = new Map<string, ClientAccess>();
 
   /** @param crosses false: only jobs are taken over (`broker.amqp.crossing`) */

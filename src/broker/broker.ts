@@ -117,7 +117,12 @@ export class Broker {
       broadcast,
       this.#broadcastLog,
       shares,
-      { store: retained, broadcastLog: this.#broadcastLog, logProvider: this.#sessionProvider },
+      {
+        store: retained,
+        order: broadcast.order,
+        broadcastLog: this.#broadcastLog,
+        logProvider: this.#sessionProvider,
+      },
       sessionStore,
     );
     this.#parts = {

@@ -5,6 +5,7 @@ import type { Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
 import type { Counters } from "./counters.ts";
 import type { AckDrain } from "./drain.ts";
+import type { Bursts } from "./bursts.ts";
 
 /** What every part of the broker core is given. */
 export interface Context {
@@ -17,4 +18,5 @@ export interface Context {
   /** `broker.session.ack_commit_interval`: how long acknowledgements may wait to be written. */
   readonly ackCommitIntervalMs: number;
   readonly drain: AckDrain;
+  readonly bursts: Bursts;
 }

@@ -20,6 +20,7 @@ import { FAILED, Signals } from "./signals.ts";
 import { Identities } from "./identities.ts";
 import { makeProviders, stopProgress } from "./providers.ts";
 import { reload, reloadDoor, reloadLogLevel } from "./reload.ts";
+import { Bursts } from "../broker/bursts.ts";
 
 /** How long connections have to take their last packet when the broker stops. */
 const GOODBYE_MS = 2_000;
@@ -60,6 +61,7 @@ export async function startBroker(
     limits: configuration.limits,
     counters: new Counters(),
     ackCommitIntervalMs: configuration.session.ackCommitIntervalMs,
+    bursts: new Bursts(configuration.limits, timers),
     drain: new AckDrain(configuration.session.ackCommitIntervalMs, timers, log),
   };
   const doors = configuration.mqtt.doors.map((door) => new Door(door));

@@ -265,6 +265,10 @@ export interface Limits {
   /** Connections a second for one MQTT door; undefined: no bound. */
   readonly maxConnectRate: number | undefined;
   readonly sessionQueueBytes: number;
+  /** 0: nothing waits above `sessionQueueBytes`. */
+  readonly burstBytes: number;
+  /** Bytes a second. */
+  readonly slowestReader: number | undefined;
 }
 
 // ---------------------------------------------------------------------------------------- channels

@@ -270,6 +270,8 @@ function resolveLimits(limits: Block): Limits {
     maxConnectSize: number(limits, "max_connect_size"),
     maxConnectRate: limits.number("max_connect_rate"),
     sessionQueueBytes: number(limits, "session_queue_bytes"),
+    burstBytes: number(limits, "burst_bytes"),
+    slowestReader: limits.number("slowest_reader"),
   };
 }
 

@@ -114,6 +114,7 @@ export class MqttConnection implements Requester, PacketTaker {
       limits.writeTimeoutMs,
       () => this.#session?.outbox.drained(),
       (timedOut) => this.#writeFailed(timedOut),
+      { bytesPerSecond: limits.slowestReader, answers: () => this.#session?.outbox.answers ?? 0 },
     );
     this.#answers = new Answers((kind, packetId, refusal) => {
       this.pacing.answered();

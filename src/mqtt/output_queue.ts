@@ -2,15 +2,27 @@ import type { Clock } from "../platform/clock.ts";
 import type { Timer, Timers } from "../platform/timers.ts";
 import { PacketWriter } from "./codec/encode.ts";
 import type { ByteLink } from "../doors/byte_link.ts";
+import { readingMs } from "../broker/bursts.ts";
 
 /** Looks that a write which stands still is given within `limits.write_timeout`. */
 const LOOKS = 8;
 
+/** Bytes of one write, so that progress within a large message is seen. */
+const WRITE_BYTES = 32 * 1024;
+
+/** How a peer that reads slowly is told from one that does not read. */
+export interface SlowReading {
+  /** `limits.slowest_reader`. */
+  readonly bytesPerSecond: number | undefined;
+  /** How many deliveries the peer has answered. */
+  answers(): number;
+}
+
 /**
  * What leaves on one connection: packets collect in the writer during a turn and leave in one write at
- * its end. A write that the peer does not take within `limits.write_timeout` ends the connection,
- * since a packet half written cannot be taken back. Time in which the broker itself stood
- * still is not the peer's: nothing could have been written then.
+ * its end. A peer that neither takes bytes nor answers a delivery for `limits.write_timeout` is cut, once
+ * the slowest reader would have emptied the system's buffers, where reading cannot be seen. Time in
+ * which the broker itself stood still is not the peer's: nothing could have been written then.
  */
 export class OutputQueue {
   readonly packets = new PacketWriter();
@@ -20,6 +32,8 @@ export class OutputQueue {
   /** How long the write at hand has stood still, as far as it was looked at. */
   #stoodMs = 0;
   #lookedAt = 0;
+  #written = 0;
+  #answers = 0;
   #timer: Timer | undefined;
   #stopped = false;
   #idle: (() => void)[] = [];
@@ -37,6 +51,7 @@ export class OutputQueue {
     private readonly timeoutMs: number | undefined,
     private readonly onDrained: () => void,
     private readonly onFailed: (timedOut: boolean) => void,
+    private readonly slow?: SlowReading,
   ) {}
 
   /** Bytes not yet taken by the socket. */
@@ -62,12 +77,17 @@ export class OutputQueue {
         const piece = this.packets.take();
         if (piece === undefined) break;
         this.#pending = piece.length;
-        this.#stoodMs = 0;
-        this.#lookedAt = this.clock.monotonic();
-        this.#watch();
-        await this.link.write(piece);
-        this.tally.bytesSent += piece.length;
-        this.#pending = 0;
+        for (let at = 0; at < piece.length; at += WRITE_BYTES) {
+          const part = piece.length > WRITE_BYTES ? piece.subarray(at, at + WRITE_BYTES) : piece;
+          this.#stoodMs = 0;
+          this.#lookedAt = this.clock.monotonic();
+          this.#answers = this.slow?.answers() ?? 0;
+          this.#watch();
+          await this.link.write(part);
+          this.tally.bytesSent += part.length;
+          this.#written += part.length;
+          this.#pending -= part.length;
+        }
         this.packets.release();
         this.#settleTaken();
         if (this.packets.length === 0) this.onDrained();
@@ -97,12 +117,21 @@ export class OutputQueue {
       const now = this.clock.monotonic();
       this.#stoodMs += Math.min(now - this.#lookedAt, 2 * stepMs);
       this.#lookedAt = now;
-      if (this.#stoodMs >= timeoutMs) {
+      const answers = this.slow?.answers() ?? 0;
+      if (answers !== this.#answers) this.#stoodMs = 0;
+      this.#answers = answers;
+      const leftMs = timeoutMs + this.#unseenMs - this.#stoodMs;
+      if (leftMs <= 0) {
         this.stop();
         this.onFailed(true);
-      } else this.#timer = this.timers.after(Math.min(stepMs, timeoutMs - this.#stoodMs), look);
+      } else this.#timer = this.timers.after(Math.min(stepMs, leftMs), look);
     };
     this.#timer = this.timers.after(stepMs, look);
+  }
+
+  /** A connection that ends is not waited for that long: somebody waits for its last packet. */
+  get #unseenMs(): number {
+    return this.#idle.length > 0 ? 0 : readingMs(this.#written, this.slow?.bytesPerSecond);
   }
 
   /** Resolves once everything was written, or the connection failed. */

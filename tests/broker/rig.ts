@@ -13,6 +13,7 @@ import { Session } from "../../src/broker/session/session.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
 import type { StoreSpec } from "../../src/storage/contract.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "../../src/storage/record.ts";
+import { Bursts } from "../../src/broker/bursts.ts";
 
 export const START = Date.UTC(2026, 0, 2, 3, 4, 5, 678);
 
@@ -162,6 +163,8 @@ const LIMITS: Limits = {
   maxConnectSize: 64 * 1024,
   maxConnectRate: undefined,
   sessionQueueBytes: 1024 * 1024,
+  burstBytes: 0,
+  slowestReader: undefined,
 };
 
 export class Rig {
@@ -184,6 +187,7 @@ export class Rig {
       limits: LIMITS,
       counters: this.counters,
       ackCommitIntervalMs: 200,
+      bursts: new Bursts(LIMITS, this.time),
       drain: new AckDrain(200, this.time, this.log),
     };
     this.provider = new MemoryProvider({

@@ -85,6 +85,8 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
       maxConnectSize: 102_400,
       maxConnectRate: 500,
       sessionQueueBytes: 1_048_576,
+      burstBytes: 67_108_864,
+      slowestReader: 4_096,
     },
     channels: [],
   });
@@ -129,6 +131,8 @@ Deno.test("02b 3.5 every limit reaches the configuration under its own name", ()
     maxConnectSize: 90,
     maxConnectRate: undefined,
     sessionQueueBytes: 3_145_728,
+    burstBytes: 67_108_864,
+    slowestReader: undefined,
   });
 });
 

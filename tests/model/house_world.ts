@@ -25,6 +25,7 @@ import { Pipe } from "./pipe.ts";
 import type { StorageKind } from "./schedule.ts";
 import { TurnWorker } from "./turn_worker.ts";
 import { type ClientWire, CONFIGURATION, type WireEvents, type World } from "./world.ts";
+import { Bursts } from "../../src/broker/bursts.ts";
 
 const REVISION = "0".repeat(40);
 /** A schedule that never comes to rest is a fault of its own. */
@@ -159,6 +160,7 @@ export class HouseWorld implements World {
       limits,
       counters: new Counters(),
       ackCommitIntervalMs: session.ackCommitIntervalMs,
+      bursts: new Bursts(limits, time),
       drain: new AckDrain(session.ackCommitIntervalMs, time, this.log),
     };
     const providers = new Map([["store", provider]]);

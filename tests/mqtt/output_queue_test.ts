@@ -1,19 +1,22 @@
 import assert from "node:assert/strict";
 import type { ByteLink } from "../../src/doors/byte_link.ts";
-import { OutputQueue } from "../../src/mqtt/output_queue.ts";
+import { OutputQueue, type SlowReading } from "../../src/mqtt/output_queue.ts";
 import { ManualTime, quiet } from "../broker/rig.ts";
 
 const TIMEOUT_MS = 5_000;
 
 /** A peer that takes nothing until it is told to. */
 class Standing implements ByteLink {
+  /** Bytes of the write at hand. */
+  offered = 0;
   #taken: (() => void) | undefined;
 
   read(): Promise<number | null> {
     return Promise.resolve(null);
   }
 
-  write(_bytes: Uint8Array): Promise<void> {
+  write(bytes: Uint8Array): Promise<void> {
+    this.offered = bytes.length;
     return new Promise((resolve) => this.#taken = resolve);
   }
 
@@ -24,7 +27,7 @@ class Standing implements ByteLink {
   }
 }
 
-function writing() {
+function writing(slow?: SlowReading) {
   const time = new ManualTime();
   const link = new Standing();
   const failed: boolean[] = [];
@@ -36,13 +39,14 @@ function writing() {
     TIMEOUT_MS,
     () => {},
     (timedOut) => failed.push(timedOut),
+    slow,
   );
-  const write = async () => {
-    output.packets.pingresp();
+  const write = async (bytes = 2) => {
+    for (let i = 0; i < bytes; i += 2) output.packets.pingresp();
     output.schedule();
     await quiet();
   };
-  return { time, link, failed, write };
+  return { time, link, failed, write, output };
 }
 
 Deno.test("D8.3 a write that the peer does not take ends the connection at limits.write_timeout", async () => {
@@ -76,3 +80,41 @@ Deno.test("D8.3 a broker that stood still for a minute holds it against no peer"
   await time.pass(TIMEOUT_MS - 1);
   assert.deepEqual(failed, []);
 });
+
+Deno.test("D8.3 a peer that takes much output at 10 kB a second is not cut", async () => {
+  const { time, link, failed, write, output } = writing();
+  await write(200_000);
+  while (output.buffered > 0 && failed.length === 0) {
+    await time.pass(link.offered / 10);
+    link.take();
+    await quiet();
+  }
+  assert.deepEqual(failed, []);
+});
+
+Deno.test("D8.3 a peer that answers deliveries reads, though its socket takes nothing", async () => {
+  let answers = 0;
+  const { time, failed, write } = writing({ bytesPerSecond: undefined, answers: () => answers });
+  await write();
+  for (; answers < 5; answers++) await time.pass(TIMEOUT_MS - 1_000);
+  assert.deepEqual(failed, []);
+  await time.pass(TIMEOUT_MS + 1_000);
+  assert.deepEqual(failed, [true]);
+});
+
+for (const [closing, allowedMs] of [[false, TIMEOUT_MS + 30_000], [true, TIMEOUT_MS]] as const) {
+  Deno.test(`D8.3 the slowest reader has time for what the system took, unless the connection ends (ends: ${closing})`, async () => {
+    const { time, link, failed, write, output } = writing({
+      bytesPerSecond: 1_000,
+      answers: () => 0,
+    });
+    await write(30_000);
+    link.take();
+    await write();
+    if (closing) void output.flushed();
+    await time.pass(allowedMs - 1);
+    assert.deepEqual(failed, []);
+    await time.pass(1);
+    assert.deepEqual(failed, [true]);
+  });
+}

@@ -32,6 +32,7 @@ import { Faults } from "./faults.ts";
 import type { ConnectOptions } from "./mqtt_bytes.ts";
 import { until } from "./wait.ts";
 import { WireClient } from "./wire.ts";
+import { Bursts } from "../../src/broker/bursts.ts";
 
 const RUN = new URL("../../run/tests/", import.meta.url).pathname;
 const WORKER = new URL("../storage/sqlite/support/worker_entry.ts", import.meta.url);
@@ -108,6 +109,7 @@ export class House implements AsyncDisposable {
       limits: this.configuration.limits,
       counters: this.counters,
       ackCommitIntervalMs: this.configuration.session.ackCommitIntervalMs,
+      bursts: new Bursts(this.configuration.limits, this.time),
       drain: new AckDrain(this.configuration.session.ackCommitIntervalMs, this.time, this.log),
     };
     const { configuration, providers } = this;

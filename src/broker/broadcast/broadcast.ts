@@ -4,6 +4,7 @@ import type { Debt } from "./log.ts";
 import type { Grant, Session } from "../session/session.ts";
 import { logReaders } from "./log_reader.ts";
 import { liveQueues } from "./live_queue.ts";
+import { PublishOrder } from "./publish_order.ts";
 
 /** Topics whose subscribers are remembered between two changes of any subscription... */
 const CACHED_TOPICS = 8_192;
@@ -52,6 +53,7 @@ function divide(
  * sessions are owed it through the log, everybody else gets it from memory.
  */
 export class Broadcast {
+  readonly order = new PublishOrder();
   readonly #tree = new SubscriptionTree<Session, Session>();
   readonly #subscribers = new Map<string, readonly Session[]>();
   /** Of messages that are owed at all, to topics in `#subscribers`. */

@@ -1,4 +1,4 @@
-import { type Message, NO_HEADERS, recordSize } from "../../storage/record.ts";
+import { type Message, NO_HEADERS, type Offset, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
 import type { Grant, Session } from "../session/session.ts";
@@ -6,6 +6,9 @@ import { shedAtOnce, shedForRoom } from "../session/shed.ts";
 import { ENTRY_BYTES, type WindowEntry } from "../session/window.ts";
 import { SessionSlot } from "../session/slot.ts";
 import { QUANTUM, type Source } from "../session/outbox.ts";
+import { Fifo } from "../../platform/fifo.ts";
+import { type Borrower, Loan } from "../bursts.ts";
+import { logReaders } from "./log_reader.ts";
 
 /** A broadcast that waits in memory for room. */
 interface Waiting {
@@ -15,6 +18,15 @@ interface Waiting {
   /** The session's filters when `grant` was asked. */
   readonly filterVersion: number;
   readonly bytes: number;
+  /** What the session is owed of the log below this offset came before it. */
+  readonly logEnd: Offset;
+}
+
+/** A place among the broadcasts of one session, which reach it from memory and through the log. */
+export interface Mark {
+  /** Deliveries that had to wait in memory before it, since the session began. */
+  readonly queued: number;
+  readonly logEnd: Offset;
 }
 
 /** Every session of the registry has one. */
@@ -22,12 +34,18 @@ export const liveQueues = new SessionSlot<LiveQueue>();
 
 /**
  * Broadcast deliveries that live in memory only: QoS 0 to anybody, and everything to a session
- * that ends with its connection. Bounded by `limits.session_queue_bytes`.
+ * that ends with its connection. Bounded by `limits.session_queue_bytes`, and by `Bursts` while the client
+ * reads. Nothing of the log overtakes them, and a retained publish overtakes nothing of the log: the last
+ * value of a topic arrives last, whatever its QoS.
  */
-export class LiveQueue implements Source {
-  #waiting: Waiting[] = [];
-  #head = 0;
+export class LiveQueue implements Source, Borrower {
+  readonly #waiting = new Fifo<Waiting>();
+  /** Deliveries that have left `#waiting`. */
+  #taken = 0;
   #bytes = 0;
+  /** Retained values are sent here: what came later waits. */
+  #held: Mark | undefined;
+  #loan: Loan | undefined;
 
   constructor(private readonly session: Session, private readonly context: Context) {
     session.outbox.addSource(this);
@@ -35,7 +53,51 @@ export class LiveQueue implements Source {
 
   /** Deliveries waiting for room. */
   get length(): number {
-    return this.#waiting.length - this.#head;
+    return this.#waiting.length;
+  }
+
+  get excess(): number {
+    return this.session.outbox.excess;
+  }
+
+  /** The place behind everything that has come so far. */
+  get mark(): Mark {
+    return { queued: this.#taken + this.length, logEnd: this.#logEnd };
+  }
+
+  get #logEnd(): Offset {
+    return logReaders.of(this.session)?.end ?? 0;
+  }
+
+  /** Everything before `mark` has left. */
+  hasSent({ queued, logEnd }: Mark): boolean {
+    return this.#taken >= queued && this.#logHasSent(logEnd);
+  }
+
+  #logHasSent(end: Offset): boolean {
+    return logReaders.of(this.session)?.hasSent(end) ?? true;
+  }
+
+  /** Nothing behind `mark` leaves, from memory or from the log; undefined lets everything go on. */
+  holdAt(mark: Mark | undefined): void {
+    if (mark === this.#held) return;
+    this.#held = mark;
+    this.#moved();
+  }
+
+  /** The front of the queue is another: the log and retained values may have waited for that. */
+  #moved(): void {
+    const end = Math.min(this.#held?.logEnd ?? Infinity, this.#waiting.peek()?.logEnd ?? Infinity);
+    logReaders.of(this.session)?.holdFrom(end);
+    this.session.outbox.roomMade();
+  }
+
+  /** Whether what stands at the front may leave now. */
+  #mayLeave(message: Message, qos: 0 | 1 | 2, bytes: number, logEnd: Offset): boolean {
+    const { outbox } = this.session;
+    if (this.#held !== undefined && this.#taken >= this.#held.queued) return false;
+    if (message.retain && !this.#logHasSent(logEnd)) return false;
+    return outbox.canSend() && (qos === 0 || outbox.fits(bytes));
   }
 
   /** Delivers now, or keeps for later, or drops and counts. */
@@ -43,25 +105,27 @@ export class LiveQueue implements Source {
     const { session, context } = this;
     if (session.link === undefined || !session.mayRead(message.topic, undefined)) return;
     const bytes = recordSize(message);
-    if (
-      this.length === 0 && session.outbox.canSend() && (qos === 0 || session.outbox.fits(bytes))
-    ) {
-      this.#send(message, grant, qos, bytes);
-      return;
+    if (this.length === 0 && this.#mayLeave(message, qos, bytes, Infinity)) {
+      return this.#send(message, grant, qos, bytes);
     }
+    const loan = this.#loan ??= new Loan(context.bursts, this, session.outbox, ENTRY_BYTES);
     const charged = bytes + ENTRY_BYTES;
     const outbound = session.link.buffered + this.#bytes + charged;
-    if (qos === 0 && outbound > session.outbox.queueBytes / 2) {
+    if (qos === 0 && outbound > session.outbox.queueBytes / 2 && !loan.granted) {
       return shedAtOnce(session, message.topic, context);
     }
-    this.#waiting.push({ message, grant, qos, filterVersion: session.filterVersion, bytes });
+    const { filterVersion } = session;
+    this.#waiting.push({ message, grant, qos, filterVersion, bytes, logEnd: this.#logEnd });
     this.#charge(charged);
-    while (session.outbox.overfull && this.length > 1) {
-      const { qos, message } = this.#take();
-      if (qos === 0) shedAtOnce(session, message.topic, context);
-      else shedForRoom(session, context);
-    }
+    if (this.length === 1) this.#moved();
+    if (this.excess > 0) loan.added(message, bytes);
     session.outbox.wait(this);
+  }
+
+  dropOldest(): void {
+    const { qos, message } = this.#take();
+    if (qos === 0) shedAtOnce(this.session, message.topic, this.context);
+    else shedForRoom(this.session, this.context);
   }
 
   #charge(bytes: number): void {
@@ -70,12 +134,11 @@ export class LiveQueue implements Source {
   }
 
   #take(): Waiting {
-    const waiting = this.#waiting[this.#head++];
+    const waiting = this.#waiting.shift()!;
+    this.#taken++;
     this.#charge(-(waiting.bytes + ENTRY_BYTES));
-    if (this.#head > 1_024 || this.#head === this.#waiting.length) {
-      this.#waiting = this.#waiting.slice(this.#head);
-      this.#head = 0;
-    }
+    this.#loan!.taken();
+    this.#moved();
     return waiting;
   }
 
@@ -95,7 +158,7 @@ export class LiveQueue implements Source {
       labels: NO_HEADERS,
       expiry: hasExpiry ? remainingExpiry(message, now) : undefined,
     };
-    // D7.2: a broadcast larger than this subscriber takes is dropped for it alone.
+    // A broadcast larger than this subscriber takes is dropped for it alone.
     const sent = qos === 0
       ? session.outbox.sendUnacknowledged(delivery)
       : session.outbox.send(this, 0, 0, delivery, bytes) !== undefined;
@@ -105,11 +168,9 @@ export class LiveQueue implements Source {
 
   pump(): void {
     for (let sent = 0; sent < QUANTUM && this.length > 0; sent++) {
-      const next = this.#waiting[this.#head];
-      if (!this.session.outbox.canSend()) break;
-      if (next.qos !== 0 && !this.session.outbox.fits(next.bytes)) break;
-      this.#take();
-      this.#sendWaiting(next);
+      const { message, qos, bytes, logEnd } = this.#waiting.peek()!;
+      if (!this.#mayLeave(message, qos, bytes, logEnd)) return this.session.outbox.park(this);
+      this.#sendWaiting(this.#take());
     }
     if (this.length > 0) this.session.outbox.wait(this);
   }
@@ -124,9 +185,8 @@ export class LiveQueue implements Source {
 
   /** The connection went: what waited was for it. */
   clear(): void {
-    this.#charge(-this.#bytes);
-    this.#waiting = [];
-    this.#head = 0;
+    while (this.length > 0) this.#take();
+    this.#loan = undefined;
   }
 
   acknowledged(_entry: WindowEntry): void {}

@@ -7,12 +7,13 @@ import type { Delivery } from "../session/link.ts";
 import type { BroadcastLog, Debt } from "./log.ts";
 import { LogPages } from "./log_pages.ts";
 import { LogWindow } from "./log_window.ts";
-import { charged, type Owed, OwedList } from "./owed.ts";
+import { charged, type Owed, OWED_BYTES, OwedList } from "./owed.ts";
 import type { Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { SessionSlot } from "../session/slot.ts";
 import { QUANTUM, type Source } from "../session/outbox.ts";
+import { type Borrower, Loan } from "../bursts.ts";
 
 /** Only a session that may outlive its connection has a reader, from before its first filter. */
 export const logReaders = new SessionSlot<LogReader>();
@@ -24,9 +25,14 @@ type Outcome = "handed" | "blocked" | "later";
  * What a durable session is owed of the broadcast log beyond its window, in order. Lives with
  * the session, connected or away. What shared groups hand to the session goes through its `window` too.
  */
-export class LogReader implements Source, Debt {
+export class LogReader implements Source, Debt, Borrower {
   readonly window: LogWindow;
   readonly #owed = new OwedList();
+  /** Copies of retained values, which go first; undefined when there are none. */
+  #copies: OwedList | undefined;
+  #end: Offset = 0;
+  #heldFrom: Offset = Infinity;
+  #loan: Loan | undefined;
   readonly #pages: LogPages;
   /** Other sources that send through `window` and wait for it. */
   readonly #others = new Set<Source>();
@@ -44,7 +50,7 @@ export class LogReader implements Source, Debt {
       session,
       broadcastLog,
       cursor,
-      () => this.#owed.firstOffset,
+      () => Math.min(this.#owed.firstOffset ?? Infinity, this.#copies?.firstOffset ?? Infinity),
       () => this.#roomMade(),
     );
     session.outbox.addSource(this);
@@ -54,34 +60,79 @@ export class LogReader implements Source, Debt {
     return this.broadcastLog.context;
   }
 
-  /** Messages owed and not on the wire. */
+  /** Messages owed and not on the wire, retained values aside. */
   get length(): number {
     return this.#owed.length;
   }
 
+  get excess(): number {
+    return this.session.outbox.excess;
+  }
+
+  /** The offset after the newest message that it was owed. */
+  get end(): Offset {
+    return this.#end;
+  }
+
+  /** Everything below `end` has left on this connection. */
+  hasSent(end: Offset): boolean {
+    return (this.#owed.firstOffset ?? end) >= end && this.hasSentCopies &&
+      this.session.outbox.resent();
+  }
+
+  get hasSentCopies(): boolean {
+    return this.#copies === undefined && !this.window.storing;
+  }
+
+  /** Messages from `offset` on wait for something that reaches the session by another way. */
+  holdFrom(offset: Offset): void {
+    this.#heldFrom = offset;
+  }
+
   /**
-   * One more message is owed. Past the session's bound the oldest ones go. Nothing is owed to a
-   * session that ended while the message was being stored.
+   * One more message is owed. Past the session's bound the oldest ones go, unless the client reads.
+   * Nothing is owed to a session that ended while the message was being stored.
    */
   owe(owed: Owed): void {
     if (this.#closed) return this.broadcastLog.settle(owed.offset);
     const { session } = this;
-    this.#owed.push(owed);
-    session.outbox.charge(charged(owed));
-    while (session.outbox.overfull && this.length > 1) {
-      shedForRoom(session, this.#context);
-      this.#let(this.#take(), undefined);
+    this.restore(owed);
+    if (this.excess > 0) {
+      this.#loan ??= new Loan(this.#context.bursts, this, session.outbox, OWED_BYTES);
+      this.#loan.added(owed.offset, owed.bytes);
     }
     if (session.link !== undefined) session.outbox.wait(this);
+  }
+
+  /** A retained value is older than the messages that wait, though its copy was written after them. */
+  oweCopy(owed: Owed): void {
+    if (this.#closed) return this.broadcastLog.settle(owed.offset);
+    (this.#copies ??= new OwedList()).push(owed);
+    this.session.outbox.charge(charged(owed));
+    this.session.outbox.wake(this);
+  }
+
+  dropOldest(): void {
+    shedForRoom(this.session, this.#context);
+    this.#let(this.#take(this.#owed), undefined);
   }
 
   lost(): void {
     this.#context.counters.sessionDeliveriesDropped.add("storage_full");
   }
 
-  #take(): Owed {
-    const owed = this.#owed.shift();
+  /** The list whose first message is due. */
+  get #due(): OwedList {
+    return this.#copies ?? this.#owed;
+  }
+
+  #take(list = this.#due): Owed {
+    const owed = list.shift();
+    if (this.#copies?.length === 0) this.#copies = undefined;
     this.session.outbox.charge(-charged(owed));
+    this.#loan?.taken();
+    // Whoever holds later messages back waits for the earlier ones.
+    if (this.#heldFrom < Infinity) this.session.outbox.roomMade();
     return owed;
   }
 
@@ -97,15 +148,18 @@ export class LogReader implements Source, Debt {
   pump(): void {
     const { session } = this;
     for (let sent = 0; sent < QUANTUM; sent++) {
-      const owed = this.#owed.first;
+      const owed = this.#due.first;
       if (this.#closed) return;
       if (owed === undefined) return this.#wakeOthers();
+      if (this.#copies === undefined && owed.offset >= this.#heldFrom) {
+        return session.outbox.park(this);
+      }
       if (!session.outbox.canSend()) break;
       const outcome = this.#step(owed);
       if (outcome === "later") return;
       if (outcome === "blocked") break;
     }
-    if (this.length > 0) session.outbox.wait(this);
+    if (this.#due.length > 0) session.outbox.wait(this);
     else this.#wakeOthers();
   }
 
@@ -118,7 +172,7 @@ export class LogReader implements Source, Debt {
     const message = this.#pages.at(owed.offset);
     if (message === undefined) return "later";
     if (message === "gone") {
-      // D8.15: the log gave it away for room.
+      // The log gave it away for room.
       this.#let(this.#take(), "storage_full");
       return "handed";
     }
@@ -150,7 +204,7 @@ export class LogReader implements Source, Debt {
     if (this.window.hand({ offset, bytes, delivery, dup, group: undefined, returned: false })) {
       this.#context.counters.delivered++;
     } else {
-      // D7.2: dropped for this subscriber only.
+      // It is dropped for this subscriber only.
       this.#let(owed, "too_large");
     }
     return "handed";
@@ -180,7 +234,8 @@ export class LogReader implements Source, Debt {
 
   #roomMade(): void {
     if (this.#closed) return;
-    if (this.length > 0) this.session.outbox.wait(this);
+    if (this.#due.length > 0) this.session.outbox.wait(this);
+    this.session.outbox.roomMade();
     this.#wakeOthers();
   }
 
@@ -210,6 +265,7 @@ export class LogReader implements Source, Debt {
 
   /** At the start: owed beyond the window. In order; the bound is not asked again until one is added. */
   restore(owed: Owed): void {
+    if (owed.offset >= this.#end) this.#end = owed.offset + 1;
     this.#owed.push(owed);
     this.session.outbox.charge(charged(owed));
   }
@@ -218,7 +274,7 @@ export class LogReader implements Source, Debt {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    while (this.length > 0) this.broadcastLog.settle(this.#take().offset);
+    while (this.#due.length > 0) this.broadcastLog.settle(this.#take().offset);
     this.#pages.close();
     this.window.close();
     this.session.outbox.removeSource(this);

@@ -8,6 +8,7 @@ import { OWED_BYTES } from "./owed.ts";
 import { Reason } from "../reason.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
+import { Serial } from "../../platform/serial.ts";
 
 /** Charged for a log message on the wire beside `ENTRY_BYTES` and its size. */
 export const LOG_ENTRY_BYTES = OWED_BYTES + 192;
@@ -96,8 +97,8 @@ class Changes {
 }
 
 /**
- * What of the log is on one durable session's wire, and the changes of it that wait to be stored
- * . Lives with the session, connected or away.
+ * What of the log is on one durable session's wire, and the changes of it that wait to be stored.
+ * Lives with the session, connected or away.
  *
  * A QoS 1 message leaves at once under the identifier its offset gives: a broker that was killed before
  * the identifier was stored uses it again. A QoS 2 message, and one whose identifier is taken, is stored
@@ -105,7 +106,7 @@ class Changes {
  */
 export class LogWindow implements WindowSource, Flushable {
   readonly #out = new Map<number, Out>();
-  /** On the wire, or acknowledged and not yet written: the window of D8.9. */
+  /** On the wire, or acknowledged and not yet written: what a crash would send again. */
   #unwritten = 0;
   /** Somebody waits for the window not to be full. */
   #wanted = false;
@@ -113,7 +114,7 @@ export class LogWindow implements WindowSource, Flushable {
   #changes = new Changes();
   /** Identifiers whose rows the store has, or may have. */
   readonly #rows = new Set<number>();
-  #writing: Promise<void> | undefined;
+  readonly #writes = new Serial();
   /** Sent once their identifiers are stored, in this order. */
   #storing: WindowEntry[] = [];
   #storingUnderWay = false;
@@ -124,8 +125,8 @@ export class LogWindow implements WindowSource, Flushable {
     private readonly broadcastLog: BroadcastLog,
     /** Lowest offset not acknowledged, as stored. */
     private cursor: Offset,
-    /** The lowest offset owed beyond the window; undefined for none. */
-    private readonly firstOwed: () => Offset | undefined,
+    /** The lowest offset owed beyond the window; Infinity for none. */
+    private readonly firstOwed: () => Offset,
     /** What waited for room or for the order of sending may go on. */
     private readonly roomMade: () => void,
   ) {}
@@ -332,7 +333,7 @@ export class LogWindow implements WindowSource, Flushable {
   }
 
   #cursorNow(): Offset {
-    let cursor = this.firstOwed() ?? this.broadcastLog.end;
+    let cursor = Math.min(this.firstOwed(), this.broadcastLog.end);
     for (const { entry, group } of this.#out.values()) {
       if (group === undefined && entry.offset < cursor) cursor = entry.offset;
     }
@@ -340,8 +341,11 @@ export class LogWindow implements WindowSource, Flushable {
   }
 
   /** Writes what changed, in one transaction. Concurrent calls follow one another. */
-  async flush(urgency: Urgency = "connected"): Promise<void> {
-    while (this.#writing !== undefined) await this.#writing.catch(() => {});
+  flush(urgency: Urgency = "connected"): Promise<void> {
+    return this.#writes.run(() => this.#write(urgency));
+  }
+
+  async #write(urgency: Urgency): Promise<void> {
     if (this.#closed || this.session.lifetime.frozen) return;
     if (!this.#changes.any || !this.#kept) {
       this.#unwritten = this.#out.size;
@@ -354,9 +358,8 @@ export class LogWindow implements WindowSource, Flushable {
     const change = this.#change(cursors);
     for (const packetId of changes.put.keys()) this.#rows.add(packetId);
     this.#changes = new Changes();
-    this.#writing = this.broadcastLog.sessions.change(change, urgency);
     try {
-      await this.#writing;
+      await this.broadcastLog.sessions.change(change, urgency);
       this.cursor = change.cursor!;
       this.#unwritten -= changes.acknowledged;
       for (const { group, offset } of changes.handOvers) group.handOverStored(offset);
@@ -368,8 +371,6 @@ export class LogWindow implements WindowSource, Flushable {
       this.#touch();
       this.#notReceived(notReceived);
       throw error;
-    } finally {
-      this.#writing = undefined;
     }
     this.#written();
   }

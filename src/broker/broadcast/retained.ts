@@ -1,149 +1,193 @@
+import { Fifo } from "../../platform/fifo.ts";
 import { errorText } from "../../platform/log.ts";
-import type { LatestStore, Provider, PublishRow } from "../../storage/contract.ts";
+import type { LatestStore, Provider } from "../../storage/contract.ts";
+import { type Message, NO_HEADERS, type QoS, recordSize } from "../../storage/record.ts";
 import { Pass } from "../channels/latest_pass.ts";
-import { type Message, NO_HEADERS, recordSize, type StoredRecord } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
-import type { BroadcastLog } from "./log.ts";
-import type { Session } from "../session/session.ts";
-import type { WindowEntry } from "../session/window.ts";
 import { QUANTUM, type Source } from "../session/outbox.ts";
+import type { Session } from "../session/session.ts";
+import { SessionSlot } from "../session/slot.ts";
+import type { WindowEntry } from "../session/window.ts";
+import { liveQueues, type Mark } from "./live_queue.ts";
+import type { BroadcastLog, Debt } from "./log.ts";
 import { logReaders } from "./log_reader.ts";
-import type { Delivery } from "../session/link.ts";
+import type { PublishOrder, WasRetained } from "./publish_order.ts";
 
-/** Part of `limits.session_queue_bytes` that copies of one page may take, so that none is shed. */
+/** Part of `limits.session_queue_bytes` that the copies of one write may take. */
 const COPIED_SHARE = 1 / 4;
 
 /** Where retained values are kept, and the log that durable sessions get them through. */
 export interface RetainedParts {
   readonly store: LatestStore;
+  readonly order: PublishOrder;
   readonly broadcastLog: BroadcastLog;
   /** The provider of the log. */
   readonly logProvider: Provider;
 }
 
+/** What one SUBSCRIBE asked for. */
+interface Request {
+  readonly pass: Pass;
+  /** Its place among the session's broadcasts. */
+  readonly mark: Mark;
+  /** Undefined until the store has all that was published before. */
+  wasRetained: WasRetained | undefined;
+}
+
+const serving = new SessionSlot<RetainedValues>();
+
+/** Sends the retained values under `filters`. Called in the turn in which the filters begin to hold. */
+export function serveRetained(
+  session: Session,
+  filters: readonly string[],
+  parts: RetainedParts,
+  context: Context,
+): void {
+  if (parts.store.size() === 0 && parts.order.retainedSettled) return;
+  (serving.of(session) ?? new RetainedValues(session, parts, context)).ask(filters);
+}
+
 /**
- * The stored values of broadcast topics on their way to one session, after a SUBSCRIBE: read
- * page by page as its window takes them, never the whole store at once. What a durable session is owed
- * at QoS 1 and 2 goes through the log, as copies for it alone.
+ * The stored values of broadcast topics on their way to one session, read page by page as its window
+ * takes them. They leave after the broadcasts that came before their SUBSCRIBE and before those that came
+ * after it. What a durable session is owed at QoS 1 and 2 goes through the log, as copies for it alone.
  */
-export class RetainedPass implements Source {
-  readonly #pass: Pass;
-  /** Copies of this page are being written to the log. */
-  #copying = false;
-  #onWire = 0;
-  #ended = false;
+class RetainedValues implements Source {
+  readonly #requests = new Fifo<Request>();
+  /** Gathered over pages and requests, since each write waits for a commit. */
+  #copies: Message[] = [];
+  #copiedBytes = 0;
+  #writing = false;
 
   constructor(
     private readonly session: Session,
     private readonly parts: RetainedParts,
-    filters: readonly string[],
     private readonly context: Context,
   ) {
-    const wanted = filters.map((filter) => ({ filter, from: 0, deletions: false }));
-    this.#pass = new Pass("state", parts.store, wanted, undefined);
+    const live = liveQueues.of(session)!;
+    live.holdAt(live.mark);
+    serving.set(session, this);
     session.outbox.addSource(this);
-    logReaders.of(session)?.addSource(this);
-    session.outbox.wait(this);
+  }
+
+  ask(filters: readonly string[]): void {
+    const { session, parts: { store, order } } = this;
+    const wanted = filters.map((filter) => ({ filter, from: 0, deletions: false }));
+    const request: Request = {
+      pass: new Pass("state", store, wanted, undefined),
+      mark: liveQueues.of(session)!.mark,
+      wasRetained: undefined,
+    };
+    this.#requests.push(request);
+    order.subscribe(session, store.next(), (wasRetained) => {
+      request.wasRetained = wasRetained;
+      session.outbox.wake(this);
+    });
   }
 
   pump(): void {
-    if (this.#copying || this.#ended) return;
-    const copies = new Copies(this.session.outbox.queueBytes * COPIED_SHARE);
-    for (let sent = 0; sent < QUANTUM && this.#pass.value !== undefined; sent++) {
-      if (!this.session.outbox.canSend()) break;
-      if (!this.#hand(this.#pass.value, copies)) break;
-      this.#pass.step();
+    const { session } = this;
+    if (this.#writing) return;
+    if (logReaders.of(session)?.hasSentCopies === false) return session.outbox.park(this);
+    const live = liveQueues.of(session)!;
+    const request = this.#requests.peek();
+    if (this.#copies.length === 0) live.holdAt(request?.mark);
+    if (request?.wasRetained !== undefined && live.hasSent(request.mark)) {
+      this.#walk(request.pass, request.wasRetained);
+    } else if (this.#copies.length > 0) this.#write();
+    else if (request !== undefined) session.outbox.park(this);
+    else {
+      serving.set(session, undefined);
+      session.outbox.removeSource(this);
     }
-    if (copies.messages.length > 0) return this.#copy(copies.messages);
-    if (this.#pass.value !== undefined) return this.session.outbox.wait(this);
-    if (this.#pass.filter !== undefined) void this.#read();
-    else this.#endIfDone();
   }
 
-  /** Hands a value over, or puts it among `copies`. False: no room, it stays next. */
-  #hand(record: StoredRecord, copies: Copies): boolean {
-    const { session, context } = this;
-    const { message } = record;
+  #walk(pass: Pass, wasRetained: WasRetained): void {
+    const { outbox } = this.session;
+    if (pass.reading) return;
+    for (let sent = 0; sent < QUANTUM && outbox.canSend(); sent++) {
+      const record = pass.value;
+      if (record === undefined) {
+        if (pass.filter !== undefined) return void this.#read(pass);
+        this.#requests.shift();
+        break;
+      }
+      if (wasRetained(record) && !this.#hand(record.message)) break;
+      pass.step();
+      if (this.#copiedBytes >= outbox.queueBytes * COPIED_SHARE) return this.#write();
+    }
+    outbox.wait(this);
+  }
+
+  /** Sends a value, or puts it among the copies. False: there is no room, and it stays next. */
+  #hand(message: Message): boolean {
+    const { session, context: { clock, counters } } = this;
     const grant = session.grant(message);
-    const now = context.clock.wall();
+    const now = clock.wall();
     if (grant === undefined || isExpired(message, now)) return true;
     if (!session.mayRead(message.topic, undefined)) return true;
-    const qos = Math.min(grant.qos, message.qos) as 0 | 1 | 2;
+    const qos = Math.min(grant.qos, message.qos) as QoS;
     const bytes = recordSize(message);
-    const reader = logReaders.of(session);
-    if (qos > 0 && reader !== undefined && session.durable) {
-      // The log sends them as the window lets: no more of them wait there than one page.
-      if (reader.length > 0) {
-        session.outbox.park(this);
-        return false;
-      }
-      return copies.add({ ...message, onlyFor: session.clientId }, bytes);
+    if (qos > 0 && session.durable && logReaders.of(session) !== undefined) {
+      this.#copies.push({ ...message, onlyFor: session.clientId });
+      this.#copiedBytes += bytes;
+      return true;
     }
     if (qos > 0 && !session.outbox.fits(bytes)) return false;
-    this.#send(record, {
+    const delivery = {
       message,
       qos,
       retain: true,
       identifiers: grant.identifiers,
       labels: NO_HEADERS,
       expiry: remainingExpiry(message, now),
-    }, bytes);
+    };
+    const sent = qos === 0
+      ? session.outbox.sendUnacknowledged(delivery)
+      : session.outbox.send(this, 0, 0, delivery, bytes) !== undefined;
+    if (sent) counters.delivered++;
+    else counters.sessionDeliveriesDropped.add("too_large");
     return true;
   }
 
-  #send(
-    record: StoredRecord,
-    delivery: Delivery,
-    bytes: number,
-  ): void {
-    const { session, context } = this;
-    const sent = delivery.qos === 0
-      ? session.outbox.sendUnacknowledged(delivery)
-      : session.outbox.send(this, record.offset, 0, delivery, bytes) !== undefined;
-    if (sent && delivery.qos > 0) this.#onWire++;
-    if (sent) context.counters.delivered++;
-    else context.counters.sessionDeliveriesDropped.add("too_large");
-  }
-
-  /** One entry for all: they are owed to this session together. */
-  #copy(copies: readonly Message[]): void {
-    this.#copying = true;
+  #write(): void {
     const { broadcastLog, logProvider } = this.parts;
-    const rows = copies.map((message): PublishRow & { message: Message } => ({
-      kind: "append",
-      store: broadcastLog.store,
+    const { store } = broadcastLog;
+    const rows = this.#copies.map((message) => ({
+      kind: "append" as const,
+      store,
       message,
       offset: 0,
     }));
-    let bytes = 0;
-    for (const message of copies) bytes += recordSize(message);
+    const bytes = this.#copiedBytes;
+    this.#copies = [];
+    this.#copiedBytes = 0;
+    this.#writing = true;
+    const reader = logReaders.of(this.session)!;
+    const debts: Debt[] = [{ owe: (owed) => reader.oweCopy(owed), lost: () => reader.lost() }];
     logProvider.submit({
       rows,
       bytes,
       settled: (failure) => {
-        this.#copying = false;
-        const reader = logReaders.of(this.session);
+        this.#writing = false;
         if (failure === undefined) {
-          const debts = reader === undefined || this.session.ended ? [] : [reader];
           for (const { offset, message } of rows) broadcastLog.recorded(offset, message, debts);
-        } else if (failure.kind === "full" && reader !== undefined) {
-          for (const _ of rows) broadcastLog.noRoom([reader]);
-        } else this.#failed(failure);
-        this.session.outbox.wait(this);
+        } else if (failure.kind === "full") rows.forEach(() => broadcastLog.noRoom(debts));
+        else this.#failed(failure);
+        this.session.outbox.wake(this);
       },
     });
   }
 
-  async #read(): Promise<void> {
-    if (this.#pass.reading) return;
+  async #read(pass: Pass): Promise<void> {
     try {
-      await this.#pass.read();
-      this.session.outbox.wake(this);
+      await pass.read();
     } catch (error) {
       this.#failed(error);
-      this.#end();
+      pass.drop(pass.filter!);
     }
+    this.session.outbox.wake(this);
   }
 
   #failed(error: unknown): void {
@@ -154,44 +198,13 @@ export class RetainedPass implements Source {
     });
   }
 
-  /** Nothing left to read or to be acknowledged: the session need not know of the pass any more. */
-  #endIfDone(): void {
-    if (this.#pass.filter === undefined && !this.#copying) this.#end();
-  }
-
-  #end(): void {
-    this.#ended = true;
-    if (this.#onWire > 0) return;
-    this.session.outbox.removeSource(this);
-    logReaders.of(this.session)?.removeSource(this);
-  }
-
-  acknowledged(_entry: WindowEntry): void {
-    this.#onWire--;
-    if (this.#ended) this.#end();
-  }
+  acknowledged(_entry: WindowEntry): void {}
 
   received(_entry: WindowEntry, proceed: () => void): void {
     proceed();
   }
 
   resend(_entry: WindowEntry): boolean {
-    return true;
-  }
-}
-
-/** Values that go to the log in one entry. */
-class Copies {
-  readonly messages: Message[] = [];
-  #bytes = 0;
-
-  constructor(private readonly maximumBytes: number) {}
-
-  /** False: enough for now. One is always taken. */
-  add(message: Message, bytes: number): boolean {
-    if (this.messages.length > 0 && this.#bytes + bytes > this.maximumBytes) return false;
-    this.messages.push(message);
-    this.#bytes += bytes;
     return true;
   }
 }

@@ -122,7 +122,9 @@ export class Restoration {
         owers++;
       }
       if (rows.some(({ group }) => group === "") || !owed(restored, record)) continue;
-      logReaders.of(restored.session)!.restore(entry);
+      const reader = logReaders.of(restored.session)!;
+      if (record.message.onlyFor === "") reader.restore(entry);
+      else reader.oweCopy(entry);
       owers++;
     }
     for (const restored of this.#groups) {
@@ -160,6 +162,8 @@ export class Restoration {
       },
     };
     session.outbox.window.add(entry);
+    // A retained value left before messages with lower offsets, and does so again.
+    if (message.onlyFor !== "") entry.order -= Number.MAX_SAFE_INTEGER;
     window.restore(entry, row.group === "" ? undefined : this.parts.shares.heir(row.group));
   }
 

@@ -14,6 +14,7 @@ import { SENT_AT_ONCE } from "./reach.ts";
 import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
 import type { Destination } from "../destination.ts";
+import type { Place } from "../../platform/in_order.ts";
 
 type Row = Extract<PublishRow, { kind: "append" | "set" | "retain" | "enqueue" }>;
 type LogRow = Extract<PublishRow, { kind: "append" }>;
@@ -241,13 +242,13 @@ export class BroadcastPublication extends LoggedPublication {
   readonly #debts: readonly Debt[];
   readonly #liveGroups: readonly ShareGroup[];
   readonly #unmatched: boolean;
-  /** Delivers in the client's turn; undefined when nothing has to be waited for. */
-  #inTurn: ((deliver: () => void) => void) | undefined;
+  /** Its place in the order of delivery; undefined when nothing has to be waited for. */
+  #place: Place | undefined;
 
   constructor(
     publisher: Publisher,
     message: Message,
-    subscribers: readonly Session[],
+    private readonly subscribers: readonly Session[],
     groups: readonly ShareGroup[],
     answerer: Answerer,
     token: number,
@@ -271,11 +272,8 @@ export class BroadcastPublication extends LoggedPublication {
   }
 
   override submit(): void {
-    const { liveOrder } = this.publisher;
-    const { clientId } = this.message;
-    const stores = this.required !== undefined || this.logRow !== undefined ||
-      this.copies.length > 0;
-    if (stores || !liveOrder.idle(clientId)) this.#inTurn = liveOrder.enter(clientId);
+    const stores = this.logRow !== undefined || this.copies.length > 0;
+    this.#place = this.publisher.destinations.broadcast.order.publish(this.message, stores);
     super.submit();
   }
 
@@ -286,21 +284,25 @@ export class BroadcastPublication extends LoggedPublication {
   }
 
   protected answered(logged: boolean): void {
-    const { broadcastLog } = this.publisher.destinations;
     if (this.#unmatched) this.publisher.countUnmatched();
-    if (logged) broadcastLog.recorded(this.logRow!.offset, this.message, this.#debts);
-    if (this.#inTurn === undefined) return this.#deliver(this.message);
+    if (this.#place === undefined) return this.#deliver(this.message, logged);
     // It may wait for an earlier one, and a read buffer does not.
     const owned = ownedMessage(this.message);
-    this.#inTurn(() => this.#deliver(owned));
+    this.#place(() => this.#deliver(owned, logged));
   }
 
   protected override refused(): void {
-    this.#inTurn?.(() => {});
+    this.#place?.(() => {});
   }
 
-  #deliver(message: Message): void {
-    this.publisher.destinations.broadcast.deliver(message, this.#audience.live);
+  #deliver(message: Message, logged: boolean): void {
+    const { broadcast, broadcastLog } = this.publisher.destinations;
+    if (logged) broadcastLog.recorded(this.logRow!.offset, message, this.#debts);
+    broadcast.deliver(message, this.#audience.live);
+    if (message.retain) {
+      const { offset } = this.required!;
+      broadcast.deliver(message, broadcast.order.retained(message.topic, offset, this.subscribers));
+    }
     if (this.#liveGroups.length === 0) return;
     const owned = ownedMessage(message);
     for (const group of this.#liveGroups) group.offer(owned, false);

@@ -23,7 +23,6 @@ import type { Broadcast } from "../broadcast/broadcast.ts";
 import type { Context } from "../context.ts";
 import { type Copies, type Copying, NO_COPIES } from "./copies.ts";
 import { publishedHeaders, RESERVED_PREFIX } from "../session/delivery.ts";
-import { LiveOrder } from "./live_order.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import {
   BroadcastPublication,
@@ -93,7 +92,6 @@ export class Publisher {
   reached = 0;
   /** Whoever takes copies of what is published; where nobody does, that is all it costs. */
   readonly copying: Copying[] = [];
-  readonly liveOrder = new LiveOrder();
   readonly #utf8 = new TextDecoder("utf-8", { fatal: true });
 
   constructor(private readonly context: Context, readonly destinations: Destinations) {}

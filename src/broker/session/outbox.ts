@@ -3,6 +3,7 @@ import { Reason } from "../reason.ts";
 import type { ClientLink, Delivery, Ending } from "./link.ts";
 import { pumpTurns } from "./pump_turns.ts";
 import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./window.ts";
+import type { Taker } from "../bursts.ts";
 
 /** A part of a session that delivers: an append consumer, a latest view, the log reader, ... */
 export interface Source extends WindowSource {
@@ -30,11 +31,13 @@ const CONGESTED_BYTES = 256 * 1024;
  * The delivering half of a session: its connection, its window, and the sources that take turns to
  * fill both. It knows nothing of who the client is, what it subscribed to, or how long it is kept.
  */
-export class Outbox {
+export class Outbox implements Taker {
   readonly window: Window;
   #link: ClientLink | undefined;
   #level: 4 | 5 = 5;
   #waitingBytes = 0;
+  #sent = 0;
+  #answers = 0;
   readonly #sources = new Set<Source>();
   #waiting = new Set<Source>();
   #pumpScheduled = false;
@@ -75,9 +78,26 @@ export class Outbox {
     this.#waitingBytes += bytes;
   }
 
-  /** More waits and is on the wire than `limits.session_queue_bytes`: the oldest that can go goes. */
-  get overfull(): boolean {
-    return this.#waitingBytes + this.window.bytes > this.queueBytes;
+  /** By how much what waits and is on the wire exceeds `limits.session_queue_bytes`. */
+  get excess(): number {
+    return this.#waitingBytes + this.window.bytes - this.queueBytes;
+  }
+
+  get connected(): boolean {
+    return this.#link !== undefined;
+  }
+
+  /** Answers to deliveries so far: each proves that the client has read one. */
+  get answers(): number {
+    return this.#answers;
+  }
+
+  get progress(): number {
+    return this.#sent + this.#answers;
+  }
+
+  get mayBeReading(): boolean {
+    return this.#link !== undefined && (this.#answers > 0 || this.#link.buffered > 0);
   }
 
   /** The ACL file was read again: whoever was held at a record asks once more. */
@@ -178,6 +198,7 @@ export class Outbox {
 
   /** Sends at QoS 0. False: larger than the client takes. */
   sendUnacknowledged(delivery: Delivery): boolean {
+    this.#sent++;
     return this.#link === undefined || this.#link.deliver(delivery, 0, false);
   }
 
@@ -195,6 +216,7 @@ export class Outbox {
     dup = false,
   ): WindowEntry | undefined {
     if (this.#link !== undefined && !this.#link.deliver(delivery, packetId, dup)) return undefined;
+    this.#sent++;
     const entry: WindowEntry = {
       packetId,
       qos: delivery.qos === 2 ? 2 : 1,
@@ -287,6 +309,7 @@ export class Outbox {
       return;
     }
     entry.state = "received";
+    this.#answers++;
     entry.source.received(entry, () => {
       if (entry.state !== "received") return;
       entry.state = "released";
@@ -301,6 +324,7 @@ export class Outbox {
   }
 
   #finish(entry: WindowEntry): void {
+    this.#answers++;
     this.window.remove(entry);
     entry.source.acknowledged(entry);
     this.#resendSome();

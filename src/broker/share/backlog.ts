@@ -8,19 +8,23 @@ import type { Flushable } from "../drain.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import { LogPages } from "../broadcast/log_pages.ts";
 import type { LogWindow } from "../broadcast/log_window.ts";
-import { type Owed, OwedList } from "../broadcast/owed.ts";
+import { type Owed, OWED_BYTES, OwedList } from "../broadcast/owed.ts";
+import { Serial } from "../../platform/serial.ts";
+import { type Borrower, Loan, type Taker } from "../bursts.ts";
 
 /** A client id that nobody has: what is written under it concerns no session. */
 const NO_SESSION = "";
 
 /** What the backlog asks of its group. */
-export interface BacklogOwner {
+export interface BacklogOwner extends Taker {
   readonly name: string;
   readonly kept: boolean;
   /** A client id whose session the store holds, under which a group's write travels. */
   carrier(): string | undefined;
   /** Something may be handed out now. */
   pump(): void;
+  /** The bound cost the group a message. */
+  overflowed(): void;
 }
 
 /** The first message that is due, with what is needed to hand it over. */
@@ -36,7 +40,7 @@ export interface Due {
  * follows the group's cursor. Knows too what is out with members and not stored as
  * handed over, since the stored cursor stays below that.
  */
-export class Backlog implements Flushable {
+export class Backlog implements Flushable, Borrower {
   readonly #owed = new OwedList();
   readonly #returned = new OwedList();
   /** Offsets whose return the store has a row of. */
@@ -49,7 +53,8 @@ export class Backlog implements Flushable {
   #taken: Offset[] = [];
   #since = new Map<Offset, number>();
   #dirty = false;
-  #writing: Promise<void> | undefined;
+  readonly #writes = new Serial();
+  readonly #loan: Loan;
   #timer: Timer | undefined;
   readonly #pages: LogPages;
 
@@ -63,6 +68,7 @@ export class Backlog implements Flushable {
     private cursor: Offset,
   ) {
     this.#pages = new LogPages(broadcastLog, owner.name, () => owner.pump());
+    this.#loan = new Loan(context.bursts, this, owner, OWED_BYTES);
   }
 
   get label(): string {
@@ -71,6 +77,10 @@ export class Backlog implements Flushable {
 
   get length(): number {
     return this.#owed.length + this.#returned.length;
+  }
+
+  get excess(): number {
+    return this.bytes - this.context.limits.sessionQueueBytes;
   }
 
   get bytes(): number {
@@ -84,10 +94,10 @@ export class Backlog implements Flushable {
 
   // ----------------------------------------------------------------------------------------- adding
 
-  /** One more message follows the cursor. Past the bound the oldest ones go. */
+  /** One more message follows the cursor. Past the bound the oldest ones go, unless a member reads. */
   owe(owed: Owed, since = this.context.clock.monotonic()): void {
     this.#owed.push(owed);
-    this.#note(owed.offset, since);
+    this.#note(owed, since);
   }
 
   /** A member gave it back; the store has a row of that. */
@@ -96,7 +106,7 @@ export class Backlog implements Flushable {
     if (this.#handed.delete(offset)) this.#touch();
     this.#returned.insert({ offset, bytes });
     this.#rows.add(offset);
-    this.#note(offset, since);
+    this.#note({ offset, bytes }, since);
   }
 
   /** The store has a row that nothing belongs to, unless the message was given back again. */
@@ -106,14 +116,18 @@ export class Backlog implements Flushable {
     this.#touch();
   }
 
-  #note(offset: Offset, since: number): void {
+  #note({ offset, bytes }: Owed, since: number): void {
     this.context.counters.sharesHeld++;
     if (this.expiresAfterMs !== undefined) {
       this.#since.set(offset, since);
       this.#armExpiry();
     }
-    const { sessionQueueBytes } = this.context.limits;
-    while (this.bytes > sessionQueueBytes && this.length > 1) this.#drop("backlog_full");
+    if (this.excess > 0) this.#loan.added(offset, bytes);
+  }
+
+  dropOldest(): void {
+    this.#drop("backlog_full");
+    this.owner.overflowed();
   }
 
   // ----------------------------------------------------------------------------------------- taking
@@ -147,6 +161,7 @@ export class Backlog implements Flushable {
   #shift(): Owed {
     const owed = this.#returned.length > 0 ? this.#returned.shift() : this.#owed.shift();
     this.#since.delete(owed.offset);
+    this.#loan.taken();
     return owed;
   }
 
@@ -219,7 +234,7 @@ export class Backlog implements Flushable {
     if (owed === undefined) return;
     this.#lent.delete(offset);
     this.#returned.insert(owed);
-    this.#note(offset, this.context.clock.monotonic());
+    this.#note(owed, this.context.clock.monotonic());
     this.#touch();
   }
 
@@ -257,19 +272,17 @@ export class Backlog implements Flushable {
    * Writes what members without a stored session were handed: a row for what they may have to give
    * back, then the cursor past it.
    */
-  async flush(urgency: Urgency): Promise<void> {
-    while (this.#writing !== undefined) await this.#writing.catch(() => {});
-    if (!this.dirty) return;
-    this.#dirty = false;
-    this.#writing = this.#write(urgency);
-    try {
-      await this.#writing;
-    } catch (error) {
-      this.#touch();
-      throw error;
-    } finally {
-      this.#writing = undefined;
-    }
+  flush(urgency: Urgency): Promise<void> {
+    return this.#writes.run(async () => {
+      if (!this.dirty) return;
+      this.#dirty = false;
+      try {
+        await this.#write(urgency);
+      } catch (error) {
+        this.#touch();
+        throw error;
+      }
+    });
   }
 
   async #write(urgency: Urgency): Promise<void> {

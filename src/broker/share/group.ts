@@ -17,6 +17,8 @@ import type { WindowEntry } from "../session/window.ts";
 import { Backlog, type BacklogOwner, type Due } from "./backlog.ts";
 import { Member } from "./member.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
+import { pumpTurns } from "../session/pump_turns.ts";
+import { LiveBacklog, type Offered } from "./live_backlog.ts";
 
 /** Deliveries handed out in one go before other work has its turn. */
 const QUANTUM = 256;
@@ -26,8 +28,8 @@ const QUANTUM = 256;
  * members, who take turns in the order of their client ids.
  *
  * As long as a member's session outlives its connection, QoS 1 and 2 messages are owed to the group
- * through the broadcast log and wait there for a member; others are handed out or lost in the
- * turn in which they come.
+ * through the broadcast log and wait there for a member; others wait in memory, and only for a
+ * member that is connected.
  */
 export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   /** The session store keeps a cursor of it: set by whoever stored it, cleared by whoever ended it. */
@@ -39,6 +41,11 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   #last = "";
   #pumping = false;
   readonly backlog: Backlog;
+  readonly #live: LiveBacklog;
+  /** Deliveries handed to members so far. */
+  #handed = 0;
+  /** The log was told of the bound, and the group has not caught up since. */
+  #overflowing = false;
 
   constructor(
     readonly name: string,
@@ -49,12 +56,25 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     expiresAfterMs: number | undefined,
   ) {
     this.backlog = new Backlog(this, broadcastLog, context, expiresAfterMs, 0);
+    this.#live = new LiveBacklog(this, context);
   }
 
   // --------------------------------------------------------------------------------------- members
 
   get size(): number {
     return this.#members.size;
+  }
+
+  get connected(): boolean {
+    return this.#order.some(({ session }) => session.outbox.connected);
+  }
+
+  get progress(): number {
+    return this.#handed;
+  }
+
+  get mayBeReading(): boolean {
+    return this.#order.some(({ session }) => session.outbox.mayBeReading);
   }
 
   member(session: Session): Member | undefined {
@@ -74,7 +94,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.#order.sort((a, b) => a.session.clientId < b.session.clientId ? -1 : 1);
     session.outbox.addSource(member);
     logReaders.of(session)?.addSource(member);
-    if (this.backlog.length > 0) session.outbox.wait(member);
+    if (this.backlog.length + this.#live.length > 0) session.outbox.wait(member);
   }
 
   /** The session is a member no more. What it has on its wire stays with it. */
@@ -85,6 +105,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.#order = this.#order.filter((each) => each !== member);
     session.outbox.removeSource(member);
     logReaders.of(session)?.removeSource(member);
+    if (this.#live.length > 0) queueMicrotask(() => this.pump());
   }
 
   /** True while some member's session outlives its connection. */
@@ -119,16 +140,35 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     if (!this.kept) this.backlog.clear();
   }
 
-  /** Hands `message` to a member now or to nobody. `ofChannel`: it is a channel's record. */
+  /** Hands `message` to a connected member as soon as one has room. `ofChannel`: it is a channel's record. */
   offer(message: Message, ofChannel: boolean): void {
-    if (isExpired(message, this.context.clock.wall())) return;
-    const bytes = recordSize(message);
+    const offered = { message, bytes: recordSize(message), ofChannel };
+    if (this.#live.length === 0 && this.#place(offered)) return;
+    this.#live.add(offered);
+    this.pump();
+  }
+
+  /** False: it has to wait for room. */
+  #place({ message, bytes, ofChannel }: Offered): boolean {
+    if (isExpired(message, this.context.clock.wall())) return true;
     const member = this.#choose(message, bytes, ofChannel);
-    if (member === undefined) {
-      this.context.counters.sessionDeliveriesDropped.add("no_shared_member");
-      return;
-    }
-    this.#sendFromMemory(member, 0, message, bytes, ofChannel);
+    if (member !== undefined) this.#sendFromMemory(member, 0, message, bytes, ofChannel);
+    else if (this.#order.some((each) => this.#suits(each, message, ofChannel))) return false;
+    else this.context.counters.sessionDeliveriesDropped.add("no_shared_member");
+    return true;
+  }
+
+  #suits(member: Member, message: Message, ofChannel: boolean): boolean {
+    return member.mayReceive(message) && member.takes(this.#delivery(member, message, ofChannel));
+  }
+
+  overflowed(): void {
+    if (this.#overflowing) return;
+    this.#overflowing = true;
+    this.context.log.warn(
+      "a shared group holds limits.session_queue_bytes: its oldest messages are dropped",
+      { group: this.name, remedy: "more members, or an append channel for its topics" },
+    );
   }
 
   /** Hands out what waits, as far as members can take it. */
@@ -137,21 +177,35 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.#pumping = true;
     try {
       for (let handed = 0; handed < QUANTUM; handed++) {
-        const due = this.backlog.due();
-        if (due === undefined) return;
-        const { message, owed } = due;
-        const member = this.#choose(message, owed.bytes, message.groupCopy);
-        if (member === undefined) {
-          if (!this.#isForbidden(message)) return this.#wait();
-          this.backlog.forbid();
-          continue;
-        }
-        this.#hand(member, due);
+        const logged = this.#nextOfLog();
+        if (this.#nextOfMemory() || logged) continue;
+        if (this.backlog.length + this.#live.length > 0) this.#wait();
+        else this.#overflowing = false;
+        return;
       }
-      queueMicrotask(() => this.pump());
+      pumpTurns.ask(() => this.pump());
     } finally {
       this.#pumping = false;
     }
+  }
+
+  /** False: nothing of the log can go now. */
+  #nextOfLog(): boolean {
+    const due = this.backlog.due();
+    if (due === undefined) return false;
+    const { message, owed } = due;
+    const member = this.#choose(message, owed.bytes, message.groupCopy);
+    if (member !== undefined) this.#hand(member, due);
+    else if (this.#isForbidden(message)) this.backlog.forbid();
+    else return false;
+    return true;
+  }
+
+  #nextOfMemory(): boolean {
+    const { first } = this.#live;
+    if (first === undefined || !this.#place(first)) return false;
+    this.#live.shift();
+    return true;
   }
 
   /** No member may read it, whoever has room: waiting for one would hold up what follows. */
@@ -173,9 +227,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     while (start < order.length && order[start].session.clientId <= this.#last) start++;
     for (let i = 0; i < order.length; i++) {
       const member = order[(start + i) % order.length];
-      if (!member.ready || !member.mayReceive(message)) continue;
-      if (!this.#fits(member, message, bytes)) continue;
-      if (!member.takes(this.#delivery(member, message, ofChannel))) continue;
+      if (!member.ready || !this.#fits(member, message, bytes)) continue;
+      if (!this.#suits(member, message, ofChannel)) continue;
+      this.#handed++;
       this.#last = member.session.clientId;
       return member;
     }
@@ -296,18 +350,21 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
    * `leave`, which may be long ago.
    */
   endedInMemory(entries: readonly WindowEntry[]): void {
+    const returned: Offered[] = [];
     for (const { qos, state, offset, era, delivery: { message } } of entries) {
       if (state === "received" || state === "released") this.finishedInMemory(offset);
       else if (qos === 2 && state === "sent") {
         this.context.counters.shareDropped("member_ended");
         this.finishedInMemory(offset);
-      } else if (offset === 0) this.offer(message, era === 1);
-      else if (this.kept) this.backlog.lentReturns(offset);
+      } else if (offset === 0) {
+        returned.push({ message, bytes: recordSize(message), ofChannel: era === 1 });
+      } else if (this.kept) this.backlog.lentReturns(offset);
       else {
         this.context.counters.shareDropped("no_member_left");
         this.finishedInMemory(offset);
       }
     }
+    this.#live.giveBack(returned);
     this.pump();
   }
 }

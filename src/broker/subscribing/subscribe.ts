@@ -22,7 +22,7 @@ import {
 } from "./filter_admission.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import { Reason, type ReasonCode, type Refusal } from "../reason.ts";
-import { type RetainedParts, RetainedPass } from "../broadcast/retained.ts";
+import { type RetainedParts, serveRetained } from "../broadcast/retained.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import { sharedInner, type Shares } from "../share/shares.ts";
@@ -344,7 +344,7 @@ export class Subscriptions {
       }
     }
     for (const [channel, requests] of latest) channel.join(session, requests);
-    if (passes.length > 0) new RetainedPass(session, this.retained, passes, this.context);
+    if (passes.length > 0) serveRetained(session, passes, this.retained, this.context);
   }
 
   #joinAppend(

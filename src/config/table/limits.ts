@@ -101,7 +101,21 @@ export const LIMIT_KEYS: readonly Key[] = [
     path: "broker.limits.write_timeout",
     kind: milliseconds("1ms", undefined, "no deadline"),
     default: "5s",
-    doc: "A client that takes no bytes for this long is disconnected.",
+    doc: "A client that takes no bytes and acknowledges nothing for this long is disconnected.",
+  },
+  {
+    path: "broker.limits.slowest_reader",
+    kind: size("1", undefined, "no allowance"),
+    default: {
+      says: "4KiB, or none if write_timeout is below 5s",
+      of: (near) => {
+        const timeoutMs = near("write_timeout");
+        return typeof timeoutMs === "number" && timeoutMs < 5_000 ? "none" : "4KiB";
+      },
+    },
+    doc:
+      "Bytes a second at which a client may empty the system's socket buffers, where the broker " +
+      "sees no progress, before write_timeout begins.",
   },
   {
     path: "broker.limits.connect_timeout",
@@ -133,6 +147,17 @@ export const LIMIT_KEYS: readonly Key[] = [
       of: against(Math.max, "1MiB"),
     },
     why: "what a session is owed has to end somewhere",
-    doc: "Most that one session is owed before its oldest message is dropped.",
+    doc:
+      "Most that waits for a session or shared group that is away or does not read; the oldest message is dropped first.",
+  },
+  {
+    path: "broker.limits.burst_bytes",
+    kind: size("0"),
+    default: {
+      says: "64MiB, or max_message_size if that is larger",
+      of: against(Math.max, "64MiB"),
+    },
+    why: "a reader that is slower than its publishers would fill the memory",
+    doc: "Most that waits above session_queue_bytes for all subscribers that read, together.",
   },
 ];

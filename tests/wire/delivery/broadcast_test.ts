@@ -23,7 +23,10 @@ function logKeeps(house: Parameters<Parameters<typeof overBoth>[2]>[0], count: n
 
 rules(
   "03 section 8: broadcast",
-  { limits: "session_queue_bytes: 64KiB\nmax_message_size: 32KiB" },
+  {
+    limits:
+      "session_queue_bytes: 64KiB\nmax_message_size: 32KiB\nburst_bytes: 0\nslowest_reader: none",
+  },
   {
     "D8.1 D4.6 live deliveries go to whoever is subscribed when it is published, one copy each at the lower QoS":
       async (

@@ -1,0 +1,66 @@
+import { Fifo } from "../../platform/fifo.ts";
+import type { Message } from "../../storage/record.ts";
+import { type Borrower, Loan, type Taker } from "../bursts.ts";
+import type { Context } from "../context.ts";
+import { ENTRY_BYTES } from "../session/window.ts";
+
+export interface Offered {
+  readonly message: Message;
+  /** Its `recordSize`. */
+  readonly bytes: number;
+  /** It is a channel's record. */
+  readonly ofChannel: boolean;
+}
+
+/** What a shared group does not keep in the log, while it waits for a connected member to have room. */
+export class LiveBacklog implements Borrower {
+  readonly #waiting = new Fifo<Offered>();
+  #bytes = 0;
+  readonly #loan: Loan;
+
+  constructor(
+    private readonly group: Taker & { overflowed(): void },
+    private readonly context: Context,
+  ) {
+    this.#loan = new Loan(context.bursts, this, group, ENTRY_BYTES);
+  }
+
+  get length(): number {
+    return this.#waiting.length;
+  }
+
+  get excess(): number {
+    return this.#bytes - this.context.limits.sessionQueueBytes;
+  }
+
+  get first(): Offered | undefined {
+    return this.#waiting.peek();
+  }
+
+  add(offered: Offered): void {
+    this.#waiting.push(offered);
+    this.#charge(offered);
+  }
+
+  /** What a member gave back is due before everything else. */
+  giveBack(returned: readonly Offered[]): void {
+    this.#waiting.unshift(returned);
+    for (const offered of returned) this.#charge(offered);
+  }
+
+  #charge({ message, bytes }: Offered): void {
+    this.#bytes += bytes + ENTRY_BYTES;
+    if (this.excess > 0) this.#loan.added(message, bytes);
+  }
+
+  shift(): void {
+    this.#bytes -= this.#waiting.shift()!.bytes + ENTRY_BYTES;
+    this.#loan.taken();
+  }
+
+  dropOldest(): void {
+    this.shift();
+    this.context.counters.sessionDeliveriesDropped.add("no_shared_member");
+    this.group.overflowed();
+  }
+}

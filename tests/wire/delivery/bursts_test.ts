@@ -1,0 +1,92 @@
+/** More than a session's bound, for subscribers that read. */
+import assert from "node:assert/strict";
+import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import { type House, overBoth, type Rule, rules, text } from "../../support/house.ts";
+import type { WireClient } from "../../support/wire.ts";
+
+const picture = (i: number) => `${i}`.padEnd(50_000);
+
+async function burst(house: House, topic: string, count: number, qos = 1): Promise<void> {
+  using writer = await house.client({ clientId: "camera" });
+  for (let i = 0; i < count; i++) await published(writer, topic, picture(i), { qos });
+  await nothingMore(writer);
+}
+
+async function reader(house: House, filter: string, expiry = 0, id = filter): Promise<WireClient> {
+  const { client } = await durable(house, id, { expiry, keepAlive: 0 });
+  await subscribed(client, filter);
+  return client;
+}
+
+function dropped({ counters }: House): number {
+  return counters.sessionDeliveriesDropped.get("session_queue_full");
+}
+
+function wholeBurst(share: string, expiry: number, qos: number): Rule {
+  return async (house) => {
+    const topic = `pictures/${share.length}/${expiry}/${qos}`;
+    // At QoS 0 the system's buffers take the first four megabytes.
+    const count = qos === 0 ? 160 : 60;
+    using client = await reader(house, share + topic, expiry);
+    await burst(house, topic, count, qos);
+    for (let i = 0; i < count; i++) assert.equal(Number(text(await taken(client, topic))), i);
+    assert.equal(house.broker.context.bursts.bytes, 0);
+  };
+}
+
+rules("a burst arrives whole", {}, {
+  "D8.17 at a clean session": wholeBurst("", 0, 1),
+  "D8.17 at a durable session": wholeBurst("", 60, 1),
+  "D8.17 at QoS 0": wholeBurst("", 0, 0),
+  "D8.17 at a group of clean sessions": wholeBurst("$share/g/", 0, 1),
+  "D8.17 at a group of durable sessions": wholeBurst("$share/g/", 60, 1),
+  "D8.17 at a group at QoS 0": wholeBurst("$share/g/", 60, 0),
+});
+
+overBoth(
+  "D8.17 a slow reader is waited for, and one that reads nothing is not",
+  {},
+  async (house) => {
+    using slow = await reader(house, "x", 60, "slow");
+    using _deaf = await reader(house, "x", 60, "deaf");
+    await burst(house, "x", 40);
+    assert.equal(dropped(house), 0);
+    for (let i = 0; i < 40; i++) {
+      await taken(slow, "x", picture(i));
+      await house.settled();
+      await house.time.pass(1_000);
+    }
+    assert.equal(dropped(house), 20);
+    assert.equal(house.broker.context.bursts.bytes, 0);
+    await burst(house, "x", 1);
+    assert.equal(dropped(house), 21);
+  },
+);
+
+overBoth(
+  "D8.18 burst_bytes counts a message once, and past it whoever is furthest behind loses",
+  { limits: "burst_bytes: 2MiB" },
+  async (house) => {
+    using _one = await reader(house, "much", 0, "one");
+    using _two = await reader(house, "much", 0, "two");
+    using modest = await reader(house, "little");
+    await burst(house, "much", 60);
+    assert.equal(dropped(house), 0);
+    await burst(house, "little", 35);
+    assert.ok(dropped(house) > 0);
+    assert.ok(house.broker.context.bursts.bytes <= 2 * 1024 * 1024);
+    for (let i = 0; i < 35; i++) await taken(modest, "little", picture(i));
+  },
+  ["memory"],
+);
+
+overBoth("D9.16 a group at its bound is named in the log once", {}, async (house) => {
+  (await reader(house, "$share/g/x", 60, "member")).close();
+  await house.away("member");
+  await burst(house, "x", 30);
+  assert.equal(house.counters.sharesDropped.get("backlog_full"), 10);
+  const lines = house.lines(
+    "a shared group holds limits.session_queue_bytes: its oldest messages are dropped",
+  );
+  assert.deepEqual(lines.map(({ fields }) => fields?.group), ["$share/g/x"]);
+}, ["memory"]);

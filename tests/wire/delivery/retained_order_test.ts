@@ -1,0 +1,79 @@
+/** The moments of the race between retained and live delivery, one at a time. */
+import assert from "node:assert/strict";
+import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import { overBoth, rules } from "../../support/house.ts";
+
+const AT_ONCE = { qos: 0, retain: true };
+
+rules("retained and live", {}, {
+  "D17.13 a value whose write is under way is retained for a subscription that comes after it":
+    async (house) => {
+      using writer = await house.client({ clientId: "a writer" });
+      using reader = await house.client({ clientId: "a reader" });
+      const gate = house.faults.hold("submit");
+      await published(writer, "a/x", "before", AT_ONCE);
+      await nothingMore(writer);
+      await subscribed(reader, "a/#");
+      await published(reader, "a/x", "after", { qos: 0 });
+      await nothingMore(reader);
+      gate.open();
+      assert.equal((await taken(reader, "a/x", "before")).retain, true);
+      assert.equal((await taken(reader, "a/x", "after")).retain, false);
+      await nothingMore(reader);
+    },
+
+  "D17.13 a client that unsubscribes and subscribes between two writes ends on the second": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "b writer" });
+    using reader = await house.client({ clientId: "b reader" });
+    await subscribed(reader, "b/#");
+    const gate = house.faults.hold("submit");
+    await published(writer, "b/x", "1", AT_ONCE);
+    await nothingMore(writer);
+    await reader.unsubscribe({ filters: ["b/#"] });
+    await reader.expectUnsuback(1);
+    await published(writer, "b/x", "2", AT_ONCE);
+    await nothingMore(writer);
+    await subscribed(reader, "b/#");
+    gate.open();
+    await taken(reader, "b/x", "1");
+    await taken(reader, "b/x", "2");
+    await nothingMore(reader);
+  },
+
+  "D17.13 a retained publish at QoS 0 does not overtake one that waits in the log": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "c writer" });
+    using reader = (await durable(house, "c", { properties: { receiveMaximum: 1 } })).client;
+    await subscribed(reader, "c/#");
+    for (const value of ["1", "2"]) await published(writer, "c/x", value, { retain: true });
+    await published(writer, "c/x", "3", AT_ONCE);
+    await published(writer, "c/x", "4", { retain: true });
+    for (const value of ["1", "2", "3", "4"]) await taken(reader, "c/x", value);
+  },
+});
+
+overBoth(
+  "D17.13 a retained value goes again before the newer message after a restart",
+  { snapshots: true },
+  async (house) => {
+    using writer = await house.client({ clientId: "writer" });
+    using reader = (await durable(house, "reader", { properties: { receiveMaximum: 2 } })).client;
+    await published(writer, "x", "old", { retain: true });
+    await subscribed(reader, "y");
+    for (const value of ["1", "2", "3"]) await published(writer, "y", value);
+    const full = [await reader.expectPublish("y"), await reader.expectPublish("y")];
+    await subscribed(reader, "x");
+    await published(writer, "x", "new");
+    for (const { packetId } of full) await reader.puback(packetId);
+    await taken(reader, "y", "3");
+    await reader.expectPublish("x", "old");
+    await reader.expectPublish("x", "new");
+    await house.restart();
+    using again = (await durable(house, "reader")).client;
+    await taken(again, "x", "old");
+    await taken(again, "x", "new");
+  },
+);
