@@ -6,6 +6,7 @@
 import type { LogLevel } from "../platform/log.ts";
 import type { Address } from "./address.ts";
 import type { Place } from "./finding.ts";
+import type { BridgeConfiguration } from "./bridges.ts";
 import type { NamedFiles } from "./named_files.ts";
 
 export type { Address, Place };
@@ -31,6 +32,7 @@ export interface Configuration {
   readonly amqp: AmqpConfiguration | undefined;
   /** Undefined: no publish becomes a row of a table, and it costs nothing. */
   readonly ingest: IngestConfiguration | undefined;
+  readonly bridges: readonly BridgeConfiguration[];
   /**
    * Every channel in ascending order of its name's UTF-16 code units, each queue followed directly by
    * its derived dead-letter channel. The order carries no meaning for routing.

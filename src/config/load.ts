@@ -1,5 +1,6 @@
 /** From a path to a configuration, or to everything that is wrong with it. */
 import { checkAmqp } from "./checks/amqp.ts";
+import { checkBridges } from "./checks/bridges.ts";
 import { checkChannels } from "./checks/channels.ts";
 import { checkDoors } from "./checks/doors.ts";
 import { checkIngest } from "./checks/ingest.ts";
@@ -47,6 +48,7 @@ export function loadConfiguration(
   checkChannels(settings, findings);
   checkDoors(settings, findings);
   checkAmqp(settings, findings);
+  checkBridges(settings, findings);
   checkIngest(settings, findings);
   if (!findings.empty) {
     if (openFiles) new NamedFiles(settings).check(surroundings.readFile, findings);

@@ -4,6 +4,7 @@ import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../topics/deadletter.ts";
 import { isFault } from "../topics/filter.ts";
 import type { LogLevel } from "../platform/log.ts";
 import { parseAddress } from "./address.ts";
+import { resolveBridge } from "./bridges.ts";
 import { type Door, doorsOf } from "./checks/doors.ts";
 import { columnsOf } from "./checks/ingest.ts";
 import { cleanPath } from "./checks/storage.ts";
@@ -66,6 +67,7 @@ export function resolve(settings: Settings, file: string): Configuration {
     limits: resolveLimits(broker.block("limits")),
     amqp: resolveAmqp(broker),
     ingest: resolveIngest(settings.blocks.get("ingest"), storage),
+    bridges: settings.list("bridges").map(resolveBridge),
     channels: resolveChannels(settings.list("channels"), storage),
   };
 }

@@ -12,6 +12,8 @@ const BESIDE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "broker.storage.providers.*.publish_commit_max_records": { publish_commit_interval: "2ms" },
   "channels.*.retry.backoff": { backoff_base: "1s" },
   "channels.*.retry.backoff_base": { backoff: "linear" },
+  "bridges.*.password_file": { user: "u" },
+  "bridges.*.topics.topic": { direction: "in", filter: "sample" },
   "bridges.*.cert_file": { key_file: "/x" },
   "bridges.*.key_file": { cert_file: "/x" },
 };
@@ -38,7 +40,7 @@ function sample(key: Key): string {
     case "text":
       return key.path.endsWith(".peer") ? "tls://peer.example:8883" : "sample";
     case "word":
-      return kind.words[0];
+      return key.path.endsWith(".direction") ? "both" : kind.words[0];
     case "flag":
       return "true";
     case "count":
@@ -103,6 +105,7 @@ export function documentWith(
   if (text === undefined) tree.delete(last);
   else {
     tree.set(last, text);
+    if (last === "direction" && ["in", "out"].includes(text)) tree.set("topic", "sample/$#");
     for (const [name, value] of Object.entries(beside)) tree.set(name, value);
   }
   return write(root, 0);

@@ -1,8 +1,6 @@
 /** Every row of the schema table, tried: default, lowest, highest, just outside, wrong type. */
 import assert from "node:assert/strict";
 import { isScalarKind } from "../../src/config/kinds.ts";
-import { isNotBuilt } from "../../src/config/reference.ts";
-import { NOT_BUILT } from "../../src/config/table/built.ts";
 import { type Key, NONE } from "../../src/config/table/key.ts";
 import { REFUSED_KEYS } from "../../src/config/table/refused.ts";
 import { SCHEMA } from "../../src/config/table/schema.ts";
@@ -184,26 +182,8 @@ for (const key of SCALARS) {
   }
 }
 
-Deno.test("a key of a room that is not built yet is refused by name", () => {
-  for (const path of NOT_BUILT) {
-    const key = SCHEMA.find((row) => row.path === path);
-    assert.ok(key !== undefined, `${path} is not in the table`);
-    const document = documentWith(key, isScalarKind(key.kind) ? "x" : "{}");
-    const built = NOT_BUILT.filter((other) => path.startsWith(`${other}.`));
-    assert.deepEqual(built, [], `${path} lies under another one`);
-    const found = findings(load(document, {}));
-    const says = found.find((finding) => finding.includes("is not built yet; remove it"));
-    assert.match(
-      says ?? "accepted",
-      new RegExp(` ${path.replaceAll(".", "\\.")} is not built yet`),
-    );
-  }
-});
-
-Deno.test("the table has a sentence for every key and says where nothing is built", () => {
+Deno.test("the table has a sentence for every key", () => {
   for (const { path, doc } of SCHEMA) assert.match(doc, /^\S.*\.$/, path);
-  assert.ok(isNotBuilt("bridges"));
-  assert.ok(!isNotBuilt("broker.mqtt.listen.tcp.address"));
 });
 
 Deno.test("a key refused with its own sentence is not in the table", () => {

@@ -1,0 +1,143 @@
+/** What the keys of a bridge say together, and its rules. */
+import { expandBraces } from "../../topics/braces.ts";
+import { deadLetterFilter } from "../../topics/deadletter.ts";
+import { covers, filterFault, isFault, levels } from "../../topics/filter.ts";
+import { templateFault, TopicMapping } from "../../topics/template.ts";
+import { at, type Findings, quoted } from "../finding.ts";
+import { parsePeer } from "../peer.ts";
+import type { Block, Settings } from "../settings.ts";
+
+/** A name becomes part of the names of stores, and those of files. */
+const NAME = /^[A-Za-z0-9_.-]{1,64}$/;
+
+export function checkBridges(settings: Settings, findings: Findings): void {
+  const checks = new BridgeChecks(settings, findings);
+  for (const bridge of settings.list("bridges")) checks.bridge(bridge);
+}
+
+class BridgeChecks {
+  /** Bridges by the session that they own at a peer. */
+  readonly #sessions = new Map<string, Block>();
+
+  constructor(private readonly settings: Settings, private readonly findings: Findings) {}
+
+  bridge(bridge: Block): void {
+    if (!NAME.test(bridge.name)) {
+      const says = "is no bridge name; write up to 64 letters, digits, - _ and .";
+      this.findings.add(bridge.place, bridge.path, says);
+    }
+    this.#needs(bridge, "cert_file", "key_file");
+    this.#needs(bridge, "key_file", "cert_file");
+    this.#needs(bridge, "password_file", "user");
+    this.#peer(bridge);
+    this.#keep(bridge);
+    const outbound = new Map<string, Block>();
+    for (const row of bridge.list("topics")) this.#rule(row, outbound);
+  }
+
+  #peer(bridge: Block): void {
+    const written = bridge.text("peer");
+    if (written === undefined) return;
+    const { encrypted, host, port, path } = parsePeer(written);
+    for (const key of encrypted ? [] : ["ca_file", "cert_file", "key_file"]) {
+      this.#refuse(bridge, key, "does nothing for a peer without TLS; write tls:// or wss://");
+    }
+    const session = JSON.stringify([host, port, path, bridge.text("client_id")]);
+    const other = this.#sessions.get(session);
+    if (other === undefined) return void this.#sessions.set(session, bridge);
+    const says = `is that of bridge ${quoted(other.name)} at the same peer, and each would ` +
+      "throw the other out; write another one";
+    this.#refuse(bridge, "client_id", says);
+  }
+
+  #keep(block: Block): void {
+    if (block.number("keep") === undefined) return;
+    const name = this.settings.at("broker.session.storage")?.text;
+    const provider = this.settings.blocks.get("broker")?.blocks.get("storage")?.list("providers")
+      .find((each) => each.name === name);
+    if (block.text("direction") === "in") {
+      this.#refuse(block, "keep", "is for what goes out, and the peer keeps the rest; remove it");
+    } else if (provider?.text("type") === "memory") {
+      const says = "needs a disk; name a provider of type sqlite in broker.session.storage";
+      this.#refuse(block, "keep", says);
+    }
+  }
+
+  #rule(row: Block, outbound: Map<string, Block>): void {
+    const direction = row.text("direction");
+    const written = row.text("filter");
+    const template = direction === "both" ? undefined : row.text("topic");
+    this.#keep(row);
+    if (direction === "both") {
+      const says = "does not go with direction both, which keeps every topic as it is; " +
+        "remove it, or write one rule in and one out";
+      this.#refuse(row, "topic", says);
+    } else if (direction !== undefined && template === undefined && !row.blamed) {
+      const says = "is missing; write the whole topic on arrival, such as plant/$1/$#";
+      this.findings.add(row.place, `${row.path}.topic`, says);
+    }
+    if (written === undefined) return;
+    const filters = expandBraces(written);
+    if (isFault(filters)) {
+      const says = `is no topic filter: ${filters.fault}; write every spelling as {a,b}`;
+      return this.#refuse(row, "filter", says);
+    }
+    for (const filter of filters) {
+      const fault = this.#filterFault(filter, direction);
+      if (fault !== undefined) return this.#refuse(row, "filter", fault);
+      const says = this.#destinationFault(filter, template, direction);
+      if (says !== undefined) return this.#refuse(row, template ? "topic" : "filter", says);
+      if (direction === "in") continue;
+      const reader = JSON.stringify([filter, template]);
+      const other = outbound.get(reader);
+      if (other !== undefined) {
+        return this.#refuse(row, "filter", `repeats the rule at ${at(other.place)}; remove one`);
+      }
+      outbound.set(reader, row);
+    }
+  }
+
+  #filterFault(filter: string, direction: string | undefined): string | undefined {
+    const fault = filterFault(filter);
+    if (fault !== undefined) {
+      return `is no topic filter: ${fault}; write whole levels, + for one, # for the rest`;
+    }
+    const [first] = filter.split("/", 1);
+    if (first === "$saguin") return "names $saguin, which never crosses; write other topics";
+    if (first === "$share") return "is a shared subscription; write the filter inside it";
+    if (first.startsWith("$") && direction === "both") {
+      return "begins with $, where nothing may land; write direction in, and a topic";
+    }
+    return this.#tooDeep(filter);
+  }
+
+  #destinationFault(filter: string, template?: string, direction?: string): string | undefined {
+    const fault = template && (templateFault(filter, template) ?? this.#tooDeep(template));
+    if (fault !== undefined || direction === "out") return fault;
+    const { image } = new TopicMapping(filter, template);
+    const queue = this.settings.list("channels").find((channel) => {
+      const jobs = channel.text("type") === "queue" ? channel.text("filter") : undefined;
+      return jobs !== undefined && covers(deadLetterFilter(jobs), image);
+    });
+    return queue && `lands among the dead letters of ${quoted(queue.name)}, which only that ` +
+        "queue writes; write another topic";
+  }
+
+  #tooDeep(topic: string): string | undefined {
+    const most = this.settings.at("broker.limits.max_topic_levels");
+    if (most === undefined || levels(topic) <= Number(most.value)) return undefined;
+    return `has ${levels(topic)} levels, more than ${most.path} (${most.text}); ` +
+      "shorten it, or raise the limit";
+  }
+
+  #needs(block: Block, key: string, other: string): void {
+    if (block.settings.has(other) || block.refused(other)) return;
+    this.#refuse(block, key, `is of no use without ${other}; write both`);
+  }
+
+  /** Says nothing of a key that is not there. */
+  #refuse(block: Block, key: string, says: string): void {
+    const setting = block.settings.get(key);
+    if (setting !== undefined) this.findings.add(setting.place, setting.path, says, setting.text);
+  }
+}

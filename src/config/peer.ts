@@ -1,0 +1,42 @@
+/** Where another broker is reached. */
+export interface Peer {
+  /** As written. */
+  readonly text: string;
+  /** Without the brackets of an IPv6 address. */
+  readonly host: string;
+  readonly port: number;
+  readonly encrypted: boolean;
+  /** Path and query of a WebSocket; undefined for MQTT without one. */
+  readonly path: string | undefined;
+}
+
+const PEER =
+  /^(tcp|tls|ws|wss):\/\/(?:\[([0-9A-Fa-f:.]+)\]|([^\s/?#@:[\]]+)):(\d{1,5})(\/[!-~]*)?$/;
+
+/** The scheme names the transport; host and port are always written. */
+export function peerFault(text: string): string | undefined {
+  const remedy = "write tcp, tls, ws or wss, such as tls://broker.example:8883";
+  const scheme = /^([a-z][a-z0-9+.-]*):\/\//i.exec(text)?.[1];
+  if (scheme === undefined) return `has no scheme; ${remedy}`;
+  if (!["tcp", "tls", "ws", "wss"].includes(scheme)) return `has an unknown scheme; ${remedy}`;
+  const match = PEER.exec(text);
+  if (match === null || +match[4] < 1 || +match[4] > 65_535) {
+    return "does not name a host and a port; write both, such as tls://broker.example:8883";
+  }
+  if (!scheme.startsWith("ws") && (match[5] ?? "/") !== "/") {
+    return "has a path, which only a WebSocket has; remove it, or write ws or wss";
+  }
+  return undefined;
+}
+
+/** `text` has no fault. */
+export function parsePeer(text: string): Peer {
+  const [, scheme, address, name, port, path = "/mqtt"] = PEER.exec(text)!;
+  return {
+    text,
+    host: (address ?? name).toLowerCase(),
+    port: Number(port),
+    encrypted: scheme === "tls" || scheme === "wss",
+    path: scheme.startsWith("ws") ? path : undefined,
+  };
+}
