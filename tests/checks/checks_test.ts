@@ -1,0 +1,88 @@
+/** Each check passes a small sound repository, and fails it after one mistake. */
+import assert from "node:assert/strict";
+import { dirname } from "node:path";
+import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
+import { layers } from "./layers.ts";
+import { links, paths } from "./links.ts";
+import { logMessages } from "./log_messages.ts";
+import type { Check } from "./tree.ts";
+
+const RULES = "rfcs/rules/delivery.md";
+const LOG = "rfcs/manual/log.md";
+const TEST = "tests/a_test.ts";
+const LOW = "src/broker/low/b.ts";
+
+const SOUND: Readonly<Record<string, string>> = {
+  "README.md": `[log](${LOG}#the-log), [far](https://example.com/a.md), \`low/b.ts\`, rfcs/0001.`,
+  "rfcs/0001-architecture.md":
+    "| In `src/broker` | Owns |\n|---|---|\n| `broker.ts` |\n| `high/` |\n| `low/` |\n| `*.ts` |\n",
+  [RULES]: "- **D1.1** A.\n- **D1.2** B.\n- **D1.3** C.\n- **05 4.3** D. (No test: advice.)",
+  [LOG]: "# The log\n| `disk is full` | Free it. |",
+  [TEST]: 'Deno.test("D1.1 to D1.3 all hold on V8", run);',
+  "src/broker/broker.ts": 'import "./high/a.ts";',
+  "src/broker/high/a.ts": 'import "../low/b.ts"; // V8 and MQTT-3.1.2 are no rules.',
+  [LOW]: 'import "../ground.ts"; log.warn("disk is " +\n "full", { url: "a:// D1.1" });',
+  "src/broker/ground.ts": 'log.info("all is well");',
+};
+
+/** What is added to which file, and what the check then says. */
+const MISTAKES: readonly (readonly [Check, path: string, added: string, says: string])[] = [
+  [coverageOfRules, TEST, 'rules({ "D1.4 holds"() {} });', "D1.4 is no rule"],
+  [coverageOfRules, TEST, 'Deno.test("it holds (D9.9)", run);', "D9.9 is no rule"],
+  [coverageOfRules, TEST, 'Deno.test("Q1 holds", run);', "Q1 is no rule"],
+  [coverageOfRules, TEST, 'Deno.test("05 4.3 holds", run);', "05 4.3 has a test now"],
+  [coverageOfRules, RULES, "- **D2.1** E.", "D2.1 is in the name of no test"],
+  [coverageOfRules, RULES, "- **D2.1** E. (Proved with D7.7.)", "D7.7 is in the name of no test"],
+  [coverageOfRules, RULES, "- **D1.1** E.", "D1.1 is the id of two rules"],
+  [idsInComments, LOW, 'split(/"/); // As D1.2 says of ".', `${LOW}:3 a comment cites D1.2`],
+  [idsInComments, LOW, "/** See 05\n * section 7. */", "cites 05 section 7"],
+  [idsInComments, "packaging/a.sh", "true # 05 4.3", "cites 05 4.3"],
+  [layers, LOW, 'import type { A } from "../high/a.ts";', "imports src/broker/high/a.ts"],
+  [layers, LOW, 'await import("../broker.ts");', "imports src/broker/broker.ts"],
+  [layers, "src/broker/ground.ts", 'export * from "./low/b.ts";', `imports ${LOW}`],
+  [layers, "src/broker/new/c.ts", "", "is in no row"],
+  [links, LOG, "[up](../README.md)", "leads to no file"],
+  [links, LOG, "[down](#gone)", "leads to no heading"],
+  [links, "rfcs/manual/new.md", "", "README.md has no link"],
+  [paths, "README.md", "See `src/gone/`.", "there is no src/gone"],
+  [paths, LOW, "// See high/b.ts.", "there is no high/b.ts"],
+  [logMessages, LOW, 'log.error(\n"it broke", {});', 'no row for "it broke"'],
+  [logMessages, LOW, 'log.warn(a ? "disk is full" : "or this");', 'no row for "or this"'],
+  [logMessages, LOW, 'const SAID = "by name";\nlog.warn(SAID);', 'no row for "by name"'],
+  [logMessages, LOW, 'this.#say("passed on"); #say(m: string) { log.error(m); }', "passed on"],
+  [logMessages, LOW, "log.warn(`${a} broke`);", "has to be a constant text"],
+  [logMessages, LOG, "| `long gone` | Nothing. |", 'does not say "long gone"'],
+];
+
+for (const [check, path, added, says] of MISTAKES) {
+  Deno.test(`${check.name} finds: ${says}`, () => {
+    const tree = new Map(Object.entries(SOUND));
+    assert.deepEqual(check(tree), []);
+    const findings = check(tree.set(path, `${SOUND[path] ?? ""}\n${added}`));
+    assert.equal(findings.length, 1, findings.join("\n"));
+    assert.ok(findings[0].includes(says), findings[0]);
+  });
+}
+
+Deno.test("the command runs every check, and fails only on a finding", async () => {
+  const root = Deno.makeTempDirSync();
+  const append = (path: string, text: string) => {
+    Deno.mkdirSync(dirname(`${root}/${path}`), { recursive: true });
+    Deno.writeTextFileSync(`${root}/${path}`, text + "\n", { append: true });
+  };
+  const command = new Deno.Command(Deno.execPath(), {
+    args: ["run", "--allow-read", import.meta.resolve("./main.ts"), root],
+  });
+  try {
+    for (const [path, text] of Object.entries(SOUND)) append(path, text);
+    assert.equal((await command.output()).code, 0);
+    for (const [, path, added] of MISTAKES) append(path, added);
+    const { code, stdout } = await command.output();
+    assert.equal(code, 1);
+    for (const [, , , says] of MISTAKES) {
+      assert.ok(new TextDecoder().decode(stdout).includes(says), says);
+    }
+  } finally {
+    Deno.removeSync(root, { recursive: true });
+  }
+});

@@ -1,0 +1,25 @@
+/** Imports inside src/broker go only downwards in the table of the architecture page. */
+import { type Check, resolve, search } from "./tree.ts";
+
+const PAGE = "rfcs/0001-architecture.md";
+const BROKER = "src/broker/";
+const IMPORT = /\b(?:from|import)[ (]\s*"(\.[^"]+)"/g;
+
+export const layers: Check = (tree) => {
+  const table = /^\| In `src\/broker` .*\n((?:\|.*\n)+)/m.exec(tree.get(PAGE) ?? "");
+  if (table === null) return [`${PAGE} has no table of ${BROKER}`];
+  const rows = [...table[1].matchAll(/^\| `(.+?)`/gm)].map(([, row]) => row);
+  const rowOf = (path: string) => {
+    const name = path.slice(BROKER.length).replace(/\/.*/, "/");
+    return rows.indexOf(name.endsWith("/") || rows.includes(name) ? name : "*.ts");
+  };
+  const findings = [...tree.keys()].filter((path) => path.startsWith(BROKER) && rowOf(path) < 0)
+    .map((path) => `${path} is in no row of the table in ${PAGE}`);
+  for (const { path, place, match } of search(tree, new RegExp(`^${BROKER}`), IMPORT)) {
+    const target = resolve(path, match[1]);
+    if (target.startsWith(BROKER) && rowOf(target) >= 0 && rowOf(target) < rowOf(path)) {
+      findings.push(`${place} imports ${target}, which stands above it in ${PAGE}`);
+    }
+  }
+  return findings;
+};

@@ -1,0 +1,18 @@
+/**
+ * The checks of `make check` that hold pages, comments and code against each other. Prints each finding,
+ * and ends with code 1 if there is one.
+ *
+ *     deno run --allow-read tests/checks/main.ts [ROOT]
+ */
+import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
+import { layers } from "./layers.ts";
+import { links, paths } from "./links.ts";
+import { logMessages } from "./log_messages.ts";
+import { readTree } from "./tree.ts";
+
+const CHECKS = [coverageOfRules, idsInComments, layers, links, paths, logMessages];
+
+const tree = readTree(`${Deno.args[0] ?? "."}/`);
+const findings = CHECKS.flatMap((check) => check(tree));
+for (const finding of findings) console.log(finding);
+Deno.exit(findings.length === 0 ? 0 : 1);
