@@ -1,6 +1,6 @@
 /**
- * AMQP beside Debian's RabbitMQ, where that is installed, and the crossing by itself: W1 to W12 of the
- * specification, in both acknowledgement modes. Contenders take turns, each warmed up before its figures
+ * AMQP beside Debian's RabbitMQ, where that is installed, and the crossing by itself: the workloads
+ * W1 to W12, in both acknowledgement modes. Contenders take turns, each warmed up before its figures
  * count; what is printed are medians.
  *
  * RabbitMQ's classic queues flush on an interval: its confirm of a persistent message says less than
@@ -41,7 +41,7 @@ if (values.help) {
   Deno.exit(0);
 }
 const rounds = values.smoke ? 1 : Number(values.rounds);
-/** Of the specification's counts. */
+/** The share of each workload's full count that is run. */
 const scale = (share: number) => (count: number) => Math.max(1, Math.round(count * share));
 const full = scale(values.smoke ? 0.02 : 1);
 /** A run-time that compiles what is hot has to have been hot. */

@@ -1,6 +1,6 @@
 /**
- * What storage costs, beside a plain baseline of the same run: the benchmarks of 04-storage.md section 23
- * by their names, and a table of what was promised.
+ * What storage costs, beside a plain baseline of the same run: each benchmark
+ * by its name, and a table of what was promised.
  *
  *     make bench ARGS="..."
  *     deno run -A --v8-flags=--expose-gc bench/storage.ts --only BenchmarkAppend --rounds 5

@@ -15,7 +15,7 @@ const PROMISED = [64, 256];
 const SATURATED = 512;
 const CONSUMERS = 4;
 const RECORDS_A_READ = 256;
-/** Bound of the log at which the writer begins it again, and what arrives meanwhile (DESIGN 2). */
+/** Bound of the log at which the writer begins it again, and what arrives meanwhile. */
 const LOG_TARGET_MIB = 160;
 const SPECS = [{ channel: "readings", kind: "append" }] as const;
 

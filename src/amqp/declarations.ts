@@ -142,7 +142,7 @@ export class Declarations {
     return declared(host.addQueue(name, options));
   }
 
-  /** The order of checks is A35's. */
+  /** Exclusivity is checked before the properties are compared. */
   #declareAgain(
     request: MethodOf<"queue.declare">,
     name: string,

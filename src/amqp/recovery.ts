@@ -19,7 +19,7 @@ export interface Recovered {
   readonly orphans: number;
 }
 
-/** Brings back what was declared and stored, in the order of A59, before a door opens. */
+/** Brings back exchanges, queues, bindings and then messages, before a door opens. */
 export async function recover(host: VirtualHost): Promise<Recovered> {
   const stored = await host.store.load();
   for (const { name, type, autoDelete, args } of stored.exchanges) {

@@ -1,4 +1,4 @@
-/** Metrics of the AMQP door, there only where it is configured (07 C6). */
+/** Metrics of the AMQP door, there only where it is configured. */
 import type { Amqp } from "../amqp/amqp.ts";
 import type { AmqpQueue } from "../amqp/queues/queue.ts";
 import type { Family } from "../operations/metrics/exposition.ts";

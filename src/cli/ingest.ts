@@ -36,7 +36,7 @@ export class IngestService {
     return this.#ingest!.store;
   }
 
-  /** Metrics, there only where ingest is configured (07 C6). */
+  /** Metrics, there only where ingest is configured. */
   get families(): readonly Family<Scrape>[] {
     const { tables } = this.#ingest!;
     return [{

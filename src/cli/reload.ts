@@ -27,7 +27,7 @@ export interface Change {
 export type Prepare = (now: Configuration) => Change;
 
 /**
- * The reload of 02b section 17, all or nothing: everything is read first, and only when all of it is good
+ * A reload is all or nothing: everything is read first, and only when all of it is good
  * does any of it change. What the file says now and only a restart takes over is named, `started` being
  * what is in force. Never throws.
  */

@@ -70,7 +70,7 @@ export class RouteTable {
     return rows.length > 0 ? rows : [{ subject, channel: null, type: "broadcast", why: null }];
   }
 
-  /** Ingest tables that a publish to the topic is a row of; none of a job or a dead letter (07 N4). */
+  /** Ingest tables that a publish to the topic is a row of; none of a job or a dead letter. */
   tables(topic: string): readonly string[] {
     if (this.#ingest.isEmpty || /[+#]/.test(topic)) return [];
     const holder = this.#holders.claim(topic)?.value;

@@ -59,7 +59,7 @@ interface DoorBase {
   readonly path: string;
   /** The file in force: the door's own, else `broker.mqtt.password_file`. */
   readonly passwordFile: string | undefined;
-  /** Resolved by the rules of 02b section 6. */
+  /** The door's own setting, or else what follows from its password file and from `broker.mqtt`. */
   readonly allowAnonymous: boolean;
 }
 

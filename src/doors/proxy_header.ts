@@ -1,6 +1,6 @@
 /**
  * The PROXY protocol, version 2: what a proxy says about the client before the client's own bytes. A
- * pure reading of bytes; the rules of 02b 4.5 are in `believedName`.
+ * pure reading of bytes; `believedName` decides which name counts.
  */
 
 /** The longest header that is read; proxies write a few hundred bytes. */

@@ -37,7 +37,7 @@ const OPEN_TO_NAMED = "/metrics";
 const OPEN_TO_OPERATORS = "/";
 
 /**
- * The order of 05 section 4.3 from its third step on; `/health` never comes here.
+ * Decides who asks and whether they may; `/health` never comes here.
  *
  * @param operators the file in force at the door; undefined where it has none
  */

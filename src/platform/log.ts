@@ -10,7 +10,7 @@ const LONGEST_VALUE_BYTES = 256;
 export type LogFields = Readonly<Record<string, string | number | bigint | boolean | undefined>>;
 
 /**
- * Structured log of the broker: one logfmt line a call, on standard output (spec README, "log line").
+ * Structured log of the broker: one logfmt line a call, on standard output.
  * `msg` is a constant sentence; whatever varies is a field, so equal lines can be counted.
  */
 export interface Log {

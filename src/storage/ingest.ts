@@ -1,6 +1,6 @@
 /**
- * Tables that publishes become rows of: in the provider's file, outside the eleven
- * . Only a sqlite provider has them. What a payload becomes is decided by its writer, off the
+ * Tables that publishes become rows of: in the provider's file, outside the eleven.
+ * Only a sqlite provider has them. What a payload becomes is decided by its writer, off the
  * event loop.
  */
 import type { Message } from "./record.ts";

@@ -28,7 +28,7 @@ export interface JobRows extends RecordStore {
   read(from: Offset, max: number, maxBytes: number): Promise<readonly Job[]>;
   /**
    * Jobs from `from` on, ascending, at most `max`: received before `before` (unset times are never too
-   * old, S190; `0n` finds none), or with at least `spentAttempts` attempts made.
+   * old; `0n` finds none), or with at least `spentAttempts` attempts made.
    */
   overdue(
     before: Nanoseconds,

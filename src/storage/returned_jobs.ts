@@ -22,8 +22,8 @@ interface Slot extends ReturnedJob {
 type Before = (a: Slot, b: Slot) => boolean;
 
 /**
- * The jobs of one queue that are available again, or will be once their backoff gap is over (D14.16,
- * D14.18). Two heaps: those that wait, by the end of the gap; those that are ready, by offset.
+ * The jobs of one queue that are available again, or will be once their backoff gap is over. Two heaps:
+ * those that wait, by the end of the gap; those that are ready, by offset.
  */
 export class ReturnedJobs {
   #byOffset = new Map<Offset, Slot>();

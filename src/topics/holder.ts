@@ -154,8 +154,8 @@ export class TopicHolders<T> {
 
   /**
    * The most exact claim that `filter` lies inside of. When its value is a queue, `filter` is
-   * entirely inside that queue and inside no more exact channel, which is the ground of refusal in
-   * 02a 4; when it is another channel, that channel (or a more exact one) holds all its topics.
+   * entirely inside that queue and inside no more exact channel, so a subscription to it is
+   * refused; when it is another channel, that channel (or a more exact one) holds all its topics.
    */
   inside(filter: string): Claim<T> | undefined {
     return this.claims.find((claim) => covers(claim.filter, filter));

@@ -178,7 +178,7 @@ function parseCall(value: string): { count: number; index: number } | Fault {
   return { count, index };
 }
 
-/** Strips the four ASCII whitespace characters of D15.2, and no others, from both ends. */
+/** Strips space, tab, line feed and carriage return, and nothing else, from both ends. */
 function trim(text: string): string {
   let from = 0;
   let to = text.length;

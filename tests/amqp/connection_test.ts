@@ -1,4 +1,4 @@
-/** Handshake, tuning, heartbeats, and how a connection ends (07 section 4.1). */
+/** Handshake, tuning, heartbeats, and how a connection ends. */
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
 import * as amqp from "./support/amqp_bytes.ts";

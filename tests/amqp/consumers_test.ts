@@ -1,4 +1,4 @@
-/** Consumers, prefetch, fairness, and settling (07 sections 9.2 and 9.3). */
+/** Consumers, prefetch, fairness, and settling. */
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
 import * as amqp from "./support/amqp_bytes.ts";

@@ -1,4 +1,4 @@
-/** `amq.topic` and MQTT topics, both ways (07 section 10). */
+/** `amq.topic` and MQTT topics, both ways. */
 import assert from "node:assert/strict";
 import { Acl } from "../../src/auth/acl/acl.ts";
 import { readAcl } from "../../src/auth/acl/read.ts";
@@ -118,7 +118,7 @@ Deno.test("P5 at QoS 2 copies appear at PUBREL, once, in the transaction of the 
   }
 });
 
-Deno.test("14.7 readings sent while the worker is down are in its queue after a kill, binding and all", async () => {
+Deno.test("readings sent while the worker is down are in its queue after a kill, binding and all", async () => {
   await using house = await AmqpHouse.open();
   (await bound(house, "alerts", "sensors.*.temp")).cut();
   await house.connections(0);
@@ -306,7 +306,7 @@ Deno.test("P9 a Will crosses", async () => {
   assert.deepEqual(await worker.drain("all"), ["bye"]);
 });
 
-Deno.test("07 crossing: false leaves both sides alone", async () => {
+Deno.test("crossing: false leaves both sides alone", async () => {
   await using house = await AmqpHouse.open({ amqp: "crossing: false" });
   using worker = await bound(house, "all", "#");
   using client = await house.house.client();

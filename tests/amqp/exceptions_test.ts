@@ -1,5 +1,5 @@
 /**
- * The table of reply codes (07 section 5), row by row: what raises each, what it ends, and which method
+ * The table of reply codes, row by row: what raises each, what it ends, and which method
  * it names. Every case is played three times: by itself, one byte at a time, and in one write with
  * everything from the protocol header before it and more frames behind it.
  */
@@ -346,7 +346,7 @@ Deno.test("section 5, A20, A21 every row of the table: code, scope and method, b
     await client.send(...each.before ?? [], each.bytes);
     await judge(client, each);
   }
-  // A refusal is a warning (02b 3.1), so that the log counts what a client causes over and over.
+  // A refusal is a warning, so that the log counts what a client causes over and over.
   const { lines } = house.house.log;
   const said = lines.filter(({ msg }) => msg === "closed an AMQP channel");
   assert.equal(said.length, CASES.filter(({ scope }) => scope === "channel").length);

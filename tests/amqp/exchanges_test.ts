@@ -1,4 +1,4 @@
-/** Exchanges, bindings and routing (07 section 7). */
+/** Exchanges, bindings and routing. */
 import assert from "node:assert/strict";
 import { Exchange, type ExchangeType } from "../../src/amqp/exchanges/exchange.ts";
 import { TopicKeys } from "../../src/amqp/exchanges/topic_keys.ts";
@@ -37,7 +37,7 @@ Deno.test("A31, A32 the table of patterns: what matches and what does not", () =
   }
 });
 
-/** The rule as the specification writes it, for patterns short enough. */
+/** Matches by plain recursion, which serves for short patterns only. */
 function matches(pattern: readonly string[], words: readonly string[]): boolean {
   if (pattern.length === 0) return words.length === 0;
   const [first, ...rest] = pattern;

@@ -1,6 +1,6 @@
 /**
  * MQTT workers, AMQP consumers and basic.get at one queue channel, each settling as it likes and some
- * going without a word: at no moment has a job two holders, and one that is done stays done (07 A49, A54).
+ * going without a word: at no moment has a job two holders, and one that is done stays done.
  */
 import assert from "node:assert/strict";
 import { CAMPAIGN } from "../support/campaign.ts";

@@ -1,4 +1,4 @@
-/** What operators see of AMQP: the start's log, and metrics (07 C5, C6). */
+/** What operators see of AMQP: the start's log, and metrics. */
 import assert from "node:assert/strict";
 import {
   BrokerProcess,

@@ -1,4 +1,4 @@
-/** Publishing, confirms, mandatory, and stores that refuse (07 sections 3, 9.1 and 4.1 A17). */
+/** Publishing, confirms, mandatory, and stores that refuse. */
 import assert from "node:assert/strict";
 import { StorageFailure } from "../../src/storage/contract.ts";
 import { until } from "../support/wait.ts";

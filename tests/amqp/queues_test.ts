@@ -1,4 +1,4 @@
-/** Queues: declaring, exclusivity, deletion, the bound (07 section 8). */
+/** Queues: declaring, exclusivity, deletion, the bound. */
 import assert from "node:assert/strict";
 import { ReadyEntries } from "../../src/amqp/queues/ready_entries.ts";
 import { seeded } from "../support/random.ts";

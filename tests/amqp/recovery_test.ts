@@ -1,4 +1,4 @@
-/** What a start brings back after a kill (07 sections 9.4, T5, T6 and 14). */
+/** What a start brings back after a kill. */
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
 import * as amqp from "./support/amqp_bytes.ts";
@@ -22,7 +22,7 @@ async function all(client: AmqpClient, queue: string): Promise<Received[]> {
   }
 }
 
-Deno.test("14.4 confirmed persistent messages come back in order, redelivered, byte for byte", async () => {
+Deno.test("confirmed persistent messages come back in order, redelivered, byte for byte", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("invoices", { durable: true });
@@ -63,7 +63,7 @@ Deno.test("14.4 confirmed persistent messages come back in order, redelivered, b
   assert.deepEqual(await all(last, "invoices"), []);
 });
 
-Deno.test("14.5, A60 what was acknowledged before a close-ok is gone; what was not is back", async () => {
+Deno.test("A60 what was acknowledged before a close-ok is gone; what was not is back", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true });
@@ -112,7 +112,7 @@ Deno.test("A58 redelivered is true after a restart even for what was never deliv
   assert.equal((await other.get("q")).redelivered, true);
 });
 
-Deno.test("14.6, A42 a smaller bound trims at the start, newest kept, and on disk too", async () => {
+Deno.test("A42 a smaller bound trims at the start, newest kept, and on disk too", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true });

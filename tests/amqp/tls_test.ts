@@ -1,4 +1,4 @@
-/** AMQPS and logins as the executable serves them: files, and a reload of both (07 C2, C4, A11). */
+/** AMQPS and logins as the executable serves them: files, and a reload of both. */
 import assert from "node:assert/strict";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";

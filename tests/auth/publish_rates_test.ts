@@ -95,7 +95,7 @@ Deno.test("02a 13.5 a budget that is whole again is forgotten", () => {
   assert.equal(of.budgets.size, 0, "looked at again later");
 });
 
-Deno.test("01 5.13 budgets are bounded, and the oldest makes room", () => {
+Deno.test("I13 budgets are bounded, and the oldest makes room", () => {
   using of = budgets(3);
   for (const id of ["a", "b", "c", "d"]) assert.ok(of.take(id, rates(1), 1));
   assert.equal(of.budgets.size, 3);

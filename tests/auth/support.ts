@@ -15,7 +15,7 @@ export function utf8(text: string): Uint8Array<ArrayBuffer> {
 /** A hash of `password` in `$7$`, made with the least work. */
 export { cheapHash } from "./cheap_hash.ts";
 
-/** The channels of 02a 1.1 and some queues. */
+/** Channels whose filters overlap, and some queues. */
 export const PLANT = accepted(load(
   channels(
     "pump-state: {type: latest, filter: plant/pump/+/state/#}",

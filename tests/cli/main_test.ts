@@ -69,7 +69,7 @@ Deno.test("02b 16 --check-config lists the channels and starts nothing", async (
   assert.equal(outcome.started, undefined);
 });
 
-Deno.test("07 C1 --check-config lists AMQP doors and ingest routes", async () => {
+Deno.test("C1 --check-config lists AMQP doors and ingest routes", async () => {
   const text =
     `${LEAST.replace("storage:", "amqp: {listen: {tcp: {address: 127.0.0.1:5672}}}\n  storage:")}` +
     "ingest:\n  routes: ['plant/#:readings', {filter: a/+, table: other}]\n";

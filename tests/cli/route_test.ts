@@ -96,7 +96,7 @@ Deno.test("--route does not call broadcast what the broker refuses or answers by
   assert.match(stderr, /\nsaguin: \$share\/g\/plant\/#: .* ask for the filter inside it\n$/);
 });
 
-Deno.test("07 N3, N4 --route tells a person which ingest tables a publish is a row of", async () => {
+Deno.test("N3, N4 --route tells a person which ingest tables a publish is a row of", async () => {
   const file = temporaryPlace().directory + "/saguin.yaml";
   const disk = "providers:\n      disk: {type: sqlite, file_path: /nowhere/b.db}\n";
   Deno.writeTextFileSync(

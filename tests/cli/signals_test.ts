@@ -1,4 +1,4 @@
-/** What the process does on each signal, with real files (02b section 17). */
+/** What the process does on each signal, with real files. */
 import assert from "node:assert/strict";
 import { AmqpClient } from "../amqp/support/client.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";

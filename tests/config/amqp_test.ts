@@ -1,4 +1,4 @@
-/** The keys of AMQP: what they resolve to, and what is refused (07 section 1). */
+/** The keys of AMQP: what they resolve to, and what is refused. */
 import assert from "node:assert/strict";
 import { accepted, broker, findings, load } from "./support.ts";
 

@@ -26,7 +26,7 @@ function* written(block: Block): Generator<Setting> {
   }
 }
 
-Deno.test("01 section 8: the quickstart loads and holds one channel of each type", () => {
+Deno.test("01 8 the quickstart loads and holds one channel of each type", () => {
   const path = new URL("../../fixtures/quickstart.yaml", import.meta.url).pathname;
   const configuration = accepted(loadConfiguration(path));
   assert.deepEqual(configuration.channels.map(({ name, type, filter }) => [name, type, filter]), [

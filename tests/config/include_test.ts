@@ -1,4 +1,4 @@
-/** `!include` under channels and providers (02a 14, 02b 2). */
+/** `!include` under channels and providers. */
 import assert from "node:assert/strict";
 import { accepted, channels, FILE, findings, LEAST, load } from "./support.ts";
 

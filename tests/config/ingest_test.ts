@@ -1,4 +1,4 @@
-/** The keys of ingest: what they resolve to, and what is refused (07 section 1, N1, N2). */
+/** The keys of ingest: what they resolve to, and what is refused. */
 import assert from "node:assert/strict";
 import { BROKER_TABLES } from "../../src/config/checks/ingest.ts";
 import { TABLE_NAMES } from "../../src/storage/sqlite/workers/schema.ts";

@@ -1,7 +1,6 @@
 /**
  * What a confirm and an acknowledgement are worth: the broker is killed under a storm of publishes,
- * confirms and acknowledgements again and again, and every one it gave is held against its database
- * (07 sections 14.9, A60, T5, T6).
+ * confirms and acknowledgements again and again, and every one it gave is held against its database.
  */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
@@ -236,7 +235,7 @@ Deno.test("P9 a Will that fell due between a kill -9 and the next start is in it
   assert.deepEqual(stored(broker.database, "gone"), ["bye"]);
 });
 
-Deno.test("14.9 confirmed is there, settled is not, in order and whole, over kill -9 under load", async () => {
+Deno.test("confirmed is there, settled is not, in order and whole, over kill -9 under load", async () => {
   const random = seeded("amqp crash");
   const port = freePort();
   const configuration = (acknowledge: "committed" | "synced") => (place: Place) =>

@@ -1,4 +1,4 @@
-/** A copy taken while publishers run is a whole provider, and a broker goes on from it (04-storage.md section 18). */
+/** A copy taken while publishers run is a whole provider, and a broker goes on from it. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { check } from "../storage/check/support.ts";

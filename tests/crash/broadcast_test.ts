@@ -1,7 +1,6 @@
 /**
  * What durable subscribers of broadcast topics are promised over kills: whatever was acknowledged to its
- * publisher reaches each of them, at QoS 2 once, and reaches a shared group once or more (invariants 9
- * and 10, D5.1, D8.6, D8.7, D8.10, D9.2).
+ * publisher reaches each of them, at QoS 2 once, and reaches a shared group once or more.
  */
 import assert from "node:assert/strict";
 import { check } from "../storage/check/support.ts";
@@ -104,7 +103,7 @@ Deno.test("D8.7 D8.10 D9.2 acknowledged broadcasts reach every durable subscribe
   assert.deepEqual((await check(broker.database)).findings, []);
 });
 
-/** The first time of each message is in its publisher's order (D20.4). */
+/** The first time of each message is in its publisher's order. */
 function checkOrder(subscriber: Subscriber): void {
   const last = new Map<number, number>();
   for (const payload of subscriber.got.keys()) {

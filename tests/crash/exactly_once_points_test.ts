@@ -1,4 +1,4 @@
-/** QoS 2 publishes and queues at the points where a kill can tell one order from another (X6 to X15, X31). */
+/** QoS 2 publishes and queues at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { type Received, WireClient } from "../support/wire.ts";

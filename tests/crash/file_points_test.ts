@@ -1,4 +1,4 @@
-/** The database file itself at the points where a kill can tell one order from another (X28 to X30, X34). */
+/** The database file itself at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { check } from "../storage/check/support.ts";

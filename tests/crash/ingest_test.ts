@@ -1,6 +1,6 @@
 /**
  * What an acknowledgement says of ingest tables: the broker is killed under load again and again, and every
- * number it acknowledged is a row, once where it came at QoS 2, and never without its record (07 N4, N9, P5).
+ * number it acknowledged is a row, once where it came at QoS 2, and never without its record.
  */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";

@@ -1,4 +1,4 @@
-/** Migrations by the executable: between brokers that run, and killed half-way (Z1, Z2). */
+/** Migrations by the executable: between brokers that run, and killed half-way. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { NO_HEADERS, NO_PROPERTIES } from "../../src/storage/record.ts";

@@ -1,4 +1,4 @@
-/** Publishes at the points where a kill can tell one order from another (X1, X2, X4, X5, X16, X21, X27). */
+/** Publishes at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
 import type { BrokerProcess } from "../support/broker_process.ts";
 import { encodePuback, encodePublish, join, type ServerPacket } from "../support/mqtt_bytes.ts";
@@ -138,7 +138,7 @@ for (const at of ["inside", "before", "after"] as const) {
     if (at === "after") assert.ok(Number(floor) > 1);
     else assert.equal(floor, 1);
     await broker.startAgain();
-    // Whoever stands below the new floor is told so with Session Present 0 and begins at it (D11.18). Where
+    // Whoever stands below the new floor is told so with Session Present 0 and begins at it. Where
     // the trim was lost, the start may have made up for it before the reader was back.
     const again = await resumed(broker.port, "reader");
     using resumedReader = again.client;
@@ -227,7 +227,7 @@ for (const at of ["inside", "before", "after"] as const) {
     await broker.startAgain();
     const again = await resumed(broker.port, "one");
     using still = again.client;
-    // D8.9: acknowledgements that were not written yet are asked for again, under their identifiers.
+    // Acknowledgements that were not written yet are asked for again, under their identifiers.
     for (const repeat of await untilSilence(still)) {
       assert.ok(repeat.type === "publish" && repeat.dup);
       assert.equal(

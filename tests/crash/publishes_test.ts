@@ -1,6 +1,6 @@
 /**
  * What a PUBACK is worth: the broker is killed under load again and again, and every acknowledgement
- * it ever gave is held against its database (invariants 9 and 18, D11.10 to D11.15).
+ * it ever gave is held against its database.
  */
 import assert from "node:assert/strict";
 import { check } from "../storage/check/support.ts";

@@ -1,4 +1,4 @@
-/** Sessions and shared groups at the points where a kill can tell one order from another (X17 to X26). */
+/** Sessions and shared groups at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
 import type { BrokerProcess } from "../support/broker_process.ts";
 import { encodePuback, encodePublish, join } from "../support/mqtt_bytes.ts";
@@ -269,7 +269,7 @@ for (const at of ["inside", "before", "after"] as const) {
     await broker.startAgain();
     const { client, present } = await resumed(broker.port, "one");
     using again = client;
-    // An expiry of 0 had ended it by the start, whatever was on the disk (D6).
+    // An expiry of 0 had ended it by the start, whatever was on the disk.
     assert.equal(present, false);
     await again.expectSilence(100);
     await publish(broker.port, "news/a", "3");

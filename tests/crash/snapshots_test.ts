@@ -1,4 +1,4 @@
-/** A memory provider's snapshots, by the executable and real signals (04-storage.md section 22, Y rows). */
+/** A memory provider's snapshots, by the executable and real signals. */
 import assert from "node:assert/strict";
 import { openFile } from "../../src/storage/snapshot/file_header.ts";
 import { FileKind } from "../../src/storage/snapshot/format.ts";

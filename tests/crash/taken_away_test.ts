@@ -1,6 +1,6 @@
 /**
  * A database that is deleted, moved or replaced under a running broker: whatever is committed from then on
- * is gone with the process, so nothing is acknowledged any more (invariant 18).
+ * is gone with the process, so nothing is acknowledged any more.
  */
 import assert from "node:assert/strict";
 import { check } from "../storage/check/support.ts";

@@ -1,4 +1,4 @@
-/** Publishes as rows of tables, over the wire (07 section 11). */
+/** Publishes as rows of tables, over the wire. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { House } from "../support/house.ts";

@@ -1,4 +1,4 @@
-/** One publish, one transaction, wherever it lands; and what AMQP has to do with ingest (07 N4, N9, P1, P5). */
+/** One publish, one transaction, wherever it lands; and what AMQP has to do with ingest. */
 import assert from "node:assert/strict";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpHouse } from "../amqp/support/house.ts";

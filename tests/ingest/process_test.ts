@@ -1,4 +1,4 @@
-/** Ingest in the executable: what the start says, what a reload leaves alone, a table in the way (07 C5, N2). */
+/** Ingest in the executable: what the start says, what a reload leaves alone, a table in the way. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { BrokerProcess, configurationText, temporaryPlace } from "../support/broker_process.ts";

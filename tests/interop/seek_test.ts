@@ -1,4 +1,4 @@
-/** D12.23: a position is moved with nothing but Debian's mosquitto clients. */
+/** A position is moved with nothing but Debian's mosquitto clients. */
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { within } from "../support/wait.ts";

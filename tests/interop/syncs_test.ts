@@ -1,6 +1,6 @@
 /**
  * What `acknowledge: synced` is worth, as the system sees it: strace counts the syncs of a running broker
- * between a publish and its acknowledgement (07 T2 and section 14.10). A kill cannot show this, since the
+ * between a publish and its acknowledgement. A kill cannot show this, since the
  * page cache outlives the process.
  */
 import assert from "node:assert/strict";

@@ -1,4 +1,4 @@
-/** What the broadcast log and shared groups promise (invariant 18): owed is delivered, taken is not again. */
+/** What the broadcast log and shared groups promise: owed is delivered, taken is not again. */
 import {
   at,
   Broken,
@@ -63,7 +63,7 @@ export class Casting {
     owed.ack = { state: released ? "stored" : "sent", at: now };
   }
 
-  /** PUBREL came: the PUBREC is stored, and the message must not come again (D8.10). */
+  /** PUBREL came: the PUBREC is stored, and the message must not come again. */
   released(session: SessionFacts, mark: string): void {
     const owed = session.owed.get(mark);
     if (owed !== undefined) owed.state = "released";

@@ -79,7 +79,7 @@ export interface Consumer {
   readonly had: Set<number>;
   /** Whether the broker keeps a position here at all, nobody was told. */
   doubtful: boolean;
-  /** Seeks so far: acknowledgements of deliveries before one count for nothing (D12.13). */
+  /** Seeks so far: acknowledgements of deliveries before one count for nothing. */
   era: number;
 }
 
@@ -94,7 +94,7 @@ export interface Exchange {
   readonly mark: string;
   recorded: boolean;
   released: boolean;
-  /** Its PUBREL went on a connection that is gone: another may be answered `0x92` (D5.18). */
+  /** Its PUBREL went on a connection that is gone: another may be answered `0x92`. */
   again: boolean;
 }
 

@@ -21,7 +21,7 @@ export interface Letter {
   readonly id: string;
 }
 
-/** Nothing of these is in flight after a start (D11.22). */
+/** Nothing of these is in flight after a start. */
 const OF_CHANNELS: ReadonlySet<Outstanding["kind"]> = new Set(["append", "latest", "offer"]);
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
@@ -62,8 +62,8 @@ export class Hearing {
     const { topic, qos, packetId } = packet;
     const kind = this.#kind(peer.client, packet);
     const channel = channelOf(topic) ?? "";
-    // A group's copy of a record comes from the log, and names no offset (D9.5).
-    // Nor does a deletion that found no value and was not stored (D13.4).
+    // A group's copy of a record comes from the log, and names no offset.
+    // Nor does a deletion that found no value and was not stored.
     // Nor does what was sent to a 3.1.1 client before, and now again.
     const told = peer.level === 5 && channel !== "" && kind !== "shared" && !unstored(packet) &&
       !(packet.dup && property(packet, "saguin-offset") === undefined);
@@ -150,7 +150,7 @@ export class Hearing {
   }
 
   #kind(client: string, packet: Received): Outstanding["kind"] {
-    // What is sent again is what it was: options are those of the moment (D8.11).
+    // What is sent again is what it was: options are those of the moment.
     const before = packet.dup ? this.#sent.get(client)?.get(packet.packetId) : undefined;
     if (before !== undefined) return before;
     if (packet.properties.subscriptionIdentifiers?.includes(SHARED_IDENTIFIER)) return "shared";
@@ -324,7 +324,7 @@ export class Hearing {
     this.#sent.delete(client);
   }
 
-  /** The broker died or stopped: deliveries of channels are new packets from here on (I15). */
+  /** The broker died or stopped: deliveries of channels are new packets from here on. */
   stopped(): void {
     for (const kept of this.#halfDone.values()) {
       for (const [packetId, { kind }] of kept) if (kind !== "cast") kept.delete(packetId);

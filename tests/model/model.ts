@@ -526,7 +526,7 @@ export class Model {
       if (session.connection !== undefined) {
         this.connectionGone(session.client, session.connection, stoppedAt);
       }
-      // Who was connected when the broker died is away from the start on (S97).
+      // Who was connected when the broker died is away from the start on.
       if (!graceful && !session.awayKept) session.awayAtLatest = startedAt;
       session.awayKept = true;
     }

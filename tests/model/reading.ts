@@ -1,4 +1,4 @@
-/** What readers of append channels are promised (invariants 1 and 18): every record, in order, once. */
+/** What readers of append channels are promised: every record, in order, once. */
 import {
   type Ack,
   at,
@@ -64,7 +64,7 @@ export class Reading {
   }
 
   /**
-   * A new session in place of one that the floor ended, maybe (D11.18): positions which the floor did not
+   * A new session in place of one that the floor ended, maybe: positions which the floor did not
    * pass go on, from where nobody is told.
    */
   inherited(facts: Facts, old: SessionFacts, session: SessionFacts): void {
@@ -84,7 +84,7 @@ export class Reading {
     return consumer.readTo;
   }
 
-  /** Retain Handling 2 on a position (D11.6): as a seek to the end. */
+  /** Retain Handling 2 on a position: as a seek to the end. */
   #fromNow(session: SessionFacts, channel: string, consumer: Consumer, now: number): void {
     for (const { from } of session.subscriptions.values()) {
       if (from.has(channel)) from.set(channel, Infinity);

@@ -1,4 +1,4 @@
-/** What records are promised (invariants 8 and 9): one identity, one place, in the order they were stored. */
+/** What records are promised: one identity, one place, in the order they were stored. */
 import { at, Broken, type Facts, isQueue, type Publish, type Seen } from "./facts.ts";
 
 export class Records {
@@ -42,7 +42,7 @@ export class Records {
     return letters.map(([offset]) => offset);
   }
 
-  /** One message, one identity, whatever carries it (invariant 8). */
+  /** One message, one identity, whatever carries it. */
   #identify(facts: Facts, mark: string, id: string | undefined): void {
     if (id === undefined) return;
     const known = this.#ids.get(mark);

@@ -30,7 +30,7 @@ export class Runner {
   /** Connections whose CONNECT was not answered. */
   readonly #asked = new Map<Peer, Asked>();
   readonly #impostors = new Set<Peer>();
-  /** Client ids whose impostor was closed, and whose session may not have been given back yet (D6.4). */
+  /** Client ids whose impostor was closed, and whose session may not have been given back yet. */
   readonly #disturbed = new Set<string>();
   /** Replies that are waited for, by Response Topic. */
   readonly #replies = new Map<string, (packet: Received) => void>();

@@ -1,4 +1,4 @@
-/** What queues promise (invariants 3 to 6 and 15): one holder, one place, and only an answer resolves. */
+/** What queues promise: one holder, one place, and only an answer resolves. */
 import { at, Broken, type Facts, isQueue, type Job, type SessionFacts } from "./facts.ts";
 import { QUEUE_RULES } from "./world.ts";
 
@@ -201,7 +201,7 @@ export class Working {
     }
   }
 
-  /** The broker is gone and back: nobody holds anything (invariant 15). */
+  /** The broker is gone and back: nobody holds anything. */
   stopped(facts: Facts, now: number): void {
     for (const jobs of facts.jobs.values()) {
       for (const job of jobs.values()) {

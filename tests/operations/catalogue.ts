@@ -1,7 +1,7 @@
 type Metric = readonly [name: string, type: string, ...labels: string[]];
 
 /**
- * The catalogue of 05 section 9 as this runtime has it: name, type and labels. Every name is permanent;
+ * The catalogue of metrics: name, type and labels. Every name is permanent;
  * a line changes here only when a metric is added. Those of bridges come with bridges, and what names
  * another runtime is not published.
  */
@@ -82,7 +82,7 @@ export const CATALOGUE: readonly Metric[] = [
   ["saguin_runtime_workers", "gauge", "provider"],
 ];
 
-/** What follows where AMQP is configured (07 C6). */
+/** What follows where AMQP is configured. */
 export const AMQP_CATALOGUE: readonly Metric[] = [
   ["saguin_amqp_connections", "gauge"],
   ["saguin_amqp_channels", "gauge"],
@@ -95,7 +95,7 @@ export const AMQP_CATALOGUE: readonly Metric[] = [
   ["saguin_crossing_skipped_total", "counter", "direction", "cause"],
 ];
 
-/** What follows where ingest is configured (07 C6). */
+/** What follows where ingest is configured. */
 export const INGEST_CATALOGUE: readonly Metric[] = [
   ["saguin_ingest_rows_total", "counter", "table"],
 ];

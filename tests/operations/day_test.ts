@@ -96,7 +96,7 @@ Deno.test("05 9 a scripted day: every metric, its type, its labels, and nothing 
     () => {
       assert.ok(!day.metrics.includes(MARK), "a client's string is in the metrics");
       assert.ok([...day.bodies.values()].some((body) => body.includes(MARK)));
-      // Rows of an ingest table are what its route is for (07 N12); no other shows a message.
+      // Rows of an ingest table are what its route is for; no other shows a message.
       for (const [route, body] of day.bodies) {
         assert.equal(body.includes(PAYLOAD), route.startsWith("ingest/"), route);
       }

@@ -1,4 +1,4 @@
-/** What must add up in every scrape, whatever happened before it (05 section 11). */
+/** What must add up in every scrape, whatever happened before it. */
 import assert from "node:assert/strict";
 import type { Metrics } from "../support/metrics.ts";
 import { seeded } from "../support/random.ts";

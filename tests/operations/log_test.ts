@@ -1,4 +1,4 @@
-/** What is said in the log and where, and what is not (05 sections 12 and 13). */
+/** What is said in the log and where, and what is not. */
 import assert from "node:assert/strict";
 import {
   BrokerProcess,

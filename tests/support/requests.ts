@@ -1,4 +1,4 @@
-/** Requests to control topics, as a thin client library makes them (06 section 2). */
+/** Requests to control topics, as a thin client library makes them. */
 import assert from "node:assert/strict";
 import type { PublishOptions } from "./mqtt_bytes.ts";
 import type { Received, WireClient } from "./wire.ts";

@@ -20,7 +20,7 @@ export function plainMatches(filter: string, topic: string): boolean {
   return wanted.length === given.length;
 }
 
-/** The table of 02a 1.4, for two filters that match one topic. */
+/** Says which of two filters that match one topic is the more exact. */
 export function plainExactness(a: string, b: string): number {
   const one = a.split("/");
   const two = b.split("/");

@@ -1,4 +1,4 @@
-/** Passwords and permissions as clients of the executable meet them (02b sections 5 to 8). */
+/** Passwords and permissions as clients of the executable meet them. */
 import assert from "node:assert/strict";
 import { BrokerProcess, temporaryPlace } from "../support/broker_process.ts";
 import { acl, configuration, EVERYTHING, Guarded, write } from "../support/guarded.ts";
@@ -404,7 +404,7 @@ Deno.test("02b 17 a reload takes all files or none", async () => {
 
   await guarded.reload({ users: ["new", "all"], acl: granted });
   using _new = await guarded.client("new");
-  // A user who is gone stays until somebody hangs up (02b 8.4).
+  // A user who is gone stays until somebody hangs up.
   await guarded.publish(dev, "a", "1");
   await guarded.refused(0x86, "dev");
   guarded.assertDiscreet();

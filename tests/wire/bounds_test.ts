@@ -1,4 +1,4 @@
-/** Bounds of channels and providers, as clients meet them (04-storage.md section 19, 02b section 11). */
+/** Bounds of channels and providers, as clients meet them. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { check } from "../storage/check/support.ts";

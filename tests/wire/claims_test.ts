@@ -1,4 +1,4 @@
-/** 02b sections 11 and 12: what a start makes of filters that are others than those of the last run. */
+/** What a start makes of filters that are others than those of the last run. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { RETAINED } from "../../src/storage/contract.ts";

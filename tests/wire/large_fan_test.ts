@@ -1,4 +1,4 @@
-/** Publishes that are owed to tens of thousands of sessions, and everybody else (01 invariant 16). */
+/** Publishes that are owed to tens of thousands of sessions, and everybody else. */
 import assert from "node:assert/strict";
 import type { Session } from "../../src/broker/session/session.ts";
 import type { Grant } from "../../src/broker/session/filters.ts";

@@ -1,4 +1,4 @@
-/** 02a section 13 and 02b section 3.5: what clients may ask for, and what happens at each bound. */
+/** What clients may ask for, and what happens at each bound. */
 import assert from "node:assert/strict";
 import { durable, nothingMore, published, subscribed, taken } from "../support/clients.ts";
 import { overBoth, rules } from "../support/house.ts";

@@ -1,4 +1,4 @@
-/** 02a sections 7, 10, 11 and 20: what a client is told of what it should not have sent. */
+/** What a client is told of what it should not have sent. */
 import assert from "node:assert/strict";
 import { nothingMore, published, subscribed, taken } from "../support/clients.ts";
 import { rules } from "../support/house.ts";

@@ -1,4 +1,4 @@
-/** Invariant 16, from the other side: answers that a client asks for and never reads are bounded too. */
+/** Answers that a client asks for and never reads are bounded too. */
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { sleep } from "../support/wait.ts";
@@ -11,7 +11,7 @@ const PIECE = new Uint8Array(256 * 1024).map((_, at) => PINGREQ[at % 2]);
 /** Nothing moved for so long: the peer is not read any more. */
 const STILL_MS = 1_500;
 
-Deno.test("invariant 16: whoever does not read its PINGRESPs is read no further, and gets all of them later", async () => {
+Deno.test("I16 whoever does not read its PINGRESPs is read no further, and gets all of them later", async () => {
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, { provider: "memory", limits: "write_timeout: none" })
   );

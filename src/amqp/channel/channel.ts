@@ -61,7 +61,7 @@ type State = "open" | "failing" | "closing" | "leaving" | "closed";
 
 /**
  * One AMQP channel: its order of work, what it publishes and what it is delivered. Methods other than
- * basic.publish are in `channel_methods.ts`.
+ * basic.publish are in `methods.ts`.
  */
 export class Channel implements DeliveryLink {
   #state: State = "open";

@@ -65,7 +65,7 @@ export class Consumer implements Taker {
   }
 }
 
-/** Everything one channel was given and has not settled, and its consumers (sections 9.2 and 9.3). */
+/** Everything one channel was given and has not settled, and its consumers. */
 export class Deliveries {
   /** Delivery tags: per channel, from 1, never reused. */
   #tag = 0;

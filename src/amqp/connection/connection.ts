@@ -34,7 +34,7 @@ const LEAST_PARTIAL_BYTES = 16 * 1024 * 1024;
 /** How long a peer has for its close-ok. */
 const CLOSE_OK_MS = 5_000;
 
-/** `closing` sent our close or is about to, `ended` is over (section 4.1). */
+/** `closing` sent our close or is about to, `ended` is over. */
 type State = "handshake" | "running" | "closing" | "ended";
 
 /** What a pause waits for; the frame that met it is done first when it is over. */

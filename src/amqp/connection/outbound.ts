@@ -23,8 +23,8 @@ export interface OutboundEvents {
 const FULL_AT = 2;
 
 /**
- * What leaves on one connection, and what waits for its leaving: confirms that are merged until then
- * , deliveries that need no acknowledgement, and consumers of a socket that has enough.
+ * What leaves on one connection, and what waits for its leaving: confirms that are merged until then,
+ * deliveries that need no acknowledgement, and consumers of a socket that has enough.
  */
 export class Outbound implements WriteEvents {
   readonly #socket: SocketWriter;

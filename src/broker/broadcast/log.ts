@@ -23,8 +23,8 @@ export interface Debt {
 }
 
 /**
- * The broadcast log: one record for each message that durable sessions are owed, however many they are
- * . Keeps count of who still owes what, and removes what nobody does.
+ * The broadcast log: one record for each message that durable sessions are owed, however many they are.
+ * Keeps count of who still owes what, and removes what nobody does.
  */
 export class BroadcastLog {
   readonly tail = new Tail();

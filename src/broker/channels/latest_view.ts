@@ -396,7 +396,7 @@ export class LatestView implements Source {
     };
   }
 
-  /** D7.1: never skipped; the client is told, and the mark stays below. */
+  /** A value that is too large is never skipped: the client is told, and the mark stays below. */
   #tooLarge(record: StoredRecord): void {
     const { session, channel } = this;
     if (record.offset > 0) this.#held = Math.min(this.#held, record.offset);

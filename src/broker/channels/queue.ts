@@ -43,8 +43,8 @@ export interface QueueStatistics {
 type Loss = "return" | "timeout" | "connection";
 
 /**
- * A `queue` channel at work: its jobs, its worker pool, who holds what under which Delivery ID
- * . Which job may be offered next, and which delivery of it is the current one, is the
+ * A `queue` channel at work: its jobs, its worker pool, who holds what under which Delivery ID.
+ * Which job may be offered next, and which delivery of it is the current one, is the
  * store's business.
  */
 export class QueueChannel implements WorkerEvents {

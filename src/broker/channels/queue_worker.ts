@@ -116,7 +116,7 @@ export class QueueWorker implements Source, Worker {
     if (session.outbox.send(this, offer.offset, offer.epoch, delivery, bytes) !== undefined) {
       return true;
     }
-    // D7.3: the job is not for this client, and it is told so.
+    // The job is not for this client, and it is told so.
     this.dismissed = session.link;
     session.outbox.hangUp({
       code: Reason.PacketTooLarge,

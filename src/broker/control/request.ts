@@ -82,8 +82,8 @@ export interface Reply {
 }
 
 /**
- * Writes a reply straight to the asking connection, at QoS 0: it is nobody else's and never kept (06
- * section 2). False: it is larger than the client takes.
+ * Writes a reply straight to the asking connection, at QoS 0: it is nobody else's and never kept.
+ * False: it is larger than the client takes.
  */
 export function reply({ link }: ControlRequest, reply: Reply): boolean {
   const { topic, payload, correlationData, labels } = reply;

@@ -117,7 +117,7 @@ async function resolve(
   }
 }
 
-/** D12.8, D12.9: the lowest offset whose receipt time is at or after `time`. */
+/** The lowest offset whose receipt time is at or after `time`. */
 async function atOrAfter(
   store: AppendStore,
   time: Nanoseconds,

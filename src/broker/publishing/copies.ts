@@ -3,7 +3,7 @@ import type { Message } from "../../storage/record.ts";
 
 /**
  * What one publish writes beside the record, the log entry and the retained value it is: copies in AMQP
- * queues, rows of ingest tables. They share its fate: all of it is kept, or nothing is (07 P1).
+ * queues, rows of ingest tables. They share its fate: all of it is kept, or nothing is.
  */
 export interface Copies {
   readonly provider: Provider;

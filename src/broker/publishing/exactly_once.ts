@@ -390,7 +390,7 @@ export class ExactlyOnce {
   }
 }
 
-/** Copies that another provider keeps are stored first (07 T1). @throws StorageFailure */
+/** Copies that another provider keeps are stored first. @throws StorageFailure */
 async function storeApart({ provider, rows, bytes }: Copies): Promise<void> {
   if (rows.length === 0) return;
   const failure = await new Promise<StorageFailure | undefined>((settled) =>

@@ -205,7 +205,7 @@ export class Publisher {
   /**
    * Stores and delivers a publish at QoS 0 or 1, or an in-process one at any QoS. `rules`: what
    * an ACL file lets the publisher do; undefined asks nothing. `copies`: those that come with it, where
-   * it crosses over from AMQP (07 B4).
+   * it crosses over from AMQP.
    */
   publish(
     request: PublishRequest,

@@ -41,7 +41,7 @@ export interface ClientLink {
   readonly buffered: number;
   /**
    * Sends a PUBLISH; `packetId` is 0 at QoS 0. False, with nothing sent, when it is larger than the
-   * client's Maximum Packet Size (D7).
+   * client's Maximum Packet Size.
    */
   deliver(delivery: Delivery, packetId: number, dup: boolean): boolean;
   /** What `deliver` would answer, with nothing sent. */

@@ -1,4 +1,4 @@
-/** What has to hold where AMQP listens (07 C2). */
+/** What has to hold where AMQP listens. */
 import { isLoopback, parseAddress } from "../address.ts";
 import type { Findings } from "../finding.ts";
 import type { Block, Settings } from "../settings.ts";

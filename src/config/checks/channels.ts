@@ -104,7 +104,7 @@ function checkFilter(
   }
 }
 
-/** A filter without braces, against the rules of 02a 1.1 and 02b 3.6. */
+/** Checks a filter without braces against what a channel may claim. */
 function plainFilterFault(filter: string, bounds: TopicBounds): string | undefined {
   const fault = filterFault(filter);
   if (fault !== undefined) {

@@ -224,7 +224,7 @@ function decodeConnect(reader: Reader): ConnectPacket {
   };
 }
 
-/** 02a section 10: each of these is answered even below MQTT 5. */
+/** Each of these is answered even below MQTT 5. */
 function checkConnectFlags(reader: Reader, flags: number, level: 4 | 5): void {
   if ((flags & ConnectFlag.Reserved) !== 0) {
     reader.fail(

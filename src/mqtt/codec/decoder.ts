@@ -242,8 +242,8 @@ export type Opening =
   | { readonly state: "fault"; readonly fault: MalformedPacket };
 
 /**
- * Looks at the first bytes of a connection just far enough to answer a CONNECT that will not be read
- * : needs at most 14 bytes and decodes no more.
+ * Looks at the first bytes of a connection just far enough to answer a CONNECT that will not be read:
+ * needs at most 14 bytes and decodes no more.
  */
 export function readOpening(bytes: Uint8Array): Opening {
   const reader = new Reader();

@@ -1,4 +1,4 @@
-/** The Castagnoli polynomial, reflected (S48; not zlib's CRC-32). */
+/** The Castagnoli polynomial, reflected; zlib's CRC-32 has another. */
 const POLYNOMIAL = 0x82f63b78;
 
 const STEP = 16;

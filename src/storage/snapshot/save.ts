@@ -61,7 +61,7 @@ export function saveSnapshot(
 }
 
 /**
- * Writes a set of files in the order of S63, S70 and S71: the manifest, durable before anything else
+ * Writes a set of files in this order: the manifest, durable before anything else
  * begins; then the channels, and the broadcast log durable before the sessions begin. Every file lands
  * whole beside its predecessor or not at all.
  *

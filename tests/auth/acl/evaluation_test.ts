@@ -1,4 +1,4 @@
-/** What the rules of 02b section 7 grant and refuse, one sentence a line. */
+/** What the rules of an ACL file grant and refuse, one sentence a line. */
 import assert from "node:assert/strict";
 import { AccessControl } from "../../../src/auth/acl/access.ts";
 import type { ClientRules } from "../../../src/auth/acl/client_rules.ts";

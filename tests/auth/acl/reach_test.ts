@@ -7,7 +7,7 @@ function reach(...filters: readonly string[]): Reach {
   return made;
 }
 
-Deno.test("01 5.13 remembered answers are the right ones, and no more than the bound", () => {
+Deno.test("I13 remembered answers are the right ones, and no more than the bound", () => {
   const of = reach("a/+", "b/+", "c/+", "d/+", "e/#");
   for (let round = 0; round < 2; round++) {
     for (let i = 0; i < 3 * REMEMBERED_TOPICS; i++) {

@@ -270,7 +270,7 @@ Deno.test("D7.3 a worker the job is too large for is disconnected, the attempt u
   assert.deepEqual(offered(small), ["b"], "on its next connection it takes work again");
 });
 
-Deno.test("06 section 6 a session resumed by a 3.1.1 connection is offered nothing", async () => {
+Deno.test("06 6 a session resumed by a 3.1.1 connection is offered nothing", async () => {
   const rig = await QueueRig.open();
   const worker = rig.worker("w");
   await rig.cut(worker);
@@ -298,7 +298,7 @@ Deno.test("the tick runs only while there is a job with nobody and a worker for 
   assert.equal(rig.time.armed, 1);
 });
 
-Deno.test("06 section 6 UNSUBSCRIBE ends offers at once, and a job held may still be answered", async () => {
+Deno.test("06 6 UNSUBSCRIBE ends offers at once, and a job held may still be answered", async () => {
   const rig = await QueueRig.open();
   rig.publish("a");
   rig.publish("b");
@@ -316,7 +316,7 @@ Deno.test("06 section 6 UNSUBSCRIBE ends offers at once, and a job held may stil
   assert.deepEqual(offered(worker), ["a", "b"]);
 });
 
-Deno.test("06 section 6 no offer goes out after a leave that overtook it", async () => {
+Deno.test("06 6 no offer goes out after a leave that overtook it", async () => {
   const rig = await QueueRig.open();
   const worker = rig.worker("w");
   rig.publish("a");
@@ -419,7 +419,7 @@ Deno.test("D14.14 PUBACK and return in one turn count once", async () => {
   assert.equal(labels(last(worker)).get("saguin-attempt"), "2");
 });
 
-Deno.test("06 section 6 a late PUBACK of an answered job does not touch the next one", async () => {
+Deno.test("06 6 a late PUBACK of an answered job does not touch the next one", async () => {
   const rig = await QueueRig.open({ visibilityTimeoutMs: 1_000 });
   rig.publish("a");
   rig.publish("b");

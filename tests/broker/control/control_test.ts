@@ -176,7 +176,7 @@ function onlyReply(link: RecordingLink): Told {
 
 function reply(link: RecordingLink, at: number): Told {
   const { message, qos, retain, packetId, labels } = link.deliveries[at];
-  assert.deepEqual([qos, retain, packetId], [0, false, 0], "06 section 2: QoS 0, never kept");
+  assert.deepEqual([qos, retain, packetId], [0, false, 0], "QoS 0, never kept");
   const { correlationData } = message.properties;
   return {
     topic: message.topic,
@@ -192,7 +192,7 @@ function silent(link: RecordingLink): void {
 
 // --------------------------------------------------------------------------------------- catalogue
 
-Deno.test("06 section 3 the catalogue says what a channel is, as written", async () => {
+Deno.test("06 3 the catalogue says what a channel is, as written", async () => {
   const rows: [string, unknown][] = [
     ["events", {
       name: "events",
@@ -230,7 +230,7 @@ Deno.test("06 section 3 the catalogue says what a channel is, as written", async
   }
 });
 
-Deno.test("06 section 3 an unknown channel and one without a verb have the same empty answer", async () => {
+Deno.test("06 3 an unknown channel and one without a verb have the same empty answer", async () => {
   const rig = await ControlRig.open();
   rig.denied = new Set<Verb>(["write", "consume"]);
   for (const name of ["nosuch", "work"]) {
@@ -240,7 +240,7 @@ Deno.test("06 section 3 an unknown channel and one without a verb have the same 
   }
 });
 
-Deno.test("06 section 2 catalogue, kv/get and disconnect need a Response Topic", async () => {
+Deno.test("06 2 catalogue, kv/get and disconnect need a Response Topic", async () => {
   const rig = await ControlRig.open();
   rig.connected.add("other");
   const requests = [
@@ -260,7 +260,7 @@ Deno.test("06 section 2 catalogue, kv/get and disconnect need a Response Topic",
   assert.deepEqual(rig.hungUp, [], "nothing is done");
 });
 
-Deno.test("06 section 2 at QoS 0 catalogue and kv/get are dropped", async () => {
+Deno.test("06 2 at QoS 0 catalogue and kv/get are dropped", async () => {
   const rig = await ControlRig.open();
   rig.set("state/x", "on");
   for (
@@ -272,7 +272,7 @@ Deno.test("06 section 2 at QoS 0 catalogue and kv/get are dropped", async () => 
   }
 });
 
-Deno.test("06 section 2 without Correlation Data the reply has none", async () => {
+Deno.test("06 2 without Correlation Data the reply has none", async () => {
   const rig = await ControlRig.open();
   const asker = rig.session("asker");
   await rig.ask(asker, "$saguin/catalogue/events", "", { properties: { responseTopic: "r" } });
@@ -540,7 +540,7 @@ Deno.test("D12.11 a seek moves one client on one channel", async () => {
   assert.equal(linkOf(other).deliveries.length, 2);
 });
 
-Deno.test("06 section 5 without a Response Topic the reply goes to the channel's reply topic", async () => {
+Deno.test("06 5 without a Response Topic the reply goes to the channel's reply topic", async () => {
   const rig = await ControlRig.open();
   await rig.record(1);
   for (const level of [5, 4] as const) {
@@ -560,7 +560,7 @@ Deno.test("a refused seek of a 3.1.1 client is told by the reply alone", async (
   assert.deepEqual([told.payload, told.labels], ["beyond-end", {}]);
 });
 
-Deno.test("06 section 2 a seek at QoS 0 is applied", async () => {
+Deno.test("06 2 a seek at QoS 0 is applied", async () => {
   const rig = await ControlRig.open();
   await rig.record(2);
   const seeker = rig.session("seeker", { expiry: 60 });
@@ -680,7 +680,7 @@ Deno.test("D14.12 an answer that applies to nothing is taken, and no grant is a 
 
 const DISCONNECT = "$saguin/sessions/disconnect";
 
-Deno.test("06 section 12 hanging up another client, at QoS 0 too", async () => {
+Deno.test("06 12 hanging up another client, at QoS 0 too", async () => {
   const rig = await ControlRig.open();
   rig.connected.add("other/with/levels");
   const asker = rig.session("asker");
@@ -696,7 +696,7 @@ Deno.test("06 section 12 hanging up another client, at QoS 0 too", async () => {
   assert.deepEqual(rig.hungUp, ["other/with/levels", "nobody"]);
 });
 
-Deno.test("06 section 12 what a disconnect request is refused for", async () => {
+Deno.test("06 12 what a disconnect request is refused for", async () => {
   const rig = await ControlRig.open();
   rig.connected.add("other").add("asker");
   for (const payload of ["", "asker"]) {

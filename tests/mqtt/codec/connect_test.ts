@@ -201,7 +201,7 @@ Deno.test("[MQTT-3.1.2-2] a level above 5 is refused with reason code 0x84", () 
   }
 });
 
-/** 02a section 10: flags and credentials that are answered at both levels. */
+/** Flags and credentials that are answered at both levels. */
 const ANSWERED: readonly {
   name: string;
   flags: number;
@@ -276,7 +276,7 @@ Deno.test("[MQTT-3.1.2-22] MQTT 3.1.1 refuses a password without a user name", (
   assert.deepEqual(fault.answer, { packet: "connack", level: 4, code: 5 });
 });
 
-/** Unreadable CONNECTs: answered at MQTT 5, closed bare below (02a section 10). */
+/** Unreadable CONNECTs: answered at MQTT 5, closed bare below. */
 const UNREADABLE: readonly { name: string; rest: Uint8Array[]; flags?: number }[] = [
   { name: "[MQTT-3.1.3-3] no client identifier", rest: [] },
   { name: "[MQTT-1.5.4-1] a client identifier that is not UTF-8", rest: [hex("0001 ff")] },

@@ -178,7 +178,7 @@ Deno.test("02b 4.3 06 13 pages of other origins get 403 and a line with their or
   const long = await broker.line(/origin="?http:\/\/xxx/);
   assert.ok(long.length < 600, "the origin is cut");
 
-  // 02b 17: both keys are read again, everything else is not.
+  // Both keys are read again, everything else is not.
   rewrite(["same_origin: false", 'allowed_origins: ["http://panel.example"]']);
   broker.signal("SIGHUP");
   await broker.line(/msg="reloaded;/);

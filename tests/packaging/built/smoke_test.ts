@@ -37,7 +37,7 @@ function moved(path: string): Record<string, unknown[]> {
   return found;
 }
 
-/** The revisions that snapshots say they were written by (S49). */
+/** The revisions that snapshots say they were written by. */
 function writersOf(directory: string): Set<string> {
   const files = [...Deno.readDirSync(directory)].filter(({ isFile }) => isFile)
     .map(({ name }) => Deno.readFileSync(`${directory}/${name}`))
@@ -83,7 +83,7 @@ Deno.test("a built file runs, stores, survives kill -9 and migrates a backup bot
       await broker.startAgain();
       await checkSessions(broker.port);
       assert.deepEqual(await broker.stop(), { code: 0, signal: null });
-      // After a clean close the main file alone is a complete database (S148).
+      // After a clean close the main file alone is a complete database.
       const at = (name: string) => `${place.directory}/${name}`;
       Deno.copyFileSync(place.database, at("backup.db"));
       Deno.chmodSync(at("backup.db"), 0o666);

@@ -95,7 +95,7 @@ export function holdsScript(subject: Subject): void {
   Deno.test(`${name}: D5.4 D5.5 a release refused by the channel's bound keeps the hold`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
-    // A channel that is full takes no hold; one that fills afterwards refuses the release (D5.2).
+    // A channel that is full takes no hold; one that fills afterwards refuses the release.
     for (const store of [provider.append("events"), provider.queue("jobs")]) {
       store.setMaxBytes(SIZE - 1);
       assert.equal(await submit(provider, [held(store, "c1", 7, message("t", "h"))]), "full");

@@ -341,7 +341,7 @@ export async function everything(provider: Provider): Promise<string> {
   return parts.join("\n");
 }
 
-/** What a start finds: sessions with S65 applied, holds, and the positions that are not over. */
+/** What a start finds: sessions less what their cursors passed, holds, and unexpired positions. */
 export async function atStart(provider: Provider): Promise<string> {
   const { sessions } = await provider.sessions().load();
   const parts = sessions.map(({ record, cursor, inFlight }) =>

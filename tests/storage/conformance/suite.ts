@@ -8,7 +8,7 @@ import { queueScript } from "./queue.ts";
 import { sessionsScript } from "./sessions.ts";
 import type { Subject } from "./subject.ts";
 
-/** The one script that every storage provider answers alike (S13). */
+/** The one script that every storage provider answers alike. */
 export function conformance(subject: Subject): void {
   appendScript(subject);
   positionsScript(subject);

@@ -1,4 +1,4 @@
-/** What crosses a migration, both ways (04-storage.md section 17). */
+/** What crosses a migration, both ways. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { BROADCAST_LOG, type Provider, RETAINED } from "../../../src/storage/contract.ts";

@@ -248,7 +248,7 @@ export function rowsOf(path: string): Record<string, unknown[]> {
 /** Names, lengths and contents of a directory's files: what "not touched" means. */
 export function contents(path: string): Map<string, Uint8Array> {
   const files = [...Deno.readDirSync(path)].filter(({ isFile }) => isFile);
-  // A lock that was there is written when it is taken (S155).
+  // A lock that was there is written when it is taken.
   const read = (name: string) =>
     name.endsWith(".lock") ? new Uint8Array() : Deno.readFileSync(`${path}/${name}`);
   return new Map(files.map(({ name }) => name).sort().map((name) => [name, read(name)]));

@@ -72,7 +72,7 @@ async function dieInStop(path: string, dies: number, how: Cut): Promise<boolean>
   for (const file of FILES) {
     const isNew = written.get(file) !== firstStop;
     let expected = (isNew ? after : before).get(file);
-    // Old sessions beside a new log: what the new log says is acknowledged stays so (Y7).
+    // Old sessions beside a new log: what the new log says is acknowledged stays so.
     if (file === "saguin.sessions" && !isNew && written.get("saguin.broadcast") !== firstStop) {
       assert.equal(expected, "c-a@1[1]");
       expected = "c-a@2[]";

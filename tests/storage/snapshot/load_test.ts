@@ -136,7 +136,7 @@ Deno.test("S77 Y12 a manifest that is damaged, absent or of another format is a 
       assert.equal(said.length, 1, said.join("\n"));
       assert.match(said[0], /the manifest of the last stop cannot be read/);
       assert.match(said[0], expected);
-      // The newest file stands in for its moment (S67): all are of one stop, and their holds are kept.
+      // The newest file stands in for its moment: all are of one stop, and their holds are kept.
       const { kept, abandoned } = await provider.recoverHolds(() => true);
       assert.deepEqual([kept.length, abandoned], [2, 0]);
       await provider.close();

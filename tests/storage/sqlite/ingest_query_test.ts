@@ -1,4 +1,4 @@
-/** Queries of ingest tables: what they find, in which pieces, and what they cannot do (07 N12). */
+/** Queries of ingest tables: what they find, in which pieces, and what they cannot do. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { type Provider, StorageFailure } from "../../../src/storage/contract.ts";

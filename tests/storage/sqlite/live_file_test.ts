@@ -86,7 +86,7 @@ Deno.test("X36 S119 a writer that dies fails what it was given and what waits, a
     });
   }));
 
-Deno.test("DESIGN 2 S182 the log stays within its bound under load while consumers read", () =>
+Deno.test("S182 the log stays within its bound under load while consumers read", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const store = provider.append("readings");

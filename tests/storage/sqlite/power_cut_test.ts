@@ -1,4 +1,4 @@
-/** What a power cut leaves of the write-ahead log: a stretch of it from its beginning (X32, X33, S84, S197). */
+/** What a power cut leaves of the write-ahead log: a stretch of it from its beginning. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import type { StoreSpec } from "../../../src/storage/contract.ts";

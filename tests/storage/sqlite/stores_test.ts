@@ -59,7 +59,7 @@ for (const readConnections of [0, 3]) {
         assert.equal(store.bytes(), before - trimmed.freed);
         assert.equal(store.bytes(), 600 * (4 + 1 + 36));
         assert.deepEqual(await store.readFrom(2500, 1, 100), { belowFloor: true, floor: 2501 });
-        // Nothing is old enough or over the bound: no transaction at all (S194).
+        // Nothing is old enough or over the bound: no transaction at all.
         assert.deepEqual(await store.trim(2501n, store.bytes()), { removed: 0, freed: 0 });
         assert.equal(provider.statistics().commits, commits + 3);
       }, { readConnections })

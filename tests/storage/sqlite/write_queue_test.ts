@@ -371,7 +371,7 @@ Deno.test("S120 S139 relief and maintenance take publish turns, releases ahead o
   assert.deepEqual(order, ["write held", "write sweep", "publish q", "write job job2"]);
 });
 
-Deno.test("DESIGN 2 accepting ends at the bound on what waits and begins again at half", async () => {
+Deno.test("accepting ends at the bound on what waits and begins again at half", async () => {
   const rig = new Rig();
   let resumed = 0;
   for (let i = 0; i < MOST_WAITING_ENTRIES - 1; i++) rig.publish("p");

@@ -1,4 +1,4 @@
-/** 06 section 3: what is this channel, over the wire. */
+/** What is this channel, over the wire. */
 import assert from "node:assert/strict";
 import { published, subscribed, taken } from "../../support/clients.ts";
 import { rules, text } from "../../support/house.ts";
@@ -26,7 +26,7 @@ async function entry(client: WireClient, name: string): Promise<Record<string, u
   return JSON.parse(text(reply!));
 }
 
-rules("06 section 3: the catalogue", { channels: CHANNELS }, {
+rules("the catalogue", { channels: CHANNELS }, {
   "06 3 the filter is as written, braces kept; verbs are the type's; queues have a pin": async (
     house,
   ) => {

@@ -1,4 +1,4 @@
-/** 06 section 16: every refusal has a sentence, unless CONNECT asked for none. */
+/** Every refusal has a sentence, unless CONNECT asked for none. */
 import assert from "node:assert/strict";
 import { overBoth } from "../../support/house.ts";
 import { durable, published, subscribed } from "../../support/clients.ts";

@@ -1,4 +1,4 @@
-/** 06 section 9: subscribing and durable reading, rule by rule, in MQTT 5 and 3.1.1. */
+/** Subscribing and durable reading, rule by rule, in MQTT 5 and 3.1.1. */
 import assert from "node:assert/strict";
 import {
   durable,
@@ -31,7 +31,7 @@ async function written(house: House, topic: string, ...payloads: string[]): Prom
   for (const payload of payloads) await published(writer, topic, payload);
 }
 
-rules("06 section 9: durable reading", { channels: CHANNELS }, {
+rules("durable reading", { channels: CHANNELS }, {
   "06 9 each filter has its own code; one refused blocks no other, and the sentence covers the packet":
     async (house) => {
       using client = await house.client({ clientId: "9 codes" });

@@ -1,4 +1,4 @@
-/** 06 section 14: what the test harnesses of client libraries ask of the executable. */
+/** What the test harnesses of client libraries ask of the executable. */
 import assert from "node:assert/strict";
 import {
   BrokerProcess,

@@ -1,4 +1,4 @@
-/** 06 section 12: hanging up another client. */
+/** Hanging up another client. */
 import assert from "node:assert/strict";
 import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { rules, text } from "../../support/house.ts";
@@ -7,7 +7,7 @@ import { refused, request } from "../../support/requests.ts";
 const CHANNELS = "log:\n  type: append\n  filter: log/#\njobs:\n  type: queue\n  filter: jobs/#";
 const VERB = "$saguin/sessions/disconnect";
 
-rules("06 section 12: hanging up", { channels: CHANNELS }, {
+rules("hanging up", { channels: CHANNELS }, {
   "06 12 the target hears 0x98, or its socket closes; its session, position and filters stay":
     async (
       house,

@@ -1,4 +1,4 @@
-/** 06 section 4: point reads, over the wire. */
+/** Point reads, over the wire. */
 import assert from "node:assert/strict";
 import { nothingMore, published } from "../../support/clients.ts";
 import { rules, text } from "../../support/house.ts";
@@ -17,7 +17,7 @@ jobs:
 `;
 const GET = "$saguin/kv/get";
 
-rules("06 section 4: kv/get", { channels: CHANNELS, limits: "max_topic_levels: 4" }, {
+rules("kv/get", { channels: CHANNELS, limits: "max_topic_levels: 4" }, {
   "06 4 the value, from publishers of both protocols; empty when there is none": async (house) => {
     using client = await house.client({ clientId: "4 reader" });
     using old = await house.client({ level: 4, clientId: "4 writer" });

@@ -1,4 +1,4 @@
-/** 06 section 15: the numbers that clients rely on. */
+/** The numbers that clients rely on. */
 import assert from "node:assert/strict";
 import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { rules } from "../../support/house.ts";
@@ -16,7 +16,7 @@ jobs:
     max_attempts: 1
 `;
 
-rules("06 section 15: numbers", { channels: CHANNELS }, {
+rules("numbers", { channels: CHANNELS }, {
   "06 15 new jobs and new workers are served on a tick of 200 ms": async (house) => {
     using writer = await house.client({ clientId: "15w" });
     using worker = await house.client({ clientId: "15" });

@@ -1,4 +1,4 @@
-/** 06 section 10: declared slices; 3.1.1 cannot declare. */
+/** Declared slices; 3.1.1 cannot declare. */
 import assert from "node:assert/strict";
 import { slice } from "../../../src/topics/partition.ts";
 import {
@@ -35,7 +35,7 @@ async function declared(client: WireClient, filter: string, ...values: string[])
   return { code: reasonCodes[0], reason: properties.reasonString };
 }
 
-rules("06 section 10: declared slices", { channels: CHANNELS }, {
+rules("declared slices", { channels: CHANNELS }, {
   "06 10 the table of the hash": () => {
     const table: [string, number, number][] = [
       ["iot/depot/events/dev-1", 1, 0],

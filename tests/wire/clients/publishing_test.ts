@@ -1,4 +1,4 @@
-/** 06 section 8: publishing, in MQTT 5 and 3.1.1. */
+/** Publishing, in MQTT 5 and 3.1.1. */
 import assert from "node:assert/strict";
 import { nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { property, rules } from "../../support/house.ts";
@@ -19,7 +19,7 @@ small:
 `;
 const LIMITS = "max_topic_levels: 4\nmax_header_count: 2\nmax_header_bytes: 100";
 
-rules("06 section 8: publishing", { channels: CHANNELS, limits: LIMITS }, {
+rules("publishing", { channels: CHANNELS, limits: LIMITS }, {
   "06 8 an id is kept verbatim and never deduplicated; other reserved names are stripped": async (
     house,
   ) => {

@@ -1,4 +1,4 @@
-/** 06 section 2: what the verbs have in common. */
+/** What the verbs have in common. */
 import assert from "node:assert/strict";
 import { nothingMore, published, stuffed, subscribed, taken } from "../../support/clients.ts";
 import { type House, rules, text } from "../../support/house.ts";
@@ -29,7 +29,7 @@ function durableClient(house: House, clientId: string): Promise<WireClient> {
   return house.client({ clientId, properties: { sessionExpiry: 60 } });
 }
 
-rules("06 section 2: requests", { channels: CHANNELS, limits: "max_message_size: 64KiB" }, {
+rules("requests", { channels: CHANNELS, limits: "max_message_size: 64KiB" }, {
   "06 2.1 a request becomes no record, is not fanned out and not retained": async (house) => {
     using client = await durableClient(house, "2.1");
     using other = await house.client({ clientId: "2.1 other" });

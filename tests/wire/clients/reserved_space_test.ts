@@ -1,4 +1,4 @@
-/** 06 section 1: the reserved space, in MQTT 5 and 3.1.1. */
+/** The reserved space, in MQTT 5 and 3.1.1. */
 import assert from "node:assert/strict";
 import { nothingMore, published, subscribed } from "../../support/clients.ts";
 import { rules } from "../../support/house.ts";
@@ -18,7 +18,7 @@ jobs:
 `;
 const NOT_DEFINED = "this is not a topic saguin defines";
 
-rules("06 section 1: the reserved space", { channels: CHANNELS }, {
+rules("the reserved space", { channels: CHANNELS }, {
   "06 1 a publish to any other topic of it is refused with the words that clients compare": async (
     house,
   ) => {

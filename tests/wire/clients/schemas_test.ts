@@ -1,4 +1,4 @@
-/** 06 section 11: a registry of schemas is a convention, and the broker carries it unread. */
+/** A registry of schemas is a convention, and the broker carries it unread. */
 import assert from "node:assert/strict";
 import { published, subscribed, taken } from "../../support/clients.ts";
 import { property, rules, text } from "../../support/house.ts";
@@ -17,7 +17,7 @@ jobs:
 `;
 const SCHEMA = `{"type":"record","name":"reading","fields":[]}`;
 
-rules("06 section 11: schemas", { channels: CHANNELS }, {
+rules("schemas", { channels: CHANNELS }, {
   "06 11 registered, named by a producer, fetched by a consumer, retired": async (house) => {
     using client = await house.client({ clientId: "11" });
     await published(client, "schemas/reading/1", SCHEMA);

@@ -1,4 +1,4 @@
-/** 06 section 5: moving one's own position, in MQTT 5 and 3.1.1. */
+/** Moving one's own position, in MQTT 5 and 3.1.1. */
 import assert from "node:assert/strict";
 import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { type House, property, rules, text } from "../../support/house.ts";
@@ -30,7 +30,7 @@ async function next(house: House): Promise<number> {
   return channel.end;
 }
 
-rules("06 section 5: seek", { channels: CHANNELS }, {
+rules("seek", { channels: CHANNELS }, {
   "06 5 each form of a position, and its answer": async (house) => {
     using writer = await house.client({ clientId: "5w" });
     const { client } = await durable(house, "5 forms");

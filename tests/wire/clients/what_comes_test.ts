@@ -1,4 +1,4 @@
-/** 06 section 7: what a delivery carries, on each kind of topic, in MQTT 5 and 3.1.1. */
+/** What a delivery carries, on each kind of topic, in MQTT 5 and 3.1.1. */
 import assert from "node:assert/strict";
 import { published, subscribed, taken } from "../../support/clients.ts";
 import { property, rules } from "../../support/house.ts";
@@ -17,7 +17,7 @@ values:
 const OWN = ["saguin-id", "saguin-offset", "saguin-timestamp"];
 const HEADERS = [["k", "1"], ["", ""], ["k", "2"]] as const;
 
-rules("06 section 7: deliveries", { channels: CHANNELS }, {
+rules("deliveries", { channels: CHANNELS }, {
   "06 7 the broker's labels once each, the publisher's properties whole, empty ones too": async (
     house,
   ) => {

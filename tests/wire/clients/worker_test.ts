@@ -1,4 +1,4 @@
-/** 06 section 6: what a worker sees, rule by rule. */
+/** What a worker sees, rule by rule. */
 import assert from "node:assert/strict";
 import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { type House, overBoth, property, rules, text } from "../../support/house.ts";
@@ -51,7 +51,7 @@ async function answer(client: WireClient, { properties }: Offer, word: string) {
 const attempt = (offer: Offer) => Number(property(offer, "saguin-attempt")[0]);
 
 /** Each rule leaves the queue empty. */
-rules("06 section 6: workers", { channels: CHANNELS }, {
+rules("workers", { channels: CHANNELS }, {
   "06 6.1 one form at QoS 1; QoS 2 is granted 1; 3.1.1 is no worker": async (house) => {
     using client = await house.client({ clientId: "6.1" });
     const declared = { userProperties: [["saguin-filter", "topic_hash(2, 0)"] as const] };

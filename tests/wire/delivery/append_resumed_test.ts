@@ -1,4 +1,4 @@
-/** 03 sections 9, 11, 12 and 20: what comes again after a connection or a broker ended, and before what. */
+/** What comes again after a connection or a broker ended, and before what. */
 import assert from "node:assert/strict";
 import {
   durable,

@@ -1,4 +1,4 @@
-/** 03 section 11 and 06 section 9: append channels and their durable consumers. */
+/** Append channels and their durable consumers. */
 import assert from "node:assert/strict";
 import {
   durable,
@@ -38,7 +38,7 @@ async function payloads(client: WireClient, count: number): Promise<string[]> {
   return (await takenAll(client, count)).map(text);
 }
 
-rules("03 section 11: append channels", { channels: CHANNELS }, {
+rules("append channels", { channels: CHANNELS }, {
   "D11.1 D11.3 D20.1 without a position a reader starts at the floor, in offset order, for both protocols":
     async (
       house,

@@ -1,4 +1,4 @@
-/** 03 section 8: the log of durable sessions after a kill, and when it is full. */
+/** The log of durable sessions after a kill, and when it is full. */
 import assert from "node:assert/strict";
 import {
   connecting,
@@ -74,7 +74,7 @@ overBoth(
     await house.time.pass(200);
     await house.settled();
     for (let i = 1; i <= 60; i++) await published(writer, `t/${i}`, payload);
-    // The log yields to everything else: a retained value finds room too (S109).
+    // The log yields to everything else: a retained value finds room too.
     await published(writer, "other", payload, { retain: true });
     const { client } = await durable(house, "a");
     const topics: number[] = [];

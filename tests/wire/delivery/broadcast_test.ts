@@ -1,4 +1,4 @@
-/** 03 section 8: broadcast, live and through the log of durable sessions. */
+/** Broadcast, live and through the log of durable sessions. */
 import assert from "node:assert/strict";
 import {
   durable,
@@ -22,7 +22,7 @@ function logKeeps(house: Parameters<Parameters<typeof overBoth>[2]>[0], count: n
 }
 
 rules(
-  "03 section 8: broadcast",
+  "broadcast",
   {
     limits:
       "session_queue_bytes: 64KiB\nmax_message_size: 32KiB\nburst_bytes: 0\nslowest_reader: none",

@@ -1,4 +1,4 @@
-/** 03 section 4 and 06 section 7: what a delivery carries. */
+/** What a delivery carries. */
 import assert from "node:assert/strict";
 import {
   durable,
@@ -40,7 +40,7 @@ async function reading(
   return client;
 }
 
-rules("03 section 4: what a delivery carries", { channels: CHANNELS }, {
+rules("what a delivery carries", { channels: CHANNELS }, {
   "D4.1 the receipt time in Unix milliseconds, on every channel delivery": async (house) => {
     using writer = await house.client({ clientId: "d4.1w" });
     const received = String(house.time.wall() / 1_000_000n);

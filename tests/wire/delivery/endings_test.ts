@@ -1,4 +1,4 @@
-/** 03 section 6: sessions whose CONNACK, end or removal fails, and those that a restart brings back. */
+/** Sessions whose CONNACK, end or removal fails, and those that a restart brings back. */
 import assert from "node:assert/strict";
 import {
   connecting,

@@ -1,4 +1,4 @@
-/** 03 section 5: QoS 2 publishes from clients over stops and kills. */
+/** QoS 2 publishes from clients over stops and kills. */
 import assert from "node:assert/strict";
 import {
   durable,
@@ -63,7 +63,7 @@ overBoth(
     await afterwards(house, async (next) => {
       const { client, present } = await durable(next, "a");
       assert.equal(present, true);
-      // A repeat after the restart is a repeat still (D5.9).
+      // A repeat after the restart is a repeat still.
       await client.publish({ topic: "log/x", payload: "channel", qos: 2, packetId: 1, dup: true });
       await client.expectPubrec(1);
       for (const id of [1, 2]) {

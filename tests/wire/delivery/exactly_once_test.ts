@@ -1,4 +1,4 @@
-/** 03 section 5: QoS 2 publishes from clients, from PUBREC to PUBCOMP and over every restart. */
+/** QoS 2 publishes from clients, from PUBREC to PUBCOMP and over every restart. */
 import assert from "node:assert/strict";
 import {
   durable,
@@ -37,7 +37,7 @@ async function held(client: WireClient, topic: string, payload: string, packetId
   await client.expectPubrec(packetId);
 }
 
-rules("03 section 5: exactly once", { channels: CHANNELS, broker: QOS2 }, {
+rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
   "D5.1 D5.3 D5.6 the record is written at PUBREL, and nobody sees it before": async (house) => {
     using reader = await house.client({ clientId: "d5.1r" });
     await subscribed(reader, "log/d5.1", 2);

@@ -1,4 +1,4 @@
-/** 03 section 13: latest channels, as clients see them; the rules of the view are proved in tests/broker. */
+/** Latest channels, as clients see them; the rules of the view are proved in tests/broker. */
 import assert from "node:assert/strict";
 import {
   durable,
@@ -22,7 +22,7 @@ schemas:
   filter: schemas/#
 `;
 
-rules("03 section 13: latest channels", { channels: CHANNELS }, {
+rules("latest channels", { channels: CHANNELS }, {
   "D13.1 D13.8 state with RETAIN 1, then changes with 0 and rising offsets": async (house) => {
     using writer = await house.client({ clientId: "d13.1w" });
     for (const payload of ["old", "new"]) await published(writer, "values/d13.1/a", payload);

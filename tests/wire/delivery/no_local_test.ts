@@ -1,4 +1,4 @@
-/** 03 section 10: No Local. */
+/** No Local. */
 import assert from "node:assert/strict";
 import {
   durable,
@@ -23,7 +23,7 @@ jobs:
 `;
 const NO_LOCAL = { noLocal: true };
 
-rules("03 section 10: No Local", { channels: CHANNELS }, {
+rules("No Local", { channels: CHANNELS }, {
   "D10.1 D10.2 D10.3 a client's own broadcasts, records, values and retained values are withheld":
     async (
       house,

@@ -1,4 +1,4 @@
-/** 03 section 7: records larger than the subscriber's Maximum Packet Size. */
+/** Records larger than the subscriber's Maximum Packet Size. */
 import assert from "node:assert/strict";
 import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { property, rules } from "../../support/house.ts";
@@ -17,7 +17,7 @@ jobs:
 const BIG = "x".repeat(500);
 const SMALL = { maximumPacketSize: 200 };
 
-rules("03 section 7: too large for the subscriber", { channels: CHANNELS }, {
+rules("too large for the subscriber", { channels: CHANNELS }, {
   "D7.1 an append record ends the connection 0x95, is never skipped, and waits for one that takes it":
     async (
       house,

@@ -1,4 +1,4 @@
-/** 03 section 15 and 06 section 10: slices that clients declare. The hash itself: tests/topics. */
+/** Slices that clients declare. The hash itself: tests/topics. */
 import assert from "node:assert/strict";
 import { durable, nothingMore, published, subscribed, takenAll } from "../../support/clients.ts";
 import { type House, overBoth, rules, text } from "../../support/house.ts";
@@ -53,7 +53,7 @@ async function publishAll(house: House, topics: readonly string[], retain = fals
   for (const topic of topics) await published(writer, topic, topic, { retain });
 }
 
-rules("03 section 15: declared slices", { channels: CHANNELS }, {
+rules("declared slices", { channels: CHANNELS }, {
   "D15.5 D15.10 the slice holds for broadcast live and retained, records replayed and live, values and changes":
     async (
       house,

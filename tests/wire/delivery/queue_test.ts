@@ -1,4 +1,4 @@
-/** 03 section 14, 02a section 4 and 06 section 6: queues, as workers see them. */
+/** Queues, as workers see them. */
 import assert from "node:assert/strict";
 import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { type House, overBoth, property, rules, text } from "../../support/house.ts";
@@ -57,7 +57,7 @@ async function next(client: WireClient): Promise<Received<"publish">> {
   }
 }
 
-rules("03 section 14: queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
+rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
   "D14.4 02a 4 only one form is granted": async (house) => {
     using client = await house.client({ clientId: "d14.4" });
     const cases: [string, { qos?: number; noLocal?: boolean }, number][] = [

@@ -1,4 +1,4 @@
-/** 03 section 3: from PUBLISH to record, and reserved names on client packets. */
+/** From PUBLISH to record, and reserved names on client packets. */
 import assert from "node:assert/strict";
 import { type House, property, rules } from "../../support/house.ts";
 import type { Pair } from "../../support/mqtt_bytes.ts";
@@ -21,7 +21,7 @@ async function subscriber(house: House, clientId: string, filter: string): Promi
   return client;
 }
 
-rules("03 section 3: publish to record", {
+rules("publish to record", {
   channels: CHANNELS,
   limits: "max_header_count: 4\nmax_header_bytes: 100B".replace("B", "") +
     "\nmax_topic_length: 60\nmax_topic_levels: 4\nmax_message_size: 2KiB",

@@ -1,4 +1,4 @@
-/** 03 sections 16, 20, 21 and 22: sweeps, order, windows, and what a restart costs. */
+/** Sweeps, order, windows, and what a restart costs. */
 import assert from "node:assert/strict";
 import {
   durable,

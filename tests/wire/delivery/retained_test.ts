@@ -1,4 +1,4 @@
-/** 03 section 17: retained messages. */
+/** Retained messages. */
 import assert from "node:assert/strict";
 import {
   durable,
@@ -52,7 +52,7 @@ async function reads(
   }
 }
 
-rules("03 section 17: retained", { channels: CHANNELS, limits: "max_header_count: 8" }, {
+rules("retained", { channels: CHANNELS, limits: "max_header_count: 8" }, {
   "D17.1 D17.2 D17.3 the flag on a channel's topic keeps nothing: a record, a value, a job": async (
     house,
   ) => {

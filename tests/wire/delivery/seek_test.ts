@@ -1,4 +1,4 @@
-/** 03 section 12 and 06 section 5: seek, as a stock client sees it. */
+/** Seek, as a stock client sees it. */
 import assert from "node:assert/strict";
 import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { type House, property, rules, text } from "../../support/house.ts";
@@ -44,7 +44,7 @@ function at(packet: Received<"publish">): number {
   return Number(property(packet, "saguin-offset")[0]);
 }
 
-rules("03 section 12: seek", { channels: CHANNELS }, {
+rules("seek", { channels: CHANNELS }, {
   "D12.14 D12.12 the reply to the asker alone, then records from there; Correlation Data comes back":
     async (
       house,

@@ -1,4 +1,4 @@
-/** 03 section 6: who owns a client id, how sessions change hands, and how they end. */
+/** Who owns a client id, how sessions change hands, and how they end. */
 import assert from "node:assert/strict";
 import {
   connecting,
@@ -14,7 +14,7 @@ import { until } from "../../support/wait.ts";
 
 const CHANNELS = "log:\n  type: append\n  filter: log/#";
 
-rules("03 section 6: sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
+rules("sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
   "a session outlives its connection as long as was granted, and no longer (MQTT 5)": async (
     house,
   ) => {

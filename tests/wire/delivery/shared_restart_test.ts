@@ -1,4 +1,4 @@
-/** 03 section 9: what becomes of a group and its backlog when members, time or the broker go. */
+/** What becomes of a group and its backlog when members, time or the broker go. */
 import assert from "node:assert/strict";
 import {
   durable,

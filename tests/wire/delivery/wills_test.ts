@@ -1,4 +1,4 @@
-/** 03 section 19: Wills. */
+/** Wills. */
 import assert from "node:assert/strict";
 import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { type House, overBoth, property, rules } from "../../support/house.ts";
@@ -28,7 +28,7 @@ async function watching(house: House, topic: string): Promise<WireClient> {
   return client;
 }
 
-rules("03 section 19: Wills", {
+rules("Wills", {
   channels: CHANNELS,
   limits: "max_topic_length: 60\nmax_topic_levels: 4\nmax_session_expiry: 1h",
 }, {

@@ -94,7 +94,7 @@ interface Open {
 }
 
 /**
- * A provider kept in one SQLite file (04-storage.md sections 9 to 16): one thread that writes, some
+ * A provider kept in one SQLite file: one thread that writes, some
  * that read, one that copies the log. On the event loop are the queue of what is written next, the
  * counters, and the stores as the broker knows them.
  */
@@ -468,7 +468,7 @@ export class SqliteProvider implements Provider {
     await (this.#closing ??= this.#close());
   }
 
-  /** In the order of S147; the lock goes last. @return why the file does not hold what was kept */
+  /** Writes settle first, and the lock goes last. @return why the file does not hold what was kept */
   async #close(): Promise<StorageFailure | undefined> {
     const open = this.#open;
     if (open === undefined) return undefined;
