@@ -2,7 +2,7 @@
 #
 #   make run      start the broker with fixtures/quickstart.yaml on port 1883, its page on 9883
 #   make test     unit, contract, wire and crash tests
-#   make build    executables in dist/; make deb  packages of them
+#   make build    executables in dist/; make deb, make npm  packages
 #   make ci       what .ci/run calls: check, test-executable, test-built, interop, bench-smoke
 #
 # The first target that needs them fetches the pinned Deno and the locked dependencies; afterwards
@@ -11,14 +11,9 @@
 
 DENO_VERSION := 2.9.6
 
-# A Deno of exactly the pinned version that is already on PATH (asked for its real executable, since
-# what is on PATH may be a launcher that does not pass signals on), else the one below .deno/.
 ASK := if (Deno.version.deno === "$(DENO_VERSION)") console.log(Deno.execPath())
-DENO := $(shell deno eval '$(ASK)' 2>/dev/null)
 PINNED := .deno/deno-$(DENO_VERSION)
-ifeq ($(DENO),)
-DENO := $(CURDIR)/$(PINNED)
-endif
+DENO := $(PINNED)
 
 export NO_COLOR := 1
 export DENO_NO_UPDATE_CHECK := 1
@@ -48,7 +43,7 @@ VERSION := $(shell sed -n 's/^export const VERSION = "\(.*\)";/\1/p' src/version
 HOST := $(shell uname -sm | sed "s/Linux /linux-/; s/Darwin /macos-/; s/aarch64/arm64/")
 BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
-.PHONY: run test check peers interop bench bench-smoke campaign build deb test-executable \
+.PHONY: run test check peers interop bench bench-smoke campaign build deb npm test-executable \
 	test-built release-check ci clean dependencies
 
 run: bin/saguin run/saguin.yaml
@@ -98,10 +93,13 @@ deb: build
 	packaging/tools.sh deb
 	$(DENO) run --allow-all --cached-only packaging/deb.ts --targets '$(TARGETS)'
 
+npm: dependencies
+	$(DENO) run --allow-all --cached-only packaging/npm.ts
+
 # The executables of `deb`, where people bring them: alone in a small Debian, installed as a package, on
 # arm64 under an emulator. Takes root, for users and mounts of their own.
 SMOKE = $(DENO) $(TEST) tests/packaging/built/smoke_test.ts
-test-built: deb
+test-built: deb npm
 	packaging/tools.sh test
 	packaging/debian/root.sh .packaging/debian.tar
 	$(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
@@ -131,21 +129,28 @@ release-check: dependencies
 ci: check test-executable test-built interop bench-smoke
 
 clean:
-	rm -rf bin run dist .deno/deno-* .interop .bench .packaging
+	rm -rf bin run dist node_modules .deno/deno-* .interop .bench .packaging
 
 # ------------------------------------------------------------------------------- what is made
 
-# The platform package's own executable: the `deno` of the npm package is a Node launcher, and its
+# A copy of the Deno on PATH if it is this very version, since other accounts may not reach the original.
+# Else the platform package's own executable: the `deno` of the npm package is a Node launcher, and its
 # install script, which would replace the launcher, may not be allowed to run.
 $(PINNED):
-	npm install --prefix .deno --no-save --no-audit --no-fund --ignore-scripts deno@$(DENO_VERSION)
-	chmod +x .deno/node_modules/@deno/*/deno
-	ln -sfn "$$(cd .deno && ls node_modules/@deno/*/deno | head -n 1)" $@
+	mkdir -p .deno
+	cp "$$(deno eval --no-config '$(ASK)' 2>/dev/null)" $@ 2>/dev/null || { \
+	  npm install --prefix .deno --no-save --no-audit --no-fund --ignore-scripts deno@$(DENO_VERSION) && \
+	  chmod +x .deno/node_modules/@deno/*/deno && \
+	  ln -sfn "$$(cd .deno && ls node_modules/@deno/*/deno | head -n 1)" $@; }
 	$@ eval '$(ASK)' | grep -q .
 
-# Asks the cache first, so that a second run is offline and an emptied cache is filled again.
-dependencies: $(if $(findstring $(PINNED),$(DENO)),$(PINNED))
-	@$(DENO) install --frozen --quiet --cached-only 2>/dev/null || $(DENO) install --frozen
+# Asks the cache first, so that a second run is offline and an emptied cache is filled again. The
+# cache is one account's and serves tests and builds; node_modules is the clone's and serves bin/saguin.
+dependencies: $(PINNED)
+	@set -e; for into in none auto; do \
+	  $(DENO) install --frozen --node-modules-dir=$$into --quiet --cached-only 2>/dev/null || \
+	  $(DENO) install --frozen --node-modules-dir=$$into; \
+	done
 
 bin/saguin: Makefile packaging/run_flags | dependencies
 	@mkdir -p bin
@@ -156,14 +161,19 @@ bin/saguin: Makefile packaging/run_flags | dependencies
 	'# can see and a sixth less memory for ten thousand idle connections.' \
 	'here=$$(dirname -- "$$(readlink -f -- "$$0")")/..' \
 	'export DENO_NO_UPDATE_CHECK=1' \
-	'exec $(LAUNCHED) run --quiet --cached-only --frozen $(FLAGS) \' \
+	'exec "$$here/$(PINNED)" run --quiet --cached-only --no-lock --node-modules-dir=manual $(FLAGS) \' \
 	'  --config "$$here/deno.json" "$$here/main.ts" "$$@"' \
 	> $@.new
 	@chmod +x $@.new && mv $@.new $@
 FLAGS = $(shell tr '\n' ' ' <packaging/run_flags)
-LAUNCHED = $(if $(findstring $(PINNED),$(DENO)),"$$here/$(PINNED)",'$(DENO)')
 
-# The quickstart keeps its files below run/ instead of where an installed broker would.
-run/saguin.yaml: fixtures/quickstart.yaml
+# The quickstart keeps its files below run/ instead of where an installed broker would. Paths are
+# absolute, so they follow a clone that was moved; whatever else was changed in the file stays.
+run/saguin.yaml: fixtures/quickstart.yaml FORCE
 	@mkdir -p run
-	sed 's#/var/lib/saguin#$(CURDIR)/run#g' $< > $@
+	@if [ ! -e $@ ] || [ $< -nt $@ ]; then sed 's#/var/lib/saguin#$(CURDIR)/run#g' $< > $@; fi
+	@was=$$(sed -n 's#.*file_path: \(/.*/run\)/quickstart.db.*#\1#p' $@); \
+	if [ -n "$$was" ] && [ "$$was" != '$(CURDIR)/run' ]; then \
+	  sed "s#$$was/#$(CURDIR)/run/#g" $@ > $@.new && mv $@.new $@; \
+	fi
+FORCE:

@@ -10,6 +10,7 @@ import { documents, filesBelow, put } from "./beside.ts";
 import { writeChecksums } from "./checksums.ts";
 import { output } from "./command.ts";
 import { debianVersion } from "./debian_version.ts";
+import { manualPage } from "./manual_page.ts";
 import { removeTree } from "./program.ts";
 import { type Revision, revisionOf } from "./revision.ts";
 import { type Target, targetsNamed } from "./targets.ts";
@@ -24,7 +25,7 @@ const FILES: readonly (readonly [string, string, number])[] = [
   ["saguin", "usr/bin/saguin", 0o755],
   ["saguin.service", "usr/lib/systemd/system/saguin.service", 0o644],
   ["saguin.yaml", "etc/saguin/saguin.yaml", 0o644],
-  ["THIRD-PARTY-NOTICES.txt", `${DOC}/copyright`, 0o644],
+  ["THIRD-PARTY-NOTICES.txt", `${DOC}/THIRD-PARTY-NOTICES.txt`, 0o644],
 ];
 
 async function main(): Promise<void> {
@@ -50,6 +51,22 @@ function isBuilt(target: Target): boolean {
   }
 }
 
+/** What Debian's policy asks every package to have, by its path. */
+function debianDocuments(written: Date): Record<string, string> {
+  const read = (path: string) => Deno.readTextFileSync(`${ROOT}/${path}`);
+  const [, maintainer] = /^Maintainer: (.*)$/m.exec(read("packaging/debian/control"))!;
+  return {
+    [`${DOC}/NEWS.gz`]: read("CHANGELOG.md"),
+    [`${DOC}/changelog.gz`]: `saguin (${debianVersion(VERSION)}) unstable; urgency=medium\n\n` +
+      `  * See NEWS.gz.\n\n -- ${maintainer}  ${written.toUTCString().replace("GMT", "+0000")}\n`,
+    [`${DOC}/copyright`]: `${
+      read("LICENSE")
+    }\nWhat is bundled: THIRD-PARTY-NOTICES.txt beside this file.\n`,
+    "usr/share/man/man1/saguin.1.gz": manualPage(written),
+    "usr/share/lintian/overrides/saguin": read("packaging/debian/lintian-overrides"),
+  };
+}
+
 /** The path of the package. */
 async function packageOf(target: Target, { writtenAt }: Revision): Promise<string> {
   const tree = `${DIST}/.deb-${target.name}`;
@@ -60,8 +77,10 @@ async function packageOf(target: Target, { writtenAt }: Revision): Promise<strin
   for (const { name, path } of documents(ROOT)) {
     put(`${tree}/${DOC}/${name}`, Deno.readFileSync(`${ROOT}/${path}`), 0o644);
   }
-  const changes = gzipSync(Deno.readFileSync(`${ROOT}/CHANGELOG.md`), { level: 9 });
-  put(`${tree}/${DOC}/changelog.gz`, changes, 0o644);
+  for (const [path, text] of Object.entries(debianDocuments(new Date(writtenAt * 1000)))) {
+    const bytes = new TextEncoder().encode(text);
+    put(`${tree}/${path}`, path.endsWith(".gz") ? gzipSync(bytes, { level: 9 }) : bytes, 0o644);
+  }
 
   const bytes = filesBelow(tree, ".")
     .reduce((sum, path) => sum + Deno.statSync(`${tree}/${path}`).size, 0);

@@ -12,7 +12,7 @@ export interface Program {
 export const ENTRY = "main.js";
 
 /** What a bundle is made from, relative to the clone. */
-const SOURCES = ["main.ts", "src", "deno.json", "deno.lock"];
+const SOURCES = ["main.ts", "src", "deno.json", "deno.lock", "package.json"];
 
 /**
  * Bundles the sources as they are, with what kind of build they are in and their revision written into

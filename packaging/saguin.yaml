@@ -9,14 +9,13 @@ broker:
       tcp:
         # Clients of other machines: ":1883" is every interface. Name a password_file first.
         address: 127.0.0.1:1883
-    # What is named here has to be readable to user saguin, and --check-config as root does not notice:
-    #
-    #     saguin --passwd add /etc/saguin/users.passwd NAME
-    #     chown root:saguin /etc/saguin/users.passwd
-    #     chmod 640 /etc/saguin/users.passwd
-    #
-    # which later changes of the file keep. Keys of TLS need the same.
+    # `saguin --passwd add /etc/saguin/users.passwd NAME` makes one. What is named here has to be
+    # readable to user saguin: with the Debian package that file is, and a key of TLS after `chmod 640`.
     # password_file: /etc/saguin/users.passwd
+  operations: # the page, /health and /metrics, for this machine
+    listen:
+      tcp:
+        address: 127.0.0.1:9883
   storage:
     default: disk
     default_retention_period: 7d

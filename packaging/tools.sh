@@ -41,6 +41,7 @@ for what in "$@"; do
   test)
     native_compiler
     need dpkg-deb dpkg
+    need lintian lintian
     need unshare util-linux
     need mmdebstrap mmdebstrap
     need systemd-analyze systemd

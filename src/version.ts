@@ -7,10 +7,10 @@ export const VERSION = "0.1.0-rc.1";
 export const REVISION = "dev";
 
 /**
- * How it came to run: from its sources, as the portable single file that unpacks its runtime, or as an
- * executable made by `deno compile`.
+ * How it came to run: from its sources, as the portable single file that unpacks its runtime, as an
+ * executable made by `deno compile`, or as the bundle in the package for npm.
  */
-export type BuildKind = "source" | "portable" | "compiled";
+export type BuildKind = "source" | "portable" | "compiled" | "npm";
 
 /** A build writes it here. */
 export const BUILD: BuildKind = "source";

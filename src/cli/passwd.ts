@@ -1,4 +1,5 @@
 /** `--passwd list|add|delete|scope`: looks at or changes a password file, and reads no configuration. */
+import { dirname } from "node:path/posix";
 import { hashPassword, readHash, writeHash } from "../auth/hash.ts";
 import { removeUser, setHash, setScope } from "../auth/password_edit.ts";
 import { readLine } from "../auth/password_lines.ts";
@@ -72,6 +73,9 @@ const REFUSED = 1;
 
 /** Modes and owners of a file that is there are kept; a new one is for its owner alone. */
 const NEW_FILE_MODE = 0o600;
+/** Of one that root makes in a directory that hands its group down, as the package's does for the service. */
+const SERVICE_FILE_MODE = 0o640;
+const SET_GROUP_ID = 0o2000;
 
 /** Returns the exit code. */
 export async function passwd(command: PasswdCommand, on: PasswdStreams): Promise<number> {
@@ -172,7 +176,10 @@ function writeText(path: string, text: string): void {
     real = Deno.realPathSync(path);
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
-    replaceFile(path, bytes, NEW_FILE_MODE);
+    replaceFile(path, bytes, NEW_FILE_MODE, (beside) => {
+      const handedDown = ((Deno.statSync(dirname(path)).mode ?? 0) & SET_GROUP_ID) !== 0;
+      if (handedDown && Deno.uid() === 0) Deno.chmodSync(beside, SERVICE_FILE_MODE);
+    });
     return;
   }
   const { mode, uid, gid } = Deno.statSync(real);

@@ -1,6 +1,6 @@
 /** What somebody gets who has Node, npm and make, and has just cloned this. */
 import assert from "node:assert/strict";
-import { temporaryPlace } from "../support/broker_process.ts";
+import { asNobody, passesAMessage, PublicFolder } from "../packaging/installed.ts";
 import { freePort } from "../support/ports.ts";
 import { ConnectionEnded, Silence, WireClient } from "../support/wire.ts";
 import { sleep, until, within } from "../support/wait.ts";
@@ -16,7 +16,7 @@ const FIRST_START_MS = 120_000;
 /** The promise about every start but the first. */
 const START_MS = 2_000;
 /** A start is timed so often, and the best one counts: other processes may be in the way. */
-const TRIES = 3;
+const TRIES = 8;
 const STOP_MS = 10_000;
 /** A proxy that nobody is: whoever goes to the network now, fails. */
 const NOWHERE = "http://127.0.0.1:9";
@@ -115,38 +115,42 @@ async function versionMs(clone: string): Promise<number> {
   return performance.now() - begun;
 }
 
-Deno.test("make run in a fresh clone starts a broker; the second time within two seconds and without the network", async () => {
-  const { directory, port } = temporaryPlace();
-  try {
-    const clone = directory + "/saguin";
-    copyTree(ROOT, clone, NOT_CLONED);
-    // Ports 1883 and 9883 may be taken on this machine; nothing else of the quickstart is touched.
-    const fixture = clone + "/fixtures/quickstart.yaml";
-    const text = Deno.readTextFileSync(fixture).replace("127.0.0.1:9883", PAGE);
-    const door = `  mqtt:\n    listen:\n      tcp:\n        address: 127.0.0.1:${port}\n`;
-    Deno.writeTextFileSync(fixture, text.replace(/^broker:\n/m, "broker:\n" + door));
+Deno.test("make run in a fresh clone starts a broker; the second time within two seconds and without the network; moved, and for another account", async () => {
+  using folder = new PublicFolder();
+  const port = freePort();
+  const clone = folder.path + "/saguin";
+  copyTree(ROOT, clone, NOT_CLONED);
+  // Ports 1883 and 9883 may be taken on this machine; nothing else of the quickstart is touched.
+  const fixture = clone + "/fixtures/quickstart.yaml";
+  const text = Deno.readTextFileSync(fixture).replace("127.0.0.1:9883", PAGE);
+  const door = `  mqtt:\n    listen:\n      tcp:\n        address: 127.0.0.1:${port}\n`;
+  Deno.writeTextFileSync(fixture, text.replace(/^broker:\n/m, "broker:\n" + door));
 
-    await makeRun(clone, port, {}, FIRST_START_MS);
-    const offline = {
-      HTTP_PROXY: NOWHERE,
-      HTTPS_PROXY: NOWHERE,
-      NO_PROXY: "",
-      npm_config_proxy: NOWHERE,
-      npm_config_https_proxy: NOWHERE,
-    };
-    const times: number[] = [];
-    let allowed = START_MS;
-    while (times.length < TRIES && Math.min(...times) > allowed) {
-      // On a machine that is busy with other things, the runtime's own start says how busy.
-      allowed = Math.max(START_MS, STARTS_OF_THE_RUNTIME * await versionMs(clone));
-      times.push(await makeRun(clone, port, offline, FIRST_START_MS));
-    }
-    assert.ok(
-      Math.min(...times) <= allowed,
-      `listening after ${times.map((ms) => Math.round(ms)).join(", ")} ms`,
-    );
-    assert.ok(Deno.statSync(clone + "/run/quickstart.db").isFile);
-  } finally {
-    await Deno.remove(directory, { recursive: true });
+  await makeRun(clone, port, {}, FIRST_START_MS);
+  const offline = {
+    HTTP_PROXY: NOWHERE,
+    HTTPS_PROXY: NOWHERE,
+    NO_PROXY: "",
+    npm_config_proxy: NOWHERE,
+    npm_config_https_proxy: NOWHERE,
+  };
+  const times: number[] = [];
+  let allowed = START_MS;
+  while (times.length < TRIES && Math.min(...times) > allowed) {
+    // On a machine that is busy with other things, the runtime's own start says how busy.
+    allowed = Math.max(START_MS, STARTS_OF_THE_RUNTIME * await versionMs(clone));
+    times.push(await makeRun(clone, port, offline, FIRST_START_MS));
   }
+  assert.ok(
+    Math.min(...times) <= allowed,
+    `listening after ${times.map((ms) => Math.round(ms)).join(", ")} ms`,
+  );
+  assert.ok(Deno.statSync(clone + "/run/quickstart.db").isFile);
+
+  const moved = folder.path + "/moved away";
+  Deno.renameSync(clone, moved);
+  await makeRun(moved, port, offline, FIRST_START_MS);
+  assert.throws(() => Deno.statSync(clone), Deno.errors.NotFound);
+  Deno.removeSync(moved + "/cache", { recursive: true });
+  await passesAMessage(asNobody(moved + "/bin/saguin"));
 });

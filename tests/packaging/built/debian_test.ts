@@ -76,12 +76,20 @@ async function served(debian: Debian, port: number, use: () => Promise<void>): P
   await debian.run("rmdir", `/run/${setting(unit, "RuntimeDirectory")}`);
 }
 
+Deno.test("lintian finds no error in the package, and no command without a manual page", async () => {
+  const { code, stdout } = await new Deno.Command("lintian", { args: ["--allow-root", PACKAGE] })
+    .output();
+  assert.doesNotMatch(new TextDecoder().decode(stdout), /^E: |manual-page|groff/m);
+  assert.equal(code, 0);
+});
+
 Deno.test("a Debian package installs, starts, upgrades and purges cleanly", async () => {
   await using debian = await Debian.unpack();
   const before = await traces(debian);
   Deno.copyFileSync(PACKAGE, debian.path("/tmp/saguin.deb"));
   const later = await laterPackage(debian);
   const port = freePort();
+  const page = `127.0.0.1:${freePort()}`;
 
   await debian.run("dpkg", "-i", "/tmp/saguin.deb");
   assert.equal(await debian.run("dpkg", "--audit"), "");
@@ -108,14 +116,21 @@ Deno.test("a Debian package installs, starts, upgrades and purges cleanly", asyn
   const security = ["security", "--offline=yes", `--threshold=${MOST_EXPOSED}`, "--no-pager"];
   await output("systemd-analyze", [...security, unit]);
 
+  // The service reads the password file that root makes, and nobody else does.
+  const users = "/etc/saguin/users.passwd";
+  await debian.run("sh", "-c", `umask 077; echo secret | saguin --passwd add ${users} a`);
+  assert.equal(await debian.run("stat", "-c", "%U %G %a", users), "root saguin 640\n");
+  await debian.run("rm", users);
+
   // An operator's change survives what follows.
-  const changed = debian.read(configuration)
+  const changed = debian.read(configuration).replace("127.0.0.1:9883", page)
     .replace("127.0.0.1:1883", `127.0.0.1:${port}`) + "channels:\n  log:\n    type: append\n";
   Deno.writeTextFileSync(debian.path(configuration), changed);
   await served(debian, port, async () => {
     using client = await WireClient.connected(port, { clientId: "a" });
     await client.publish({ topic: "log/x", payload: "kept", qos: 1, packetId: 1 });
     await client.expectPuback(1);
+    assert.match(await (await fetch(`http://${page}/`)).text(), /<title>/);
   });
   assert.equal(await debian.run("stat", "-c", "%U %a", "/var/lib/saguin"), "saguin 750\n");
 

@@ -42,7 +42,10 @@ Deno.test("01 7 the container image starts as uid 10001 and writes to its volume
   const text = Deno.readTextFileSync(configuration);
   const address = `address: ":${one("EXPOSE")}"`;
   assert.ok(text.includes(address), text);
-  const moved = text.replace(address, `address: 127.0.0.1:${port}`);
+  const moved = text.replace(address, `address: 127.0.0.1:${port}`).replace(
+    ":9883",
+    `:${freePort()}`,
+  );
   Deno.writeTextFileSync(configuration, `${moved}channels:\n  log:\n    type: append\n`);
 
   const volume = one("VOLUME");

@@ -1,0 +1,30 @@
+/** saguin(1), with the flags of `--help`. */
+import { FLAGS } from "../src/cli/flags.ts";
+import { VERSION } from "../src/version.ts";
+
+const escaped = (text: string) => text.replaceAll("\\", "\\e").replaceAll("-", "\\-");
+const entry = (term: string, text: string) => `.TP\n\\fB${escaped(term)}\\fR\n\\&${escaped(text)}`;
+
+export function manualPage(written: Date): string {
+  return [
+    `.TH SAGUIN 1 ${written.toISOString().slice(0, 10)} "saguin ${VERSION}"`,
+    ".SH NAME",
+    "saguin \\- MQTT and AMQP broker for the edge",
+    ".SH SYNOPSIS",
+    "\\fBsaguin \\-\\-config\\fR \\fIFILE\\fR",
+    ".SH DESCRIPTION",
+    "saguin speaks MQTT and AMQP 0\\-9\\-1 to unmodified clients. Topics that its configuration names are",
+    "kept as logs, current values or queues of jobs, and are stored before they are acknowledged.",
+    ".SH OPTIONS",
+    ...FLAGS.map(({ name, operands, doc }) => entry(`--${name} ${operands}`.trim(), doc)),
+    ".SH SIGNALS",
+    entry("SIGHUP", "reads certificates, password files, the ACL file and the log level again"),
+    entry("SIGTERM, SIGINT", "stop the broker once everything is stored"),
+    ".SH FILES",
+    entry("/etc/saguin/saguin.yaml", "the configuration of the service"),
+    entry("/var/lib/saguin", "its database"),
+    ".SH SEE ALSO",
+    "The manual is in /usr/share/doc/saguin/rfcs/manual. The service's page is http://127.0.0.1:9883/.",
+    "",
+  ].join("\n");
+}
