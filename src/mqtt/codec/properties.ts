@@ -240,11 +240,15 @@ function byIdentifier(): (PropertyRow | undefined)[] {
 }
 
 /**
- * Reads one property section, its length included, as a client sent it. Fails with 0x81 on an
- * identifier that does not belong there, with 0x82 on a second one and on an illegal value, with
- * 0x94 on Topic Alias 0.
+ * Reads one property section, its length included, as a client or a server sent it. Fails with
+ * 0x81 on an identifier that does not belong there, with 0x82 on a second one and on an illegal
+ * value, with 0x94 on Topic Alias 0.
  */
-export function readProperties(reader: Reader, section: number): Readonly<Properties> {
+export function readProperties(
+  reader: Reader,
+  section: number,
+  ofServer = false,
+): Readonly<Properties> {
   const length = reader.variableByteInteger();
   if (length === 0) return NO_PROPERTIES;
   const packetEnd = reader.end;
@@ -259,7 +263,7 @@ export function readProperties(reader: Reader, section: number): Readonly<Proper
     const id = reader.variableByteInteger();
     const row = ROWS[id];
     if (row === undefined) return unknownProperty(reader, id);
-    if ((row.client & section) === 0) misplaced(reader, row, section);
+    if (((ofServer ? row.server : row.client) & section) === 0) misplaced(reader, row, section);
     if ((row.once & seen) !== 0) {
       reader.fail(Reason.ProtocolError, `${row.title} was sent twice`);
     }

@@ -110,7 +110,7 @@ function judge(
   if (chosen === undefined) {
     return refused({ status: 400, reason: 'the client does not offer the sub-protocol "mqtt"' });
   }
-  const accept = createHash("sha1").update(key + ACCEPT_SUFFIX).digest("base64");
+  const accept = acceptValue(key);
   const response = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n" +
     `Connection: Upgrade\r\nSec-WebSocket-Accept: ${accept}\r\n` +
     `Sec-WebSocket-Protocol: ${chosen}\r\n\r\n`;
@@ -146,4 +146,9 @@ function refused({ status, reason }: BadRequest): Refused {
 
 function encode(text: string): Uint8Array {
   return new TextEncoder().encode(text);
+}
+
+/** The Sec-WebSocket-Accept that answers a key. */
+export function acceptValue(key: string): string {
+  return createHash("sha1").update(key + ACCEPT_SUFFIX).digest("base64");
 }

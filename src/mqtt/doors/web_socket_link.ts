@@ -24,7 +24,7 @@ const UNSUPPORTED_DATA = 1003;
 const GOODBYE_MS = 1_000;
 
 /**
- * The bytes inside the binary messages of a WebSocket, the server's side of RFC 6455. Where messages and
+ * The bytes inside the binary messages of a WebSocket, either side of RFC 6455. Where messages and
  * frames begin and end means nothing to MQTT (MQTT 5 section 6), so payload is passed on as it comes and
  * nothing is collected: a message of any length, in fragments without end, costs the reader's buffer and
  * no more. A text frame ends the connection, and so does every breach of the protocol.
@@ -57,6 +57,7 @@ export class WebSocketLink implements ByteLink {
     private readonly link: ByteLink,
     rest: Uint8Array,
     private readonly onRefused: () => void = () => {},
+    private readonly side: "server" | "client" = "server",
   ) {
     if (rest.length > 0) this.#rest = rest;
   }
@@ -111,6 +112,7 @@ export class WebSocketLink implements ByteLink {
   }
 
   #unmask(from: Uint8Array, at: number, length: number, to: Uint8Array, toAt: number): void {
+    if (this.side === "client") return to.set(from.subarray(at, at + length), toAt);
     const header = this.#header;
     const mask = this.#headerNeeds - 4;
     let phase = this.#maskAt;
@@ -126,7 +128,8 @@ export class WebSocketLink implements ByteLink {
     const final = (first & FIN) !== 0;
     const known = this.#opcode <= OPCODE_BINARY ||
       (this.#opcode >= OPCODE_CLOSE && this.#opcode <= OPCODE_PONG);
-    if (!known || (first & RESERVED) !== 0 || (second & MASKED) === 0) {
+    const masked = (second & MASKED) !== 0;
+    if (!known || (first & RESERVED) !== 0 || masked !== (this.side === "server")) {
       return this.#refuse(PROTOCOL_ERROR);
     }
     if (this.#opcode === OPCODE_TEXT) return this.#refuse(UNSUPPORTED_DATA);
@@ -138,7 +141,7 @@ export class WebSocketLink implements ByteLink {
       }
       this.#inMessage = !final;
     }
-    this.#headerNeeds = 2 + (length === 126 ? 2 : length === 127 ? 8 : 0) + 4;
+    this.#headerNeeds = 2 + (length === 126 ? 2 : length === 127 ? 8 : 0) + (masked ? 4 : 0);
   }
 
   #headerRead(): void {
@@ -174,7 +177,7 @@ export class WebSocketLink implements ByteLink {
 
   /** Only the latest ping is owed an answer (RFC 6455 section 5.5.3), so one is kept at most. */
   #answerPing(payload: Uint8Array): void {
-    const pong = frame(OPCODE_PONG, payload);
+    const pong = frame(this.side, OPCODE_PONG, payload);
     if (this.#writing !== undefined) this.#pong = pong;
     // A peer that is gone is noticed by whoever reads.
     else this.#send(pong).catch(() => {});
@@ -183,7 +186,7 @@ export class WebSocketLink implements ByteLink {
   async write(bytes: Uint8Array): Promise<void> {
     while (this.#writing !== undefined) await this.#writing;
     if (this.#closing) throw new Error("the connection is closed");
-    await this.#send(frame(OPCODE_BINARY, bytes));
+    await this.#send(frame(this.side, OPCODE_BINARY, bytes));
   }
 
   /** Writes a frame and what came up meanwhile. Nothing else is being written. */
@@ -225,7 +228,9 @@ export class WebSocketLink implements ByteLink {
       return;
     }
     const timer = setTimeout(() => this.link.close(), GOODBYE_MS);
-    this.link.write(frame(OPCODE_CLOSE, Uint8Array.of(code >> 8, code & 0xff))).catch(() => {})
+    this.link.write(frame(this.side, OPCODE_CLOSE, Uint8Array.of(code >> 8, code & 0xff))).catch(
+      () => {},
+    )
       .finally(() => {
         clearTimeout(timer);
         this.link.close();
@@ -245,10 +250,10 @@ function closeCode(payload: Uint8Array): number {
 }
 
 /** One whole message; servers do not mask. */
-function frame(opcode: number, payload: Uint8Array): Uint8Array {
+function frame(side: "server" | "client", opcode: number, payload: Uint8Array): Uint8Array {
   const { length } = payload;
   const size = length < 126 ? 2 : length < 0x1_0000 ? 4 : 10;
-  const bytes = new Uint8Array(size + length);
+  const bytes = new Uint8Array(size + (side === "client" ? 4 : 0) + length);
   bytes[0] = FIN | opcode;
   if (size === 2) bytes[1] = length;
   else {
@@ -261,6 +266,11 @@ function frame(opcode: number, payload: Uint8Array): Uint8Array {
       view.setBigUint64(2, BigInt(length));
     }
   }
-  bytes.set(payload, size);
+  if (side === "server") bytes.set(payload, size);
+  else {
+    bytes[1] |= MASKED;
+    const mask = crypto.getRandomValues(bytes.subarray(size, size + 4));
+    for (let i = 0; i < length; i++) bytes[size + 4 + i] = payload[i] ^ mask[i & 3];
+  }
   return bytes;
 }
