@@ -5,7 +5,7 @@ import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import type { IngestStore } from "../storage/ingest.ts";
 import { health } from "./health.ts";
-import { textResponse } from "./http/message.ts";
+import { jsonResponse, textResponse } from "./http/message.ts";
 import type { Family } from "./metrics/exposition.ts";
 import type { Scrape } from "./metrics/family.ts";
 import { Scrapes } from "./metrics/scrape.ts";
@@ -38,6 +38,8 @@ export interface RouteParts {
   readonly extensions?: readonly Family<Scrape>[];
   /** The part of the overview that AMQP has; undefined where it is not configured. */
   readonly amqp?: () => object;
+  /** One row for each bridge; undefined where there is none. */
+  readonly bridges?: () => readonly object[];
   /** The ingest tables; undefined where there are none. */
   readonly ingest?: IngestStore;
 }
@@ -60,6 +62,7 @@ export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes
     clock,
     startedAt,
     amqp: parts.amqp,
+    bridges: parts.bridges,
   });
   const config = new ConfigRoute(parts.settings);
   const ingest = new IngestRoute(parts.ingest);
@@ -73,6 +76,7 @@ export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes
     }],
     ["/metrics", { methods: ["GET", "HEAD"], answer: () => scrapes.answer() }],
     listing("acl", ({ query }) => acl(credentials().acl, query)),
+    listing("bridges", () => jsonResponse(200, { bridges: parts.bridges?.() ?? [] })),
     listing("config", ({ query }) => config.answer(query)),
     listing("consumers", () => consumers(broker.channels)),
     listing("ingest/", ({ query }, rest) => ingest.answer(named(rest), query)),

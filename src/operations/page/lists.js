@@ -1,3 +1,4 @@
+import { showBridges } from "./bridges.js";
 import {
   byId,
   clockTime,
@@ -154,6 +155,7 @@ async function refresh() {
     ]);
     showChannels(overview);
     showAmqp(overview);
+    showBridges(overview);
     showProviders(overview);
     if (!paused) state("live", "live");
   } catch (error) {

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { gzipSync } from "node:zlib";
 import type { HttpResponse } from "../http/message.ts";
 import html from "./index.html" with { type: "text" };
+import bridges from "./bridges.js" with { type: "text" };
 import lists from "./lists.js" with { type: "text" };
 import sections from "./sections.js" with { type: "text" };
 import figures from "./figures.js" with { type: "text" };
@@ -11,7 +12,7 @@ import screen from "./style.css" with { type: "text" };
 import phone from "./phone.css" with { type: "text" };
 
 /** The modules as one script: each uses what those before it export. */
-const script = [figures, table, sections, lists].map(withoutModule).join("\n");
+const script = [figures, table, bridges, sections, lists].map(withoutModule).join("\n");
 
 const style = `${screen}\n${phone}`;
 

@@ -1,3 +1,4 @@
+import { bridgeProblems } from "./bridges.js";
 import {
   byId,
   bytes,
@@ -112,8 +113,8 @@ function fallsBehind({ channel, behind }) {
 }
 
 /** What somebody should look at, the worst first: how bad, in words, and where it stands. */
-function problemsOf({ channels, providers, totals, amqp }) {
-  const problems = [];
+function problemsOf({ bridges, channels, providers, totals, amqp }) {
+  const problems = bridgeProblems(bridges);
   const falling = channels.filter(fallsBehind);
   for (const { channel, losing } of channels) {
     if (!losing) continue;

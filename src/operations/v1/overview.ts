@@ -27,6 +27,8 @@ export interface OverviewSurroundings {
   readonly startedAt: number;
   /** What AMQP adds, where it is configured. */
   readonly amqp?: () => object;
+  /** One row for each bridge; undefined where there is none. */
+  readonly bridges?: () => readonly object[];
 }
 
 export class Overview {
@@ -67,6 +69,7 @@ export class Overview {
       returned: channels.length,
       providers: survey.providers.map(providerRow),
       ...amqp === undefined ? {} : { amqp: amqp() },
+      bridges: this.on.bridges?.(),
     });
     this.#madeAt = survey.takenAt;
     return this.#latest;
