@@ -73,7 +73,7 @@ export class Faults {
     }
     if (session) {
       const sessions = provider.sessions();
-      for (const method of ["begin", "save", "end", "change"]) {
+      for (const method of ["begin", "save", "resubscribe", "end", "change"]) {
         this.#wrap(sessions as unknown as Wrapped, method, `sessions.${ALIKE[method] ?? method}`);
       }
     }

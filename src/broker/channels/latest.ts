@@ -128,6 +128,7 @@ export class LatestChannel {
 
   /** A filter that was unsubscribed grants nothing; here it is only room that it takes. */
   #forgetUnsubscribed(view: LatestView, session: Session): void {
+    if (view.filters.size < 2 * session.subscriptions.size) return;
     for (const filter of view.filters) {
       if (session.subscriptions.has(filter)) continue;
       view.filters.delete(filter);

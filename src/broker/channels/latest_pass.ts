@@ -1,6 +1,6 @@
 import type { LatestStore, Scan } from "../../storage/contract.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
-import { matches } from "../../topics/filter.ts";
+import { SubscriptionTree } from "../../topics/tree.ts";
 
 /** Values of one page, and the bytes they should not pass: a page is all of a pass that is in memory. */
 const PAGE_VALUES = 64;
@@ -10,8 +10,6 @@ const FIRST_PAGE_VALUES = 8;
 
 /** Higher than every offset: nothing is owed. */
 export const NOTHING: Offset = Infinity;
-
-const WILDCARD = /[+#]/;
 
 export interface PassFilter {
   readonly filter: string;
@@ -51,8 +49,7 @@ export class Pass {
   #pageAt = 0;
   #pageValues = FIRST_PAGE_VALUES;
   /** Filters walked to their end: whatever they reach was served. */
-  readonly #walkedTopics = new Map<string, PassFilter>();
-  readonly #walkedWildcards: PassFilter[] = [];
+  #walkedFilters: SubscriptionTree<PassFilter, PassFilter> | undefined;
   #begun = false;
   /** A page is on its way. */
   reading = false;
@@ -129,12 +126,11 @@ export class Pass {
     if (deletion && owedDeletions !== undefined) {
       if (offset < owedDeletions.from || offset >= owedDeletions.below) return false;
     }
-    const served = (walked: PassFilter) => offset >= walked.from && (!deletion || walked.deletions);
-    const same = this.#walkedTopics.get(message.topic);
-    if (same !== undefined && served(same)) return false;
-    return !this.#walkedWildcards.some((walked) =>
-      served(walked) && matches(walked.filter, message.topic)
-    );
+    let served = false;
+    this.#walkedFilters?.match(message.topic, (walked) => {
+      served ||= offset >= walked.from && (!deletion || walked.deletions);
+    });
+    return !served;
   }
 
   /**
@@ -167,8 +163,7 @@ export class Pass {
 
   #walked(current: PassFilter): void {
     this.#left.delete(current.filter);
-    if (WILDCARD.test(current.filter)) this.#walkedWildcards.push(current);
-    else this.#walkedTopics.set(current.filter, current);
+    (this.#walkedFilters ??= new SubscriptionTree()).add(current.filter, current, current);
     this.#endScan();
   }
 }

@@ -1,9 +1,18 @@
 import type { DatabaseSync, SQLInputValue } from "node:sqlite";
 import { BROADCAST_LOG } from "../contract.ts";
 import type { Offset } from "../record.ts";
+import { hasTable } from "../sqlite/workers/upgrade.ts";
 import { type CheckReport, Findings } from "./report.ts";
 
 const WINDOW_MAX = 65_535;
+
+const FILTERS = "SELECT client, filter, json_valid(options) AS readable " +
+  "FROM saguin_subscriptions JOIN sessions USING (client)";
+
+/** Schema version 20 has the filters of a session in one column. */
+const FILTERS_OF_20 =
+  "SELECT client, value ->> 'filter' AS filter, json_valid(subscriptions) AS readable " +
+  "FROM sessions, json_each(CASE WHEN json_valid(subscriptions) THEN subscriptions ELSE '[{}]' END)";
 
 /**
  * The tables of sessions and shared groups against each other and the broadcast log.
@@ -22,13 +31,16 @@ export function checkSessionRows(
     const values: SQLInputValue[] = sql.includes("?1") ? [BROADCAST_LOG] : [];
     for (const row of database.prepare(sql).iterate(...values)) found(row);
   };
+  const filters = hasTable(database, "saguin_subscriptions") ? FILTERS : FILTERS_OF_20;
+  each(
+    `SELECT DISTINCT client FROM (${filters}) WHERE NOT readable`,
+    ({ client }) => sessions.add("have damaged subscriptions", `${client}`),
+  );
   let count = 0;
   each(
-    "SELECT client, window, json_valid(subscriptions) AS readable, " +
-      "will IS NULL OR json_valid(will) AS readableWill FROM sessions",
-    ({ client, window, readable, readableWill }) => {
+    "SELECT client, window, will IS NULL OR json_valid(will) AS readableWill FROM sessions",
+    ({ client, window, readableWill }) => {
       count++;
-      if (!readable) sessions.add("have damaged subscriptions", `${client}`);
       if (!readableWill) sessions.add("have a damaged Will", `${client}`);
       if ((window as number) < 1 || (window as number) > WINDOW_MAX) {
         sessions.add("have an impossible window", `${client}, ${window}`);
@@ -74,9 +86,7 @@ export function checkSessionRows(
     }
   });
   each(
-    "SELECT name FROM share_groups WHERE NOT EXISTS (SELECT 1 FROM sessions, " +
-      "json_each(CASE WHEN json_valid(subscriptions) THEN subscriptions ELSE '[]' END) AS member " +
-      "WHERE member.value ->> 'filter' = share_groups.name)",
+    `SELECT name FROM share_groups WHERE name NOT IN (SELECT filter FROM (${filters}) WHERE readable)`,
     ({ name }) => groups.add("have no member", `${name}`),
   );
   each(

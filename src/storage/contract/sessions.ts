@@ -84,6 +84,17 @@ export interface WindowChange {
   readonly taken?: readonly { readonly group: string; readonly offset: Offset }[];
 }
 
+/** What a SUBSCRIBE or an UNSUBSCRIBE changes; everything in one transaction. */
+export interface SubscriptionChange {
+  readonly clientId: string;
+  /** Added, or replaced under their filter. */
+  readonly put: readonly StoredSubscription[];
+  readonly drop: readonly string[];
+  /** Shared groups that begin with it, and that end. */
+  readonly found: readonly GroupImage[];
+  readonly end: readonly string[];
+}
+
 /** The sessions of the provider named by `broker.session.storage`. */
 export interface SessionStore {
   /** Every session and group as stored, with what a crash left half put right. Once, after `open`. */
@@ -107,6 +118,8 @@ export interface SessionStore {
     urgency: Urgency,
     groups?: { readonly found: readonly GroupImage[]; readonly end: readonly string[] },
   ): Promise<void>;
+  /** Changes some filters of a held session, at a cost that does not grow with its others. */
+  resubscribe(change: SubscriptionChange, urgency: Urgency): Promise<void>;
   /** Record, window, cursor and the groups named, all in one transaction. */
   end(
     clientId: string,

@@ -18,7 +18,7 @@ export function sessionCharge(record: SessionRecord): number {
   return bytes;
 }
 
-function filterCharge(filter: string): number {
+export function filterCharge(filter: string): number {
   const shared = splitShared(filter);
   const isShared = shared !== undefined && !isFault(shared);
   const depth = levels(isShared ? shared.filter : filter);

@@ -6,15 +6,20 @@ import {
   type SessionRecord,
   type SessionStore,
   StorageFailure,
+  type StoredSubscription,
+  type SubscriptionChange,
   type Urgency,
   type WindowChange,
 } from "../contract.ts";
 import type { Offset } from "../record.ts";
 import type { ByteCount } from "./byte_count.ts";
-import { sessionCharge } from "./session_charge.ts";
+import { filterCharge, sessionCharge } from "./session_charge.ts";
 
 interface Session {
+  /** Read through `recordOf`. */
   record: SessionRecord;
+  /** Its subscriptions by filter, while they are newer than those of `record`. */
+  changed?: Map<string, StoredSubscription>;
   bytes: number;
   cursor: Offset;
   /** By packet id, in the order they were put. */
@@ -84,7 +89,7 @@ export class MemorySessionStore implements SessionStore {
     if (refusal !== undefined) return refusal;
     if (old !== undefined) {
       this.#forget(old);
-      this.#endGroupsLeftBy(old.record);
+      this.#endGroupsLeftBy(recordOf(old));
     }
     this.#keep({ record, bytes, cursor, inFlight: new Map() });
     for (const group of groups) this.#found(group);
@@ -101,7 +106,7 @@ export class MemorySessionStore implements SessionStore {
     const bytes = sessionCharge(record);
     const refusal = this.#charge(bytes - session.bytes);
     if (refusal !== undefined) return refusal;
-    this.#countMembers(session.record, -1);
+    this.#countMembers(recordOf(session), -1);
     // A client that came back with a smaller window still has on its wire what the larger one let out.
     const used = session.inFlight.size;
     session.record = record.window < used ? { ...record, window: used } : record;
@@ -109,6 +114,33 @@ export class MemorySessionStore implements SessionStore {
     this.#countMembers(record, 1);
     for (const name of groups?.end ?? []) this.#groups.delete(name);
     for (const group of groups?.found ?? []) this.#found(group);
+    return Promise.resolve();
+  }
+
+  resubscribe(
+    { clientId, put, drop, found, end }: SubscriptionChange,
+    _urgency: Urgency,
+  ): Promise<void> {
+    const session = this.#sessions.get(clientId);
+    if (session === undefined) return notHeld(clientId);
+    const { expiry, subscriptions } = session.record;
+    const held = session.changed ??= new Map(subscriptions.map((each) => [each.filter, each]));
+    const gone = new Set(drop.filter((filter) => held.has(filter)));
+    const fresh = new Set(
+      put.map(({ filter }) => filter).filter((filter) => !held.has(filter) || gone.has(filter)),
+    );
+    let growth = 0;
+    for (const filter of gone) growth -= filterCharge(filter);
+    for (const filter of fresh) growth += filterCharge(filter);
+    const refusal = this.#charge(growth);
+    if (refusal !== undefined) return refusal;
+    session.bytes += growth;
+    for (const filter of gone) held.delete(filter);
+    for (const each of put) held.set(each.filter, each);
+    for (const filter of gone) this.#countMember(filter, expiry, -1);
+    for (const filter of fresh) this.#countMember(filter, expiry, 1);
+    for (const name of end) this.#groups.delete(name);
+    for (const group of found) this.#found(group);
     return Promise.resolve();
   }
 
@@ -187,8 +219,9 @@ export class MemorySessionStore implements SessionStore {
   /** A copy of everything, in this turn. */
   copy(): { readonly sessions: readonly SessionImage[]; readonly groups: readonly GroupImage[] } {
     const sessions: SessionImage[] = [];
-    for (const { record, cursor, inFlight } of this.#sessions.values()) {
-      sessions.push({ record, cursor, inFlight: [...inFlight.values()] });
+    for (const session of this.#sessions.values()) {
+      const { cursor, inFlight } = session;
+      sessions.push({ record: recordOf(session), cursor, inFlight: [...inFlight.values()] });
     }
     const groups: GroupImage[] = [];
     for (const [name, { cursor, returned }] of this.#groups) {
@@ -219,12 +252,12 @@ export class MemorySessionStore implements SessionStore {
 
   #keep(session: Session): void {
     this.#sessions.set(session.record.clientId, session);
-    this.#countMembers(session.record, 1);
+    this.#countMembers(recordOf(session), 1);
   }
 
   #forget(session: Session): void {
     this.#sessions.delete(session.record.clientId);
-    this.#countMembers(session.record, -1);
+    this.#countMembers(recordOf(session), -1);
     for (const { offset } of session.inFlight.values()) this.#offWire(offset);
   }
 
@@ -234,13 +267,14 @@ export class MemorySessionStore implements SessionStore {
 
   /** Of each group, the sessions that outlive their connections: they alone hold it. */
   #countMembers(record: SessionRecord, by: 1 | -1): void {
-    if (record.expiry === 0) return;
-    for (const { filter } of record.subscriptions) {
-      if (!filter.startsWith("$share/")) continue;
-      const members = (this.#members.get(filter) ?? 0) + by;
-      if (members > 0) this.#members.set(filter, members);
-      else this.#members.delete(filter);
-    }
+    for (const { filter } of record.subscriptions) this.#countMember(filter, record.expiry, by);
+  }
+
+  #countMember(filter: string, expiry: number, by: 1 | -1): void {
+    if (expiry === 0 || !filter.startsWith("$share/")) return;
+    const members = (this.#members.get(filter) ?? 0) + by;
+    if (members > 0) this.#members.set(filter, members);
+    else this.#members.delete(filter);
   }
 
   #endGroupsLeftBy(record: SessionRecord): void {
@@ -258,6 +292,14 @@ export class MemorySessionStore implements SessionStore {
     if (windows > 1) this.#onWire.set(offset, windows - 1);
     else this.#onWire.delete(offset);
   }
+}
+
+function recordOf(session: Session): SessionRecord {
+  if (session.changed !== undefined) {
+    session.record = { ...session.record, subscriptions: [...session.changed.values()] };
+    session.changed = undefined;
+  }
+  return session.record;
 }
 
 function notHeld(clientId: string): Promise<never> {

@@ -6,6 +6,7 @@ import type {
   Position,
   SessionRecord,
   StoreSpec,
+  SubscriptionChange,
   WindowChange,
 } from "../contract.ts";
 import type { Wanted } from "../index/selector.ts";
@@ -139,6 +140,7 @@ export type Write =
     readonly end: readonly string[];
     readonly returned: readonly { readonly group: string; readonly offset: Offset }[];
   }
+  | { readonly op: "resubscribe"; readonly change: SubscriptionChange }
   | { readonly op: "changeWindow"; readonly change: WindowChange; readonly now: Nanoseconds }
   | { readonly op: "loadSessions"; readonly now: Nanoseconds }
   | {

@@ -228,7 +228,7 @@ const BROKEN: readonly (readonly [name: string, sql: string, ...findings: string
   ],
   [
     "S97 a session that cannot be read",
-    "UPDATE sessions SET subscriptions = '[', will = '{', window = 0",
+    "UPDATE saguin_subscriptions SET options = '['; UPDATE sessions SET will = '{', window = 0",
     "sessions have damaged subscriptions: c",
     "sessions have a damaged Will: c",
     "sessions have an impossible window: c, 0",

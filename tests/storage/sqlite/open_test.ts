@@ -62,6 +62,7 @@ Deno.test("S88 S91 a new file has its tables, all STRICT, at user_version 21", (
       "records",
       "saguin_parts",
       "saguin_segments",
+      "saguin_subscriptions",
       "session_inflight",
       "sessions",
       "share_groups",

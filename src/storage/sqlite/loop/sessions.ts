@@ -5,6 +5,7 @@ import {
   sessionReader,
   type SessionRecord,
   type SessionStore,
+  type SubscriptionChange,
   type Urgency,
   type WindowChange,
 } from "../../contract.ts";
@@ -63,6 +64,10 @@ export class SqliteSessions implements SessionStore {
       { op: "saveSession", record, found, end },
       record.clientId,
     );
+  }
+
+  resubscribe(change: SubscriptionChange, urgency: Urgency): Promise<void> {
+    return this.writes.write(urgency, { op: "resubscribe", change }, change.clientId);
   }
 
   async end(

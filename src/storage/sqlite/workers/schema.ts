@@ -121,9 +121,14 @@ CREATE TABLE share_returned (
 export function tableNames(version: number): string[] {
   const later = SCHEMA_STEPS.filter(({ to }) => to <= version)
     .flatMap(({ changes }) => changes.flatMap(({ statements }) => statements));
-  return [...[TABLES, ...later].join("\n").matchAll(/^CREATE TABLE (\w+)/gm)].map(([, name]) =>
-    name
-  );
+  const names = new Set<string>();
+  for (
+    const [, verb, name] of [TABLES, ...later].join("\n").matchAll(/^(CREATE|DROP) TABLE (\w+)/gm)
+  ) {
+    if (verb === "CREATE") names.add(name);
+    else names.delete(name);
+  }
+  return [...names];
 }
 
 export const TABLE_NAMES: readonly string[] = tableNames(SCHEMA_VERSION);

@@ -8,6 +8,37 @@ export const SCHEMA_STEPS: readonly Step[] = [{
   to: 21,
   changes: [
     {
+      what: "subscriptions as rows",
+      writes: "SELECT 2 * total(length(subscriptions) + coalesce(length(will), 0) + " +
+        "(1 + json_array_length(subscriptions)) * (length(client) + 32)) FROM sessions",
+      statements: [
+        `CREATE TABLE saguin_subscriptions (
+    client TEXT NOT NULL,
+    filter TEXT NOT NULL,
+    place INTEGER NOT NULL,
+    options TEXT NOT NULL,
+    PRIMARY KEY (client, filter)
+) STRICT, WITHOUT ROWID`,
+        "INSERT INTO saguin_subscriptions SELECT client, value ->> 'filter', key, " +
+        "json_remove(value, '$.filter') FROM sessions, json_each(subscriptions)",
+        "CREATE INDEX saguin_group_members ON saguin_subscriptions (filter) " +
+        "WHERE substr(filter, 1, 7) = '$share/'",
+        // DROP COLUMN would fail in a file where somebody has left a view of a table that is gone.
+        "CREATE TABLE saguin_moved AS SELECT client, expiry, away_since, window, will, will_due FROM sessions",
+        "DROP TABLE sessions",
+        `CREATE TABLE sessions (
+    client TEXT NOT NULL PRIMARY KEY,
+    expiry INTEGER NOT NULL,
+    away_since INTEGER NOT NULL,
+    window INTEGER NOT NULL,
+    will TEXT,
+    will_due INTEGER NOT NULL
+) STRICT`,
+        "INSERT INTO sessions SELECT * FROM saguin_moved",
+        "DROP TABLE saguin_moved",
+      ],
+    },
+    {
       what: "versions of optional tables",
       statements: [
         `CREATE TABLE saguin_parts (

@@ -5,8 +5,8 @@ import {
   type InFlight,
   sessionReader,
   type SessionRecord,
-  type StoredSubscription,
   type StoredWill,
+  type SubscriptionChange,
   type WindowChange,
 } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
@@ -16,6 +16,7 @@ import { prepareAll, type Statements } from "./connection.ts";
 import { exact } from "./reads.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 import { Refused } from "./refused.ts";
+import { SubscriptionRows } from "./subscription_rows.ts";
 
 /** What a session's log cursor is kept with: positions are another part's statements. */
 interface Positions {
@@ -31,19 +32,26 @@ interface Positions {
 
 type SessionWrite = Extract<
   Write,
-  { op: "beginSession" | "saveSession" | "endSession" | "changeWindow" | "loadSessions" }
+  {
+    op:
+      | "beginSession"
+      | "saveSession"
+      | "resubscribe"
+      | "endSession"
+      | "changeWindow"
+      | "loadSessions";
+  }
 >;
 
 const SQL = {
-  select: "SELECT subscriptions FROM sessions WHERE client = ?",
+  select: "SELECT 1 FROM sessions WHERE client = ?",
   // A client that came back with a smaller window still has on its wire what the larger one let out;
   // a table past its window would refuse the next start.
-  update: "UPDATE sessions SET expiry = ?, away_since = ?, subscriptions = ?, window = max(?, " +
+  update: "UPDATE sessions SET expiry = ?, away_since = ?, window = max(?, " +
     "(SELECT count(*) FROM session_inflight WHERE client = sessions.client)), will = ?, " +
     "will_due = ? WHERE client = ?",
-  insert:
-    "INSERT INTO sessions (expiry, away_since, subscriptions, window, will, will_due, client) " +
-    "VALUES (?, ?, ?, ?, ?, ?, ?)",
+  insert: "INSERT INTO sessions (expiry, away_since, window, will, will_due, client) " +
+    "VALUES (?, ?, ?, ?, ?, ?)",
   delete: "DELETE FROM sessions WHERE client = ?",
   selectWindow:
     "SELECT window, (SELECT count(*) FROM session_inflight WHERE client = ?1) AS used " +
@@ -58,11 +66,6 @@ const SQL = {
   packetIsTaken: "SELECT 1 FROM session_inflight WHERE client = ? AND packet = ?",
   deliveryIsThere: "SELECT 1 FROM session_inflight WHERE client = ? AND packet = ? AND offset = ?",
   cursorExpiry: "SELECT expiry FROM sessions WHERE client = ?",
-  // Read once for all groups of a session: there may be thousands of either.
-  heldByOthers: "SELECT DISTINCT subscription.value ->> 'filter' AS filter " +
-    "FROM sessions, json_each(subscriptions) AS subscription WHERE client <> ? " +
-    "AND expiry > 0 AND instr(subscriptions, '$share/') > 0 " +
-    "AND subscription.value ->> 'filter' IN (SELECT value FROM json_each(?))",
   groupIsThere: "SELECT 1 FROM share_groups WHERE name = ?",
   insertGroup: "INSERT INTO share_groups (name, cursor) VALUES (?, ?)",
   // Members' writes come in any order; a cursor that was further stays there.
@@ -77,6 +80,7 @@ const SQL = {
 /** The statements over sessions, their in-flight tables and the shared groups. */
 export class SessionWrites {
   readonly #sql: Statements<typeof SQL>;
+  readonly #subscriptions: SubscriptionRows;
 
   constructor(
     private readonly database: DatabaseSync,
@@ -84,6 +88,7 @@ export class SessionWrites {
     private readonly positions: Positions,
   ) {
     this.#sql = prepareAll(database, SQL);
+    this.#subscriptions = new SubscriptionRows(database);
   }
 
   run(write: SessionWrite): unknown {
@@ -92,6 +97,8 @@ export class SessionWrites {
         return this.#begin(write);
       case "saveSession":
         return this.#save(write);
+      case "resubscribe":
+        return this.#resubscribe(write.change);
       case "endSession":
         return this.#end(write);
       case "changeWindow":
@@ -110,9 +117,10 @@ export class SessionWrites {
     this.#sql.deleteAllInFlight.run(clientId);
     if (old === undefined) this.#sql.insert.run(...sessionValues(record));
     else {
-      this.#endLastMemberships(clientId, old.subscriptions as string);
+      for (const group of this.#subscriptions.groupsHeldAlone(clientId)) this.#endGroup(group);
       this.#sql.update.run(...sessionValues(record));
     }
+    this.#subscriptions.replace(clientId, record.subscriptions);
     for (const group of groups) this.#found(group);
     this.positions.savePosition(
       BROADCAST_LOG,
@@ -123,14 +131,13 @@ export class SessionWrites {
     );
   }
 
-  /** Ends the groups whose last durable member a session was. */
-  #endLastMemberships(clientId: string, subscriptions: string): void {
-    if (!subscriptions.includes("$share/")) return;
-    const groups = (JSON.parse(subscriptions) as StoredSubscription[])
-      .map(({ filter }) => filter).filter((filter) => filter.startsWith("$share/"));
-    const others = this.#sql.heldByOthers.all(clientId, JSON.stringify(groups));
-    const kept = new Set(others.map(({ filter }) => filter as string));
-    for (const group of groups) if (!kept.has(group)) this.#endGroup(group);
+  #resubscribe({ clientId, put, drop, found, end }: SubscriptionChange): void {
+    if (this.#sql.select.get(clientId) === undefined) {
+      throw new Refused(`session "${clientId}" is not held`);
+    }
+    this.#subscriptions.change(clientId, put, drop);
+    for (const group of found) this.#found(group);
+    for (const name of end) this.#endGroup(name);
   }
 
   #save({ record, found, end }: Extract<SessionWrite, { op: "saveSession" }>): void {
@@ -138,12 +145,14 @@ export class SessionWrites {
     if (Number(updated.changes) === 0) {
       throw new Refused(`session "${record.clientId}" is not held`);
     }
+    this.#subscriptions.replace(record.clientId, record.subscriptions);
     for (const group of found) this.#found(group);
     for (const name of end) this.#endGroup(name);
   }
 
   #end({ clientId, end, returned }: Extract<SessionWrite, { op: "endSession" }>): void {
     this.#sql.delete.run(clientId);
+    this.#subscriptions.dropAll(clientId);
     this.#sql.deleteAllInFlight.run(clientId);
     this.positions.dropPosition(BROADCAST_LOG, sessionReader(clientId));
     for (const { group, offset } of returned) {
@@ -237,6 +246,7 @@ export class SessionWrites {
       BROADCAST_LOG,
     );
     run("DELETE FROM session_inflight WHERE client NOT IN (SELECT client FROM sessions)");
+    run("DELETE FROM saguin_subscriptions WHERE client NOT IN (SELECT client FROM sessions)");
     run("UPDATE sessions SET away_since = ? WHERE away_since = 0", now);
     this.#refuseImpossible(log?.next);
     run(
@@ -296,7 +306,7 @@ export class SessionWrites {
       });
     }
     const select = this.database.prepare(
-      "SELECT client, sessions.expiry AS expiry, away_since, subscriptions, window, will, " +
+      "SELECT client, sessions.expiry AS expiry, away_since, window, will, " +
         "will_due, offset FROM sessions JOIN positions " +
         "ON channel = ? AND reader = 'mqtt:' || client",
     );
@@ -308,7 +318,7 @@ export class SessionWrites {
         clientId,
         expiry: Number(row.expiry),
         awaySince: row.away_since as bigint,
-        subscriptions: JSON.parse(row.subscriptions as string),
+        subscriptions: this.#subscriptions.of(clientId),
         will: parseWill(row.will as string | null),
         willDue: row.will_due as bigint,
         window: Number(row.window),
@@ -342,7 +352,6 @@ function sessionValues(record: SessionRecord): (string | number | bigint | null)
   return [
     record.expiry,
     record.awaySince,
-    JSON.stringify(record.subscriptions),
     record.window,
     record.will === undefined ? null : willText(record.will),
     record.willDue,

@@ -1,0 +1,70 @@
+import type { DatabaseSync } from "node:sqlite";
+import type { StoredSubscription } from "../../contract.ts";
+import { prepareAll, type Statements } from "./connection.ts";
+
+/** As in the index of group members: SQLite uses that only for the same words. */
+const SHARED = "substr(filter, 1, 7) = '$share/'";
+
+const SQL = {
+  select: "SELECT filter, options FROM saguin_subscriptions WHERE client = ? ORDER BY place",
+  put:
+    "INSERT INTO saguin_subscriptions (client, filter, place, options) VALUES (?1, ?2, ?3, ?4) " +
+    "ON CONFLICT DO UPDATE SET options = ?4 WHERE options <> ?4",
+  drop: "DELETE FROM saguin_subscriptions WHERE client = ? AND filter = ?",
+  dropAll: "DELETE FROM saguin_subscriptions WHERE client = ?",
+  lastPlace: "SELECT coalesce(max(place), 0) AS place FROM saguin_subscriptions",
+  groups: `SELECT filter FROM saguin_subscriptions WHERE client = ? AND ${SHARED}`,
+  otherMember: "SELECT 1 FROM saguin_subscriptions INDEXED BY saguin_group_members " +
+    `CROSS JOIN sessions USING (client) WHERE filter = ? AND ${SHARED} AND client <> ? AND expiry > 0 LIMIT 1`,
+};
+
+type Row = { filter: string; options: string };
+
+/** The filters of sessions, a row each, in the order in which they were first subscribed to. */
+export class SubscriptionRows {
+  readonly #sql: Statements<typeof SQL>;
+  #place: number;
+
+  constructor(database: DatabaseSync) {
+    this.#sql = prepareAll(database, SQL);
+    this.#place = this.#sql.lastPlace.get()!.place as number;
+  }
+
+  of(clientId: string): StoredSubscription[] {
+    const rows = this.#sql.select.all(clientId) as Row[];
+    return rows.map(({ filter, options }) => ({ filter, ...JSON.parse(options) }));
+  }
+
+  change(clientId: string, put: readonly StoredSubscription[], drop: readonly string[]): void {
+    for (const filter of drop) this.#sql.drop.run(clientId, filter);
+    for (const each of put) {
+      this.#sql.put.run(clientId, each.filter, ++this.#place, optionsOf(each));
+    }
+  }
+
+  /** A session that comes and goes with the filters it had writes none of them. */
+  replace(clientId: string, all: readonly StoredSubscription[]): void {
+    const rows = this.#sql.select.all(clientId) as Row[];
+    const same = rows.length === all.length &&
+      rows.every(({ filter, options }, i) =>
+        filter === all[i].filter && options === optionsOf(all[i])
+      );
+    if (same) return;
+    this.dropAll(clientId);
+    this.change(clientId, all, []);
+  }
+
+  dropAll(clientId: string): void {
+    this.#sql.dropAll.run(clientId);
+  }
+
+  /** The shared groups of a session that no other session holds which outlives its connection. */
+  groupsHeldAlone(clientId: string): string[] {
+    return this.#sql.groups.all(clientId).map(({ filter }) => filter as string)
+      .filter((group) => this.#sql.otherMember.get(group, clientId) === undefined);
+  }
+}
+
+function optionsOf(subscription: StoredSubscription): string {
+  return JSON.stringify({ ...subscription, filter: undefined });
+}
