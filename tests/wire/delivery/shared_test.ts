@@ -146,7 +146,7 @@ rules("03 section 9: shared groups", {
     assert.equal(properties.sharedSubscriptionAvailable, undefined);
   },
 
-  "D9.3 without a durable member what nobody can take is lost and counted": async (house) => {
+  "D9.3 without a durable member a message waits only for one that is connected": async (house) => {
     using writer = await house.client({ clientId: "d9.3w" });
     using client = await house.client({ clientId: "d9.3", properties: { receiveMaximum: 1 } });
     await subscribed(client, "$share/g/+/d9.3");
@@ -154,17 +154,18 @@ rules("03 section 9: shared groups", {
     for (const topic of ["plain/d9.3", "log/d9.3", "values/d9.3"]) {
       await published(writer, topic, "fits");
       const first = await client.expectPublish(topic, "fits");
-      await published(writer, topic, "lost");
-      await client.puback(first.packetId);
+      await published(writer, topic, "waits");
       await nothingMore(client);
+      await client.puback(first.packetId);
+      await taken(client, topic, "waits");
     }
     await published(writer, "plain/d9.3", "QoS 0 needs no window", { qos: 0 });
     await taken(client, "plain/d9.3");
-    assert.equal(house.counters.sessionDeliveriesDropped.get("no_shared_member"), before + 3);
+    assert.equal(house.counters.sessionDeliveriesDropped.get("no_shared_member"), before);
     client.close();
     await house.away("d9.3");
     await published(writer, "plain/d9.3", "nobody is in it any more");
-    assert.equal(house.counters.sessionDeliveriesDropped.get("no_shared_member"), before + 3);
+    assert.equal(house.counters.sessionDeliveriesDropped.get("no_shared_member"), before);
   },
 
   "D9.2 D9.4 a group with a durable member keeps what comes, in order, for the first who is back":
