@@ -26,7 +26,6 @@ import { type RetainedParts, serveRetained } from "../broadcast/retained.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import { sharedInner, type Shares } from "../share/shares.ts";
-import { sessionRecord } from "../broadcast/session_record.ts";
 import type { Channel } from "../channels/channel.ts";
 
 export { type FilterRequest, SubscribeProtocolError } from "./filter_admission.ts";
@@ -291,22 +290,17 @@ export class Subscriptions {
     };
   }
 
-  /** The record with what is granted, and the cursors of groups it founds: one write. */
+  /** What is granted, and the cursors of groups it founds: one write. */
   async #save(
     session: Session,
     granted: readonly Grantable[],
     found: readonly GroupImage[],
   ): Promise<Refusal | undefined> {
     if (!session.lifetime.stored || granted.length === 0) return undefined;
-    const record = sessionRecord(session);
-    const subscriptions = new Map(record.subscriptions.map((each) => [each.filter, each]));
-    for (const { subscription } of granted) subscriptions.set(subscription.filter, subscription);
+    const { clientId } = session;
+    const put = granted.map(({ subscription }) => subscription);
     try {
-      await this.store.save(
-        { ...record, subscriptions: [...subscriptions.values()] },
-        "answering",
-        { found, end: [] },
-      );
+      await this.store.resubscribe({ clientId, put, drop: [], found, end: [] }, "answering");
       return undefined;
     } catch (error) {
       return this.#notStored(error);
@@ -415,10 +409,12 @@ export class Subscriptions {
     end: readonly string[],
   ): Promise<boolean> {
     if (!session.lifetime.stored || gone.size === 0) return true;
-    const record = sessionRecord(session);
-    const subscriptions = record.subscriptions.filter(({ filter }) => !gone.has(filter));
+    const { clientId } = session;
     try {
-      await this.store.save({ ...record, subscriptions }, "answering", { found: [], end });
+      await this.store.resubscribe(
+        { clientId, put: [], drop: [...gone], found: [], end },
+        "answering",
+      );
       return true;
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;

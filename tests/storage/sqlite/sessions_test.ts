@@ -150,7 +150,7 @@ Deno.test("S109 a full file takes room from the oldest of the broadcast log, spa
       assert.deepEqual([log.floor(), log.next(), log.bytes()], [2, 31, 2500 + 37]);
       // The group that displaced it took its offsets without a hole.
       assert.equal(store.next(), kept + 1);
-    }, { maxBytes: 60 * 4096, reserveBytes: 8 * 4096 })
+    }, { maxBytes: 68 * 4096, reserveBytes: 8 * 4096 })
   ));
 
 Deno.test("S42 S65 S98 at the start half-kept sessions are put right", () =>
