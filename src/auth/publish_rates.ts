@@ -12,8 +12,21 @@ export interface PublishRates {
   readonly bytesPerSecond: number | undefined;
 }
 
-/** The figure that refused a publish, by the name it has under `limits:`. */
-export type Exceeded = "publish_rate" | "publish_bytes";
+/** A publish that has to wait, by the figure that has no room for it. */
+export interface OverRate {
+  readonly limit: "publish_rate" | "publish_bytes";
+  readonly perSecond: number;
+  readonly waitMs: number;
+}
+
+/** A publish that would have to wait longer than this is refused. */
+export const LONGEST_DEBT_MS = 300_000;
+
+/** Who publishes. AMQP has no client ids: there it is empty. */
+export interface Spender {
+  readonly clientId: string;
+  readonly user: string;
+}
 
 /**
  * Budgets kept at once, some 10 MiB of them: an id whose budget is the oldest when there are more gets a
@@ -25,6 +38,8 @@ const SWEEP_MS = 1_000;
 
 /** What is missing from a whole budget, as of `at`; a deficit is more than the budget itself. */
 interface Budget {
+  readonly user: string;
+  clientId: string;
   messages: number;
   bytes: number;
   at: number;
@@ -32,7 +47,9 @@ interface Budget {
 }
 
 export class PublishBudgets {
-  readonly #budgets = new Map<string, Budget>();
+  readonly #budgets = new Set<Budget>();
+  readonly #byClientId = new Map<string, Budget>();
+  readonly #byUser = new Map<string, Budget>();
   #sweep: Timer | undefined;
 
   constructor(
@@ -47,36 +64,55 @@ export class PublishBudgets {
   }
 
   /**
-   * Takes one message of `bytes` from the budget of `clientId`, or says which figure is exceeded and takes
-   * nothing. A message larger than all bytes of a second passes while any are left, and is paid off later.
+   * Takes one message of `bytes` from the spender's budget, or says how long it has to wait and takes
+   * nothing. A message larger than all bytes of a second passes while nothing is owed, and is paid off later.
    */
-  take(clientId: string, rates: PublishRates, bytes: number): Exceeded | undefined {
+  take(spender: Spender, rates: PublishRates, bytes: number): OverRate | undefined {
     const { messagesPerSecond, bytesPerSecond } = rates;
     if (messagesPerSecond === undefined && bytesPerSecond === undefined) return undefined;
-    const now = this.clock.monotonic();
-    const budget = this.#budgets.get(clientId) ?? this.#begin(clientId, rates, now);
-    budget.rates = rates;
-    refill(budget, now);
-    if (messagesPerSecond !== undefined && budget.messages + 1 > messagesPerSecond) {
-      return "publish_rate";
-    }
-    if (bytesPerSecond !== undefined && !fits(budget.bytes, bytes, bytesPerSecond)) {
-      return "publish_bytes";
-    }
+    const budget = this.#budgetOf(spender, rates);
+    const over = overRate("publish_bytes", bytesPerSecond, budget.bytes, bytes) ??
+      overRate("publish_rate", messagesPerSecond, budget.messages, 1);
+    if (over !== undefined) return over;
     budget.messages++;
     budget.bytes += bytes;
     return undefined;
   }
 
-  #begin(clientId: string, rates: PublishRates, now: number): Budget {
-    if (this.#budgets.size >= this.most) {
-      for (const oldest of this.#budgets.keys()) {
-        this.#budgets.delete(oldest);
-        break;
-      }
+  /** Takes bytes of a message whose size was not known when it passed. */
+  owe(spender: Spender, rates: PublishRates, bytes: number): void {
+    if (rates.bytesPerSecond !== undefined) this.#budgetOf(spender, rates).bytes += bytes;
+  }
+
+  /** All AMQP connections of a user spend from one budget, and so does the first of his client ids. */
+  #budgetOf({ clientId, user }: Spender, rates: PublishRates): Budget {
+    const now = this.clock.monotonic();
+    let budget = clientId === "" ? this.#byUser.get(user) : this.#byClientId.get(clientId);
+    if (budget === undefined) {
+      const first = this.#byUser.get(user);
+      budget = first?.clientId === "" ? first : this.#begin(user, rates, now);
+      budget.clientId = clientId;
+      if (clientId !== "") this.#byClientId.set(clientId, budget);
     }
-    const budget = { messages: 0, bytes: 0, at: now, rates };
-    this.#budgets.set(clientId, budget);
+    if (!this.#byUser.has(budget.user)) this.#byUser.set(budget.user, budget);
+    budget.rates = rates;
+    refill(budget, now);
+    return budget;
+  }
+
+  #forget(budget: Budget): void {
+    this.#budgets.delete(budget);
+    this.#byClientId.delete(budget.clientId);
+    if (this.#byUser.get(budget.user) === budget) this.#byUser.delete(budget.user);
+  }
+
+  #begin(user: string, rates: PublishRates, now: number): Budget {
+    if (this.#budgets.size >= this.most) {
+      const [oldest] = this.#budgets;
+      this.#forget(oldest);
+    }
+    const budget = { user, clientId: "", messages: 0, bytes: 0, at: now, rates };
+    this.#budgets.add(budget);
     this.#sweep ??= this.timers.after(SWEEP_MS, () => this.#forgetWhole());
     return budget;
   }
@@ -84,9 +120,9 @@ export class PublishBudgets {
   #forgetWhole(): void {
     this.#sweep = undefined;
     const now = this.clock.monotonic();
-    for (const [clientId, budget] of this.#budgets) {
+    for (const budget of this.#budgets) {
       refill(budget, now);
-      if (budget.messages === 0 && budget.bytes === 0) this.#budgets.delete(clientId);
+      if (budget.messages === 0 && budget.bytes === 0) this.#forget(budget);
     }
     if (this.#budgets.size > 0) {
       this.#sweep = this.timers.after(SWEEP_MS, () => this.#forgetWhole());
@@ -107,6 +143,15 @@ function paidOff(used: number, perSecond: number | undefined, seconds: number): 
   return perSecond === undefined ? 0 : Math.max(0, used - perSecond * seconds);
 }
 
-function fits(used: number, bytes: number, perSecond: number): boolean {
-  return bytes > perSecond ? used < perSecond : used + bytes <= perSecond;
+function overRate(
+  limit: OverRate["limit"],
+  perSecond: number | undefined,
+  used: number,
+  asked: number,
+): OverRate | undefined {
+  if (perSecond === undefined) return undefined;
+  const missing = used + (asked > perSecond ? 0 : asked) - perSecond;
+  return missing > 0
+    ? { limit, perSecond, waitMs: Math.ceil(missing * 1_000 / perSecond) }
+    : undefined;
 }

@@ -22,7 +22,7 @@ import { ExactlyOnce, type HoldPlace } from "./publishing/exactly_once.ts";
 import type { ClientLink } from "./session/link.ts";
 import { BroadcastLog } from "./broadcast/log.ts";
 import { Publisher, type PublishRequest } from "./publishing/publish.ts";
-import { Reason, type ReasonCode, type Refusal, refusalName } from "./reason.ts";
+import type { ReasonCode, Refusal } from "./reason.ts";
 import type { Parts } from "./lifecycle/parts.ts";
 import { Restoration } from "./lifecycle/restore.ts";
 import { type Placement, Routes } from "./routes.ts";
@@ -322,15 +322,6 @@ export class Broker {
     return new Promise((resolve) => setTimeout(resolve, 0));
   }
 
-  /** Counts and lists a connection that was refused at its CONNECT, or ended for a refusal. */
-  refusedConnection(clientId: string, user: string, refusal: Omit<Refusal, "reason">): void {
-    if (NO_REFUSALS.has(refusal.code)) return;
-    const { counters, clock, limits } = this.context;
-    const name = refusalName(refusal);
-    counters.connectionsRefused.add(name);
-    counters.refusedClients.add(clientId, user, name, clock.wall(), limits.maxTopicLength);
-  }
-
   /** Tells every connected client, and stores every session. Doors have stopped accepting. */
   async stopSessions(): Promise<void> {
     this.#sweeps.stop();
@@ -367,14 +358,6 @@ export class Broker {
     return whole;
   }
 }
-
-/** Endings that refuse nothing that the client did. */
-const NO_REFUSALS: ReadonlySet<ReasonCode> = new Set([
-  Reason.ServerShuttingDown,
-  Reason.KeepAliveTimeout,
-  Reason.SessionTakenOver,
-  Reason.AdministrativeAction,
-]);
 
 const HUNG_UP = { code: 0x98 as ReasonCode, reason: "hung up by an administrator" };
 

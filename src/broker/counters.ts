@@ -1,4 +1,5 @@
 import { PositionLosses } from "./losses.ts";
+import { RecentRefusals } from "./recent_refusals.ts";
 import { RefusedClients } from "./refusals.ts";
 import type { ReasonCode } from "./reason.ts";
 
@@ -66,12 +67,12 @@ export class Counters {
   deliveriesExpired = 0;
   /** By `refusalName`. */
   readonly publishRefused = new LabelledCounter<string>();
-  /** Publishes over `publish_rate` or `publish_bytes`; not among `publishRefused`. */
-  publishRateExceeded = 0;
   readonly subscriptionsRefused = new LabelledCounter<ReasonCode>();
   /** By `refusalName`. */
   readonly connectionsRefused = new LabelledCounter<string>();
   readonly refusedClients = new RefusedClients();
+  readonly refusedPublishers = new RefusedClients();
+  readonly recentRefusals = new RecentRefusals();
   readonly sessionDeliveriesDropped = new LabelledCounter<DropCause>();
   /** Deliveries placed on lists of shared groups, handed to members from there, and dropped there. */
   sharesHeld = 0;

@@ -48,6 +48,8 @@ export interface Refusal {
   readonly counted?: string;
   /** What the log says in place of `reason`, where the client must not be told. */
   readonly cause?: string;
+  /** The key of the limit that refused; `reason` has its value. */
+  readonly limit?: string;
 }
 
 /** The names that MQTT 5 gives its codes of refusal, in lower case: what refusals are counted as. */

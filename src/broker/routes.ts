@@ -119,6 +119,7 @@ export class Routes<Channel extends Destination = Destination> {
       return {
         code: Reason.TopicNameInvalid,
         reason: `the topic is longer than limits.max_topic_length (${this.limits.maxTopicLength})`,
+        limit: "max_topic_length",
       };
     }
     // The broker's own topics have the levels they have: a queue whose answers are refused is none.
@@ -127,6 +128,7 @@ export class Routes<Channel extends Destination = Destination> {
         code: Reason.TopicNameInvalid,
         reason:
           `the topic has more levels than limits.max_topic_levels (${this.limits.maxTopicLevels})`,
+        limit: "max_topic_levels",
       };
     }
     if (topic.startsWith("$share/")) {

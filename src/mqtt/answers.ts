@@ -28,6 +28,7 @@ export class Answers implements Answerer {
   #head = 0;
   #next = 0;
   #bytes = 0;
+  user = "";
 
   /**
    * `write` puts one answer into the output. Called in order of arrival, within the turn in which the

@@ -1,6 +1,7 @@
 import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { Limits } from "../config/configuration.ts";
 import { Reason } from "../broker/reason.ts";
+import { LARGEST_VARIABLE_BYTE_INTEGER } from "./codec/primitives.ts";
 import type { ConnackPacket, ConnectPacket } from "./packet.ts";
 import { TOPIC_ALIAS_MAXIMUM } from "./topic_aliases.ts";
 
@@ -20,14 +21,18 @@ export function acceptance(
   granted: Granted,
   assignedClientId: string | undefined,
   limits: Limits,
+  receiveMaximum: number,
   rules: ClientRules | undefined,
 ): ConnackPacket {
   const ceiling = keepAliveCeiling(packet, limits);
   return {
-    sessionPresent: granted.sessionPresent,
+    // MQTT 3.1 has no such flag.
+    sessionPresent: granted.sessionPresent && packet.level !== 3,
     reasonCode: Reason.Success,
     topicAliasMaximum: TOPIC_ALIAS_MAXIMUM,
-    maximumPacketSize: limits.maxMessageSize,
+    receiveMaximum,
+    // Client libraries take no larger figure.
+    maximumPacketSize: Math.min(limits.maxMessageSize, LARGEST_VARIABLE_BYTE_INTEGER),
     retainAvailable: 1,
     ...rules?.denies("qos2") ? { maximumQoS: 1 as const } : {},
     ...rules?.denies("share") ? { sharedSubscriptionAvailable: 0 as const } : {},
@@ -35,6 +40,11 @@ export function acceptance(
     ...assignedClientId === undefined ? {} : { assignedClientId },
     ...ceiling === undefined ? {} : { serverKeepAlive: ceiling },
   };
+}
+
+/** The same for a client that takes small packets only: without what it is not misled by missing. */
+export function shortened(connack: ConnackPacket): ConnackPacket {
+  return { ...connack, retainAvailable: undefined, topicAliasMaximum: undefined };
 }
 
 /** Seconds, when `limits.max_keepalive` shortens what an MQTT 5 client asked for. */

@@ -16,7 +16,7 @@ const ASSIGNED_ID_BYTES = 12;
 
 export interface ConnectRules {
   /** `broker.mqtt.min_protocol_version`. */
-  readonly minProtocolVersion: 4 | 5;
+  readonly minProtocolVersion: 3 | 4 | 5;
   readonly maxClientIdLength: number;
   token(bytes: number): string;
 }
@@ -39,7 +39,7 @@ export function admitConnect(
   packet: ConnectPacket,
   rules: ConnectRules,
 ): AdmittedConnect | Refusal {
-  if (packet.level < rules.minProtocolVersion || packet.level === 3) {
+  if (packet.level < rules.minProtocolVersion) {
     return {
       code: Reason.UnsupportedProtocolVersion,
       reason: `this broker admits ${
@@ -104,9 +104,8 @@ function clientIdRefusal(
   if (CONTROL_CHARACTER.test(clientId)) {
     return { code, reason: "the client id holds a control character" };
   }
-  // An id that the broker makes up is not one to come back under.
-  const kept = level === 4 ? !packet.cleanStart : (packet.sessionExpiry ?? 0) > 0;
-  if (clientId === "" && kept) {
+  // Only MQTT 5 can tell a client the id to come back under.
+  if (clientId === "" && level === 4 && !packet.cleanStart) {
     return { code, reason: "a session that is kept needs a client id" };
   }
   return undefined;

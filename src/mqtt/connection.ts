@@ -4,12 +4,13 @@ import type { Broker } from "../broker/broker.ts";
 import { BAD_CREDENTIALS } from "../broker/lifecycle/connect_access.ts";
 import type { Delivery, Ending } from "../broker/session/link.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/reason.ts";
+import { refusedConnection } from "../broker/refusing.ts";
 import type { Session } from "../broker/session/session.ts";
 import type { Departure } from "../broker/lifecycle/sessions.ts";
 import { errorText } from "../platform/log.ts";
 import { Answers } from "./answers.ts";
-import { acceptance, type Granted, keepAliveSeconds } from "./connack.ts";
-import type { MalformedPacket } from "./codec/fault.ts";
+import { acceptance, type Granted, keepAliveSeconds, shortened } from "./connack.ts";
+import { type MalformedPacket, OversizePacket } from "./codec/fault.ts";
 import { admitConnect, type ConnectRules, identified } from "./connect.ts";
 import type { ByteLink } from "../doors/byte_link.ts";
 import { KeepAlive } from "./keep_alive.ts";
@@ -63,6 +64,13 @@ const NOT_ENDED: Ending = {
   code: Reason.ImplementationSpecificError,
   reason: "the session that this one replaces could not be ended; connect again",
 };
+
+const NO_CONNACK_FITS: Refusal = {
+  code: Reason.PacketTooLarge,
+  reason: "the CONNACK is larger than the client's Maximum Packet Size",
+};
+
+const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5" } as const;
 
 /** What the last packet of a connection may take where `limits.write_timeout` is none. */
 const LAST_WRITE_MS = 5_000;
@@ -120,7 +128,7 @@ export class MqttConnection implements Requester, PacketTaker {
       this.pacing.answered();
       this.#requests?.answer(kind, packetId, refusal);
     });
-    this.pacing = new Pacing(this.#answers, this.keepAlive);
+    this.pacing = new Pacing(this.#answers, this.keepAlive, timers);
   }
 
   // -------------------------------------------------------------------------------------- reading
@@ -219,11 +227,14 @@ export class MqttConnection implements Requester, PacketTaker {
     if ("code" in claim) return await this.#refuse(request.clientId, request.user, claim);
     if ("passedOver" in claim) {
       // A newer CONNECT of the client id owns the session already.
-      this.#accept(packet, claim, assignedClientId, rules);
+      if (!this.#accept(packet, claim, assignedClientId, rules)) return this.#abort();
       return this.end(TAKEN_OVER);
     }
     if (!this.reading) return claim.abandon();
-    this.#accept(packet, claim, assignedClientId, rules);
+    if (!this.#accept(packet, claim, assignedClientId, rules)) {
+      claim.abandon();
+      return await this.#refuse(request.clientId, user, NO_CONNACK_FITS);
+    }
     await this.output.flushed();
     if (this.output.failed || !this.reading) return claim.abandon();
     this.#session = claim.session;
@@ -234,7 +245,9 @@ export class MqttConnection implements Requester, PacketTaker {
       this.output,
       this.#answers,
       this.pacing,
+      packet.bridge === true,
     );
+    this.#answers.user = user;
     this.#state = "connected";
     const keepAlive = keepAliveSeconds(packet, this.#broker.context.limits);
     this.keepAlive.start(keepAlive);
@@ -246,7 +259,7 @@ export class MqttConnection implements Requester, PacketTaker {
       user: request.user === "" ? undefined : request.user,
       listener: this.listener,
       address: this.address,
-      protocol: this.level === 5 ? "5" : "3.1.1",
+      protocol: VERSIONS[packet.level],
       session_present: claim.sessionPresent,
       expiry: claim.expiry,
     });
@@ -265,19 +278,22 @@ export class MqttConnection implements Requester, PacketTaker {
     return { code: Reason.ServerBusy, reason: "the server is busy", cause };
   }
 
+  /** Writes the CONNACK; false when none is small enough. */
   #accept(
     packet: ConnectPacket,
     granted: Granted,
     assignedClientId: string | undefined,
     rules: ClientRules | undefined,
-  ): void {
-    const { limits } = this.#broker.context;
-    this.output.packets.connack(acceptance(packet, granted, assignedClientId, limits, rules));
+  ): boolean {
+    const { context: { limits }, exactlyOnce: { receiveMaximum } } = this.#broker;
+    const connack = acceptance(packet, granted, assignedClientId, limits, receiveMaximum, rules);
+    const { packets } = this.output;
+    return packets.connack(connack) || packets.connack(shortened(connack));
   }
 
   async #refuse(clientId: string, user: string | undefined, refusal: Refusal): Promise<void> {
     this.arrival.ending();
-    this.#broker.refusedConnection(clientId, user ?? "", refusal);
+    refusedConnection(this.#broker.context, { clientId, user: user ?? "" }, refusal);
     this.#broker.context.log.warn("refused a connection", {
       client: clientId,
       user,
@@ -322,14 +338,21 @@ export class MqttConnection implements Requester, PacketTaker {
 
   async #fault(fault: MalformedPacket): Promise<void> {
     this.arrival.ending();
-    this.#countEnding(fault);
-    this.#broker.context.log.warn("closed a connection on a malformed packet", {
+    const oversize = fault instanceof OversizePacket ? fault : undefined;
+    this.#countEnding(fault, oversize?.topic);
+    const { log } = this.#broker.context;
+    const fields = {
       client: this.#session?.clientId,
       listener: this.listener,
       address: this.address,
       code: fault.code,
       reason: fault.reason,
-    });
+    };
+    if (oversize === undefined) log.warn("closed a connection on a malformed packet", fields);
+    else {
+      const { topic, limit } = oversize;
+      log.warn("closed a connection on a packet that is too large", { ...fields, topic, limit });
+    }
     const { answer } = fault;
     const { packets } = this.output;
     this.#state = "closing";
@@ -432,9 +455,9 @@ export class MqttConnection implements Requester, PacketTaker {
   }
 
   /** A publish that ended the connection has its own name among publishes, and its code's here. */
-  #countEnding({ code }: { readonly code: ReasonCode }): void {
+  #countEnding({ code, reason }: Ending, topic?: string): void {
     const { clientId = "", user = "" } = this.#session ?? {};
-    this.#broker.refusedConnection(clientId, user, { code });
+    refusedConnection(this.#broker.context, { clientId, user, topic }, { code, reason });
   }
 
   end(ending: Ending): void {

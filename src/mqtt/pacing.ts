@@ -1,3 +1,4 @@
+import type { Timers } from "../platform/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { Answers } from "./answers.ts";
 import type { KeepAlive } from "./keep_alive.ts";
@@ -20,7 +21,11 @@ export class Pacing {
   #waiter: { readonly done: () => boolean; readonly go: () => void } | undefined;
   #ended = false;
 
-  constructor(private readonly answers: Answers, private readonly keepAlive: KeepAlive) {}
+  constructor(
+    private readonly answers: Answers,
+    private readonly keepAlive: KeepAlive,
+    private readonly timers: Timers,
+  ) {}
 
   get mustWait(): boolean {
     return this.busy !== undefined || this.saturated !== undefined || this.full;
@@ -45,8 +50,10 @@ export class Pacing {
     this.keepAlive.suspend();
     while (this.mustWait) {
       if (this.busy !== undefined) {
-        await this.busy;
+        // What it waits for may leave something else to wait for.
+        const { busy } = this;
         this.busy = undefined;
+        await busy;
       } else if (this.saturated !== undefined) {
         const { saturated } = this;
         this.saturated = undefined;
@@ -63,6 +70,13 @@ export class Pacing {
   /** Resolves once every publish that came before is answered, or the connection ended. */
   allAnswered(): Promise<void> {
     return this.#until(() => this.answers.outstanding === 0);
+  }
+
+  /** Resolves after `ms`, or when the connection ended. */
+  async rest(ms: number): Promise<void> {
+    const timer = this.timers.after(ms, () => this.#wake());
+    await this.#until(() => false);
+    timer.cancel();
   }
 
   #until(done: () => boolean): Promise<void> {

@@ -53,6 +53,8 @@ export interface WillPacket {
 export interface ConnectPacket {
   readonly type: typeof PacketType.Connect;
   readonly level: ProtocolLevel;
+  /** The client marked itself as a bridge of another broker. */
+  readonly bridge?: true;
   readonly cleanStart: boolean;
   /** Seconds; 0 switches it off. */
   readonly keepAlive: number;
@@ -156,6 +158,7 @@ export interface ConnackPacket {
   /** MQTT 5 reason code, or a 3.1.1 return code at level 4. */
   readonly reasonCode: number;
   readonly sessionExpiry?: number;
+  readonly receiveMaximum?: number;
   readonly maximumQoS?: 0 | 1;
   readonly retainAvailable?: 0 | 1;
   readonly maximumPacketSize?: number;

@@ -1,35 +1,27 @@
-import type { Exceeded, PublishRates } from "../auth/publish_rates.ts";
+import { LONGEST_DEBT_MS, type OverRate, type PublishRates } from "../auth/publish_rates.ts";
 import type { Broker } from "../broker/broker.ts";
 import { deniedPublish } from "../broker/subscribing/denials.ts";
 import { unreadProperty } from "../broker/session/delivery.ts";
 import type { ClientLink } from "../broker/session/link.ts";
 import { Reason, type Refusal } from "../broker/reason.ts";
+import { rateRefusal, refusedPublish, slowedPublisher } from "../broker/refusing.ts";
 import { DROPPED } from "../broker/routes.ts";
 import type { Session } from "../broker/session/session.ts";
 import { SubscribeProtocolError } from "../broker/subscribing/subscribe.ts";
 import { errorText } from "../platform/log.ts";
+import { isSystem, splitShared } from "../topics/filter.ts";
 import type { AnswerKind, Answers } from "./answers.ts";
 import type { OutputQueue } from "./output_queue.ts";
 import type {
   AcknowledgementPacket,
   PublishPacket,
   SubscribePacket,
+  SubscriptionRequest,
   UnsubscribePacket,
 } from "./packet.ts";
 import type { Pacing } from "./pacing.ts";
 import { TopicAliases } from "./topic_aliases.ts";
 import { forgetApplied } from "../broker/publishing/exactly_once.ts";
-
-const OVER_RATE: Readonly<Record<Exceeded, Refusal>> = {
-  publish_rate: {
-    code: Reason.QuotaExceeded,
-    reason: "more publishes in a second than this client's publish_rate",
-  },
-  publish_bytes: {
-    code: Reason.QuotaExceeded,
-    reason: "more bytes published in a second than this client's publish_bytes",
-  },
-};
 
 /** Subscribers whose deliveries a publish may begin, and publishes, after which the clock is looked at. */
 const REACHED_A_LOOK = 1_024;
@@ -50,6 +42,10 @@ export class Requests {
   /** Where no ACL file says otherwise. */
   readonly #rates: PublishRates;
   #publishes = 0;
+  /** The log has said that the client is over its rate. */
+  #slowed = false;
+  /** Packet identifiers of QoS 2 publishes of this connection whose PUBREL is to come. */
+  #unreleased: Set<number> | undefined;
 
   constructor(
     private readonly broker: Broker,
@@ -58,6 +54,7 @@ export class Requests {
     private readonly output: OutputQueue,
     private readonly answers: Answers,
     private readonly pacing: Pacing,
+    private readonly bridge: boolean,
   ) {
     this.#rates = broker.access.broadRates;
   }
@@ -72,18 +69,55 @@ export class Requests {
       this.link.end(request);
       return false;
     }
+    const over = this.#charge(request);
+    if (over === undefined) return this.#publish(request);
+    this.pacing.busy = this.#publishLater(request, over);
+    return false;
+  }
+
+  #charge({ topic, payload }: PublishPacket): OverRate | undefined {
+    const { session } = this;
+    const rates = session.access?.rates ?? this.#rates;
+    return this.broker.budgets.take(session, rates, payload.byteLength + topic.length);
+  }
+
+  /** A client over its rate is not read until the rate has room for the publish at hand. */
+  async #publishLater(request: PublishPacket, first: OverRate): Promise<void> {
+    const { session, broker } = this;
+    if (!this.#slowed) slowedPublisher(broker.context.log, session, first);
+    this.#slowed = true;
+    for (let over: OverRate | undefined = first; over; over = this.#charge(request)) {
+      if (over.waitMs > LONGEST_DEBT_MS) return this.#refuse(request, rateRefusal(over));
+      broker.exactlyOnce.unreadFor(session, over.waitMs);
+      await this.pacing.rest(over.waitMs);
+      if (this.link.open) continue;
+      // At any other QoS the client knows that it was not taken.
+      if (request.qos === 0) this.#refuse(request, rateRefusal(over));
+      return;
+    }
+    this.#publish(request);
+  }
+
+  #refuse(request: PublishPacket, refusal: Refusal): void {
+    const token = this.answers.push(request.qos, request.packetId, 0);
+    this.broker.publisher.refuse(request, this.session.clientId, this.answers, token, refusal);
+  }
+
+  #publish(request: PublishPacket): boolean {
     const { session, pacing } = this;
-    const { qos, packetId } = packet;
+    const { qos, packetId } = request;
     const bytes = request.payload.byteLength;
-    const { publisher, budgets } = this.broker;
+    const { publisher } = this.broker;
     const { access } = session;
-    const rates = access?.rates ?? this.#rates;
-    const over = budgets.take(session.clientId, rates, bytes + request.topic.length);
-    if (over !== undefined) return this.#overRate(request, over);
     const route = publisher.destinations.routes.route(request.topic);
     const denied = access && deniedPublish(access.rules, request, route);
-    if (denied !== undefined) {
+    if (denied !== undefined && !isSystem(request.topic)) {
       this.link.end(denied);
+      return false;
+    }
+    const beyond = qos === 2 && this.#beyondReceiveMaximum(packetId);
+    if (beyond && this.link.level === 5) {
+      pacing.busy = this.#endBeyondReceiveMaximum(request);
       return false;
     }
     if (route.kind === "control") {
@@ -95,7 +129,12 @@ export class Requests {
     else publisher.publish(request, session.clientId, this.answers, token, access?.rules);
     pacing.saturated = publisher.saturated;
     publisher.saturated = undefined;
-    return pacing.saturated === undefined && !pacing.full && !this.#mayBeLong();
+    // MQTT 3.1.1 cannot be told, and its PUBRELs stand behind what it has sent: to stop reading would
+    // stop it for ever, so it is read one allowance at a time.
+    if (beyond && this.answers.outstanding >= this.broker.exactlyOnce.receiveMaximum) {
+      pacing.busy = pacing.allAnswered();
+    }
+    return !pacing.mustWait && !this.#mayBeLong();
   }
 
   #mayBeLong(): boolean {
@@ -106,17 +145,19 @@ export class Requests {
     return true;
   }
 
-  /** Refused before its topic is looked at, and the connection stays. */
-  #overRate({ topic, qos, packetId }: PublishPacket, exceeded: Exceeded): boolean {
-    const { counters, log } = this.broker.context;
-    counters.publishRateExceeded++;
-    log.debug("refused a publish over its client's rate", {
-      client: this.session.clientId,
-      topic,
-      reason: OVER_RATE[exceeded].reason,
-    });
-    this.answers.answered(this.answers.push(qos, packetId, 0), OVER_RATE[exceeded]);
-    return this.link.open;
+  /** Counts a QoS 2 publish until its PUBREL. True when it is one more than the Receive Maximum. */
+  #beyondReceiveMaximum(packetId: number): boolean {
+    return (this.#unreleased ??= new Set()).add(packetId).size >
+      this.broker.exactlyOnce.receiveMaximum;
+  }
+
+  async #endBeyondReceiveMaximum({ topic }: PublishPacket): Promise<void> {
+    await this.pacing.allAnswered();
+    const { context, exactlyOnce } = this.broker;
+    const { clientId, user } = this.session;
+    const refusal = { ...exactlyOnce.tooMany, code: Reason.ReceiveMaximumExceeded };
+    refusedPublish(context, { clientId, user, topic }, refusal);
+    this.link.end(refusal);
   }
 
   /** At QoS 2 a request is carried out once, when its PUBLISH first comes. */
@@ -130,12 +171,10 @@ export class Requests {
     const refusal = applies === true
       ? await broker.request(session, this.link, request)
       : applies || undefined;
-    if (refusal !== undefined) {
-      broker.publisher.countRefusal(request.topic, session.clientId, refusal);
-      // A PUBREC that refuses ends the exchange (MQTT 5 4.3.3).
-      forgetApplied(session, packetId);
-    }
-    this.answers.answered(token, refusal);
+    if (refusal === undefined) return this.answers.answered(token, undefined);
+    // A PUBREC that refuses ends the exchange (MQTT 5 4.3.3).
+    forgetApplied(session, packetId);
+    broker.publisher.refuse(request, session.clientId, this.answers, token, refusal);
   }
 
   /** Writes one answer, in order of arrival. */
@@ -150,6 +189,7 @@ export class Requests {
       if (kind === 1) packets.puback(packetId);
       else packets.pubrec(packetId);
     } else {
+      if (kind === 2) this.#unreleased?.delete(packetId);
       const explanation = { reasonString: refusal.reason };
       if (kind === 1) packets.puback(packetId, refusal.code, explanation);
       else packets.pubrec(packetId, refusal.code, explanation);
@@ -160,6 +200,7 @@ export class Requests {
   /** A PUBREL. False: what follows waits for it. */
   release({ packetId }: AcknowledgementPacket): boolean {
     const { pacing } = this;
+    this.#unreleased?.delete(packetId);
     pacing.releases();
     void this.#release(packetId).finally(() => pacing.released());
     return !pacing.full;
@@ -191,7 +232,7 @@ export class Requests {
     if (!this.link.open) return;
     try {
       await this.broker.subscribe(this.session, {
-        filters: packet.subscriptions,
+        filters: this.bridge ? packet.subscriptions.map(ofBridge) : packet.subscriptions,
         identifier: packet.subscriptionIdentifier,
         userProperties: packet.userProperties,
       }, (codes, reason) => {
@@ -226,4 +267,9 @@ export class Requests {
     );
     this.output.schedule();
   }
+}
+
+/** A bridge is not sent back what it brought, and carries the retain flag to its own broker. */
+function ofBridge(asked: SubscriptionRequest): SubscriptionRequest {
+  return { ...asked, noLocal: splitShared(asked.filter) === undefined, retainAsPublished: true };
 }

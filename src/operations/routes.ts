@@ -87,7 +87,7 @@ export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes
       if (channel?.kind !== "queue") return textResponse(404, "there is no such queue\n");
       return queue(channel, clock);
     }),
-    listing("refused", () => refused(counters.refusedClients)),
+    listing("refused", () => refused(counters)),
     listing("sessions", () => sessions(broker.sessions.values())),
     listing("users", () => users(configuration, credentials().doors)),
   ]);

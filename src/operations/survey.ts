@@ -180,7 +180,7 @@ function copyCounters(counters: Counters) {
     deliveriesExpired: counters.deliveriesExpired,
     connectionsRefused: new Map(counters.connectionsRefused.entries()),
     publishRefused: new Map(counters.publishRefused.entries()),
-    publishRateExceeded: counters.publishRateExceeded,
+
     subscriptionsRefused: new Map(counters.subscriptionsRefused.entries()),
     sessionDeliveriesDropped: new Map(counters.sessionDeliveriesDropped.entries()),
     sharesHeld: counters.sharesHeld,

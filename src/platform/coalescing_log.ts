@@ -53,13 +53,15 @@ export class CoalescingLog implements Log {
     if (peer === undefined || this.enabled("debug")) return this.under.warn(msg, fields);
     if (!this.enabled("warn")) return;
     const kind = this.#kind(msg, peer, fields!);
-    if (kind.written === WRITTEN_AT_ONCE) {
+    // A line that names its limit has said all that there is to say.
+    const most = fields!.limit === undefined ? WRITTEN_AT_ONCE : 1;
+    if (kind.written >= most) {
       kind.held++;
       kind.latest = fields!;
       return;
     }
     kind.written++;
-    const last = kind.written === WRITTEN_AT_ONCE;
+    const last = kind.written === most;
     this.under.warn(msg, last ? { ...fields, more: "counted" } : fields);
   }
 
@@ -75,8 +77,8 @@ export class CoalescingLog implements Log {
     kind.held = 0;
   }
 
-  #kind(msg: string, peer: Peer, { code, reason, why }: LogFields): Kind {
-    const name = `${msg}\0${peer}\0${code}\0${reason ?? why}`;
+  #kind(msg: string, peer: Peer, { code, limit, reason, why }: LogFields): Kind {
+    const name = `${msg}\0${peer}\0${code}\0${limit ?? reason ?? why}`;
     return this.#kinds.get(name) ??
       (this.#kinds.size < MOST_KINDS
         ? this.#add(this.#kinds, name, msg)

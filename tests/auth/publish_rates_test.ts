@@ -11,7 +11,7 @@ function budgets(most?: number) {
   return {
     budgets,
     take: (clientId: string, rates: PublishRates, bytes: number) =>
-      budgets.take(clientId, rates, bytes) === undefined,
+      budgets.take({ clientId, user: "u" }, rates, bytes) === undefined,
     pass(ms: number) {
       clock.now += ms;
       timers.runDue();
@@ -45,14 +45,15 @@ Deno.test("02b 3.5 a quiet client may publish a second's worth at once, then wha
   assert.ok(!of.take("a", ten, 1));
 });
 
-Deno.test("02a 13.5 both figures are counted, and the first that is used up refuses", () => {
+Deno.test("02a 13.5 both figures are counted, and the first that is used up says how long to wait", () => {
   using of = budgets();
   const both = rates(3, 1_000);
   assert.ok(of.take("a", both, 900));
-  assert.equal(of.budgets.take("a", both, 101), "publish_bytes");
-  assert.ok(of.take("a", both, 100), "a refusal takes nothing");
+  const over = (bytes: number) => of.budgets.take({ clientId: "a", user: "u" }, both, bytes);
+  assert.deepEqual(over(101), { limit: "publish_bytes", perSecond: 1_000, waitMs: 1 });
+  assert.ok(of.take("a", both, 100), "a wait takes nothing");
   assert.ok(of.take("a", both, 0));
-  assert.equal(of.budgets.take("a", both, 0), "publish_rate");
+  assert.deepEqual(over(0), { limit: "publish_rate", perSecond: 3, waitMs: 334 });
 });
 
 Deno.test("02a 13.5 a message above all bytes passes, and is paid off before the next", () => {

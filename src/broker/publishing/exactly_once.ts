@@ -56,6 +56,7 @@ class InboundExchanges {
   readonly applied = new Set<number>();
   /** Resolves when the last release so far was handed to its store. */
   releases: Promise<void> | undefined;
+  unreadUntil = -Infinity;
 }
 
 /** Most sessions never publish at QoS 2 and have none. */
@@ -116,6 +117,27 @@ export class ExactlyOnce {
     /** Carries out what an ended exchange still owes a store, until it is done. */
     private readonly leave: (clientId: string, writes: (() => Promise<void>)[]) => void,
   ) {}
+
+  /** What a CONNACK announces. */
+  get receiveMaximum(): number {
+    return this.policy.maxInflightPerClient;
+  }
+
+  get tooMany(): Refusal {
+    return {
+      code: Reason.QuotaExceeded,
+      reason:
+        `more unfinished QoS 2 publishes than broker.qos2.max_inflight_per_client (${this.receiveMaximum})`,
+      counted: "inflight allowance exceeded",
+      limit: "max_inflight_per_client",
+    };
+  }
+
+  /** The broker does not read the client for `ms`: nothing expires whose PUBREL may wait in its socket. */
+  unreadFor(session: Session, ms: number): void {
+    const exchanges = inbound.of(session);
+    if (exchanges !== undefined) exchanges.unreadUntil = this.context.clock.monotonic() + ms;
+  }
 
   /** A PUBLISH at QoS 2. Answered once the hold is stored, or refused as a QoS 1 publish would be. */
   hold(

@@ -31,7 +31,8 @@ import {
   GroupedPublication,
   reportRecord,
 } from "./publications.ts";
-import { Reason, type Refusal, refusalName } from "../reason.ts";
+import { Reason, type Refusal } from "../reason.ts";
+import { refusedPublish } from "../refusing.ts";
 import { DROPPED, type Route, type Routes } from "../routes.ts";
 import type { ShareGroup } from "../share/group.ts";
 import type { Shares } from "../share/shares.ts";
@@ -63,6 +64,8 @@ export interface PublishRequest {
 
 /** Who is answered once a publish is stored or refused. One object for many publishes. */
 export interface Answerer {
+  /** Whom a refusal is traced to. */
+  readonly user?: string;
   /** `token` is the one given with the publish. Called once for each, maybe before `publish` returns. */
   answered(token: number, refusal: Refusal | undefined): void;
 }
@@ -136,6 +139,7 @@ export class Publisher {
       return {
         code: Reason.QuotaExceeded,
         reason: `more User Properties than limits.max_header_count (${maxHeaderCount})`,
+        limit: "max_header_count",
       };
     }
     let bytes = 0;
@@ -144,6 +148,7 @@ export class Publisher {
     return {
       code: Reason.QuotaExceeded,
       reason: `User Properties larger than limits.max_header_bytes (${maxHeaderBytes})`,
+      limit: "max_header_bytes",
     };
   }
 
@@ -376,19 +381,9 @@ export class Publisher {
     token: number,
     refusal: Refusal,
   ): void {
-    this.countRefusal(request.topic, clientId, refusal);
+    const refused = { clientId, user: answerer.user ?? "", topic: request.topic };
+    if (refusal !== DROPPED) refusedPublish(this.context, refused, refusal);
     answerer.answered(token, refusal);
-  }
-
-  countRefusal(topic: string, clientId: string, refusal: Refusal): void {
-    if (refusal === DROPPED) return;
-    this.context.counters.publishRefused.add(refusalName(refusal));
-    this.context.log.warn("refused a publish", {
-      client: clientId,
-      topic,
-      code: refusal.code,
-      reason: refusal.reason,
-    });
   }
 
   /** A publish into `channel`, or a broadcast, was accepted. */

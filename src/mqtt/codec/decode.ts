@@ -4,6 +4,7 @@ import type {
   ConnectPacket,
   DisconnectPacket,
   InboundPacket,
+  ProtocolLevel,
   PublishPacket,
   PublishPacketProperties,
   SubscribePacket,
@@ -73,7 +74,8 @@ export function checkFirstByte(reader: Reader, first: number, level: number | un
     case PacketType.Pubrel:
     case PacketType.Subscribe:
     case PacketType.Unsubscribe:
-      if (flags !== 0x02) reservedFlags(reader);
+      // MQTT 3.1 sets DUP on those that it sends again.
+      if (flags !== 0x02 && !(level === 3 && flags === 0x0a)) reservedFlags(reader);
       return;
     case PacketType.Connect:
       if (flags !== 0) reservedFlags(reader);
@@ -163,33 +165,33 @@ export function readDeclaredLevel(
   return at + name.length < end ? bytes[at + name.length] : undefined;
 }
 
-/** What a bridge of mosquitto declares first, unless it is told not to; refused, it comes back with 4. */
-const BRIDGE_OF_3_1_1 = 0x84;
-const BRIDGE_ADVICE = "; a bridge comes back with 4, at once if it says try_private false";
+/** In the level of a CONNECT below MQTT 5: the client is a bridge (`try_private` of mosquitto). */
+const BRIDGE_MARK = 0x80;
 
-/** Sets `reader.level`, or fails in the vocabulary of the level that was declared. */
-function readLevel(reader: Reader): 4 | 5 {
+/** The level as declared. Sets `reader.level`, or fails in the vocabulary of that level. */
+function readLevel(reader: Reader): number {
   const { bytes, at } = reader;
-  const level = readDeclaredLevel(reader, bytes, at, reader.end);
-  if (level === undefined) return reader.overrun();
-  reader.level = level;
+  const declared = readDeclaredLevel(reader, bytes, at, reader.end);
+  if (declared === undefined) return reader.overrun();
   const old = bytes[at + 1] === PROTOCOL_NAME_OF_3_1[1];
-  if (old || (level !== 4 && level !== 5)) {
-    if (old) reader.level = 3;
+  const level = declared & ~BRIDGE_MARK;
+  if (old ? level !== 3 : level !== 4 && declared !== 5) {
+    reader.level = old ? 3 : declared;
     reader.fail(
       Reason.UnsupportedProtocolVersion,
-      `protocol level ${level} is not served; MQTT 3.1.1 (4) and MQTT 5 (5) are` +
-        (level === BRIDGE_OF_3_1_1 ? BRIDGE_ADVICE : ""),
+      `protocol level ${declared} is not served; MQIsdp 3, MQTT 4 (3.1.1) and MQTT 5 are`,
       ReturnCode.UnacceptableProtocolVersion,
     );
   }
-  reader.at = at + PROTOCOL_NAME.length + 1;
-  return level;
+  reader.level = level;
+  reader.at = at + (old ? PROTOCOL_NAME_OF_3_1 : PROTOCOL_NAME).length + 1;
+  return declared;
 }
 
 function decodeConnect(reader: Reader): ConnectPacket {
-  const level = readLevel(reader);
-  const flags = reader.byte();
+  const bridge = (readLevel(reader) & BRIDGE_MARK) !== 0;
+  const level = reader.level as ProtocolLevel;
+  const flags = level === 3 ? meantIn31(reader.byte()) : reader.byte();
   checkConnectFlags(reader, flags, level);
   const keepAlive = reader.twoByteInteger();
   const properties = level === 5 ? readProperties(reader, Section.Connect) : {};
@@ -200,12 +202,15 @@ function decodeConnect(reader: Reader): ConnectPacket {
   }
   const clientId = reader.text("client identifier");
   const will = (flags & ConnectFlag.Will) !== 0 ? decodeWill(reader, flags, level) : undefined;
-  const userName = (flags & ConnectFlag.UserName) !== 0 ? readUserName(reader) : undefined;
-  const password = (flags & ConnectFlag.Password) !== 0 ? reader.binary() : undefined;
+  // In MQTT 3.1 the length of the packet outranks these two flags.
+  const has = (flag: number) => (flags & flag) !== 0 && (level !== 3 || reader.at < reader.end);
+  const userName = has(ConnectFlag.UserName) ? reader.text("user name") : undefined;
+  const password = has(ConnectFlag.Password) ? reader.binary() : undefined;
   reader.finish();
   return {
     type: PacketType.Connect,
     level,
+    ...bridge ? { bridge } : {},
     cleanStart: (flags & ConnectFlag.CleanStart) !== 0,
     keepAlive,
     clientId,
@@ -224,51 +229,57 @@ function decodeConnect(reader: Reader): ConnectPacket {
   };
 }
 
-/** Each of these is answered even below MQTT 5. */
-function checkConnectFlags(reader: Reader, flags: number, level: 4 | 5): void {
+/** MQTT 3.1 does not ask for unused flags to be 0, and its clients leave them set. */
+function meantIn31(flags: number): number {
+  const ofWill = (flags & ConnectFlag.Will) === 0
+    ? ConnectFlag.WillQoS | ConnectFlag.WillRetain
+    : 0;
+  return flags & ~(ConnectFlag.Reserved | ofWill);
+}
+
+function checkConnectFlags(reader: Reader, flags: number, level: ProtocolLevel): void {
   if ((flags & ConnectFlag.Reserved) !== 0) {
     reader.fail(
       Reason.MalformedPacket,
       "the reserved connect flag is set",
-      ReturnCode.NotAuthorized,
     );
   }
   if ((flags & ConnectFlag.WillQoS) === ConnectFlag.WillQoS) {
-    reader.fail(Reason.MalformedPacket, "the Will QoS is 3", ReturnCode.NotAuthorized);
+    reader.fail(Reason.MalformedPacket, "the Will QoS is 3");
   }
   if ((flags & ConnectFlag.Will) === 0) {
     if ((flags & ConnectFlag.WillQoS) !== 0) {
       reader.fail(
         Reason.MalformedPacket,
         "a Will QoS is set without a Will",
-        ReturnCode.NotAuthorized,
       );
     }
     if ((flags & ConnectFlag.WillRetain) !== 0) {
       reader.fail(
         Reason.ProtocolError,
         "Will Retain is set without a Will",
-        ReturnCode.NotAuthorized,
       );
     }
   }
   const credentials = flags & (ConnectFlag.UserName | ConnectFlag.Password);
-  if (level === 4 && credentials === ConnectFlag.Password) {
+  if (level !== 5 && credentials === ConnectFlag.Password) {
     reader.fail(
       Reason.ProtocolError,
       "MQTT 3.1.1 has no password without a user name",
-      ReturnCode.NotAuthorized,
     );
   }
 }
 
-function decodeWill(reader: Reader, flags: number, level: 4 | 5): WillPacket {
+function decodeWill(reader: Reader, flags: number, level: ProtocolLevel): WillPacket {
   const { willDelay, ...properties } = level === 5
     ? readProperties(reader, Section.Will)
     : { willDelay: undefined };
   const topic = reader.text("Will topic");
   if (topic === "") {
-    reader.fail(Reason.TopicNameInvalid, "the Will topic is empty", ReturnCode.NotAuthorized);
+    reader.fail(Reason.TopicNameInvalid, "the Will topic is empty");
+  }
+  if (level !== 5 && /[+#]/.test(topic)) {
+    reader.fail(Reason.TopicNameInvalid, "the Will topic holds a wildcard");
   }
   const payload = reader.binary();
   return {
@@ -279,18 +290,6 @@ function decodeWill(reader: Reader, flags: number, level: 4 | 5): WillPacket {
     delay: willDelay ?? 0,
     properties,
   };
-}
-
-function readUserName(reader: Reader): string {
-  const name = reader.textOrUndefined();
-  if (name === undefined) {
-    reader.fail(
-      Reason.MalformedPacket,
-      "the user name is not a UTF-8 string without U+0000",
-      ReturnCode.BadUserNameOrPassword,
-    );
-  }
-  return name;
 }
 
 // ------------------------------------------------------------------------------------ PUBLISH (3.3)

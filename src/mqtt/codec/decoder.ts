@@ -1,7 +1,7 @@
-import type { InboundPacket } from "../packet.ts";
+import { type InboundPacket, PacketType, type ProtocolLevel } from "../packet.ts";
 import { checkFirstByte, decodePacket, readDeclaredLevel } from "./decode.ts";
 import { Reason } from "../../broker/reason.ts";
-import { MalformedPacket } from "./fault.ts";
+import { MalformedPacket, OversizePacket } from "./fault.ts";
 import { NO_BYTES, Reader } from "./primitives.ts";
 import { TopicCache } from "./text.ts";
 
@@ -33,7 +33,7 @@ export class Decoder {
   readonly #reader = new Reader();
   readonly #topics = new TopicCache();
   /** The level that the CONNECT settled. */
-  #level: 4 | 5 | undefined = undefined;
+  #level: ProtocolLevel | undefined = undefined;
   #fault: MalformedPacket | undefined = undefined;
   #paused = false;
   /** What is left of the chunk while paused, and during `decode`. */
@@ -53,7 +53,7 @@ export class Decoder {
   }
 
   /** Undefined until a CONNECT was decoded. */
-  get level(): 4 | 5 | undefined {
+  get level(): ProtocolLevel | undefined {
     return this.#level;
   }
 
@@ -214,10 +214,20 @@ export class Decoder {
       }
       reader.level = level;
     }
-    reader.fail(
-      Reason.PacketTooLarge,
-      `a packet declares ${this.#packetSize} bytes, more than the ${limit} allowed`,
-    );
+    const name = limit === this.#maximumPacketSize ? "max_message_size" : "max_connect_size";
+    const topic = bytes[start] >> 4 === PacketType.Publish
+      ? this.#topicInHand(bytes, start, end)
+      : undefined;
+    throw new OversizePacket(reader, this.#packetSize, name, limit, topic);
+  }
+
+  /** The topic of a PUBLISH that is not going to be read, if it came with the header. */
+  #topicInHand(bytes: Uint8Array, start: number, end: number): string | undefined {
+    const body = bytes === this.#carry
+      ? this.#chunk.subarray(this.#at)
+      : bytes.subarray(start + this.#headerSize, end);
+    if (body.length <= 2) return undefined;
+    return new TextDecoder().decode(body.subarray(2, 2 + (body[0] << 8 | body[1])));
   }
 
   #decode(bytes: Uint8Array, start: number): InboundPacket {
@@ -228,7 +238,7 @@ export class Decoder {
     this.#packetSize = 0;
     const packet = decodePacket(reader, bytes[start], this.#topics);
     if (this.#level === undefined) {
-      this.#level = reader.level as 4 | 5;
+      this.#level = reader.level as ProtocolLevel;
       reader.inConnect = false;
     }
     return packet;

@@ -360,6 +360,7 @@ function writePublishProperties(out: Output, delivery: Delivery): void {
 function connackPropertiesSize(packet: ConnackPacket): number {
   let size = 0;
   if (packet.sessionExpiry !== undefined) size += 5;
+  if (packet.receiveMaximum !== undefined) size += 3;
   if (packet.maximumQoS !== undefined) size += 2;
   if (packet.retainAvailable !== undefined) size += 2;
   if (packet.maximumPacketSize !== undefined) size += 5;
@@ -374,6 +375,10 @@ function writeConnackProperties(out: Output, packet: ConnackPacket): void {
   if (packet.sessionExpiry !== undefined) {
     out.byte(PropertyId.SessionExpiry);
     out.fourByteInteger(packet.sessionExpiry);
+  }
+  if (packet.receiveMaximum !== undefined) {
+    out.byte(PropertyId.ReceiveMaximum);
+    out.twoByteInteger(packet.receiveMaximum);
   }
   if (packet.maximumQoS !== undefined) {
     out.byte(PropertyId.MaximumQoS);

@@ -1,4 +1,4 @@
-import type { ReasonCode } from "../../broker/reason.ts";
+import { Reason, type ReasonCode } from "../../broker/reason.ts";
 
 /** MQTT 3.1.1 CONNACK return codes (3.1.1 3.2.2.3). */
 export const ReturnCode = {
@@ -51,5 +51,24 @@ export class MalformedPacket {
     return this.inConnect
       ? { packet: "connack", level: 5, code: this.code }
       : { packet: "disconnect", code: this.code };
+  }
+}
+
+/** A packet that may be well formed, and declares more bytes than a limit allows. */
+export class OversizePacket extends MalformedPacket {
+  constructor(
+    { level, inConnect }: Pick<MalformedPacket, "level" | "inConnect">,
+    bytes: number,
+    /** The key under `limits:`. */
+    readonly limit: string,
+    value: number,
+    readonly topic: string | undefined,
+  ) {
+    super(
+      Reason.PacketTooLarge,
+      `a packet declares ${bytes} bytes, more than limits.${limit} (${value})`,
+      level,
+      inConnect,
+    );
   }
 }

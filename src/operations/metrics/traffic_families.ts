@@ -59,10 +59,7 @@ export const TRAFFIC_FAMILIES: readonly Family<Scrape>[] = [
   byReason(
     "saguin_publish_refused_total",
     "Publishes refused, by reason.",
-    ({ survey: { counters: { publishRefused, publishRateExceeded } } }) =>
-      publishRateExceeded === 0
-        ? publishRefused
-        : new Map([...publishRefused, ["publish rate exceeded", publishRateExceeded]]),
+    ({ survey }) => survey.counters.publishRefused,
   ),
   byReason(
     "saguin_subscriptions_refused_total",

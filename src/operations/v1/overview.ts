@@ -101,7 +101,7 @@ function totalsBody(counters: CountersCopy) {
   return {
     connections: counters.connections,
     publishes_received: counters.publishesReceived,
-    publishes_refused: sum(counters.publishRefused) + counters.publishRateExceeded,
+    publishes_refused: sum(counters.publishRefused),
     broadcasts: counters.broadcastPublished,
     deliveries_sent: counters.delivered,
     deliveries_dropped: counters.deliveriesDropped + sum(counters.sessionDeliveriesDropped) +

@@ -1,10 +1,25 @@
+import type { Counters } from "../../broker/counters.ts";
 import type { RefusedClient, RefusedClients } from "../../broker/refusals.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
-/** `refused`: clients that were refused, most often first. */
-export function refused(clients: RefusedClients): HttpResponse {
+/** `refused`: who was refused connections and publishes, most often first, and the last refusals. */
+export function refused(
+  { refusedClients, refusedPublishers, recentRefusals }: Counters,
+): HttpResponse {
+  return jsonResponse(200, {
+    ...mostOften(refusedClients),
+    publishes: mostOften(refusedPublishers),
+    recent: recentRefusals.newestFirst().map(({ clientId, lastSeen, ...rest }) => ({
+      client_id: clientId,
+      ...rest,
+      last_seen: timestamp(lastSeen),
+    })),
+  });
+}
+
+function mostOften(clients: RefusedClients) {
   const most = new FirstFew<RefusedClient>(MOST_ROWS, (a, b) => b.count - a.count);
   for (const client of clients.values()) most.add(client);
   const rows = most.values().map(({ clientId, user, reason, count, lastSeen }) => ({
@@ -14,10 +29,5 @@ export function refused(clients: RefusedClients): HttpResponse {
     count,
     last_seen: timestamp(lastSeen),
   }));
-  return jsonResponse(200, {
-    clients: rows,
-    returned: rows.length,
-    tracked: clients.size,
-    beyond: clients.beyond,
-  });
+  return { clients: rows, returned: rows.length, tracked: clients.size, beyond: clients.beyond };
 }

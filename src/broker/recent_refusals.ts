@@ -1,0 +1,38 @@
+import type { Nanoseconds } from "../platform/clock.ts";
+
+export const MOST_RECENT = 100;
+
+/** What somebody was refused. */
+export interface RefusalTrace {
+  readonly what: "connection" | "publish" | "subscription";
+  readonly clientId: string;
+  readonly user: string;
+  /** The topic or the filter; empty where there is none. */
+  readonly topic: string;
+  /** What it is counted as. */
+  readonly reason: string;
+  /** The sentence of the log. */
+  readonly detail: string;
+  readonly lastSeen: Nanoseconds;
+}
+
+type Counted = RefusalTrace & { readonly count: number };
+
+/** The last hundred refusals. One that is repeated is counted in one row, so that it hides no others. */
+export class RecentRefusals {
+  readonly #rows = new Map<string, Counted>();
+
+  add(trace: RefusalTrace): void {
+    const key = [trace.what, trace.clientId, trace.user, trace.topic, trace.reason].join("\0");
+    const count = (this.#rows.get(key)?.count ?? 0) + 1;
+    this.#rows.delete(key);
+    this.#rows.set(key, { ...trace, count });
+    if (this.#rows.size <= MOST_RECENT) return;
+    const [oldest] = this.#rows.keys();
+    this.#rows.delete(oldest);
+  }
+
+  newestFirst(): Counted[] {
+    return [...this.#rows.values()].reverse();
+  }
+}

@@ -1,0 +1,87 @@
+/** What a refusal leaves behind: a count by reason, a count by client, a row among the recent ones. */
+import type { OverRate, Spender } from "../auth/publish_rates.ts";
+import type { Log } from "../platform/log.ts";
+import type { Context } from "./context.ts";
+import { Reason, type ReasonCode, type Refusal, refusalName } from "./reason.ts";
+import type { RefusalTrace } from "./recent_refusals.ts";
+import { cutToBytes } from "./refusals.ts";
+
+/** Bytes that are kept of each text, since clients choose them. */
+const LONGEST_TEXT_BYTES = 512;
+
+/** Endings that refuse nothing that the client did. */
+const NO_REFUSALS: ReadonlySet<ReasonCode> = new Set([
+  Reason.ServerShuttingDown,
+  Reason.KeepAliveTimeout,
+  Reason.SessionTakenOver,
+  Reason.AdministrativeAction,
+]);
+
+interface Refused {
+  readonly clientId: string;
+  readonly user: string;
+  readonly topic?: string;
+}
+
+/** A connection was refused at its CONNECT, or ended for a refusal. Its door writes the log. */
+export function refusedConnection(context: Context, who: Refused, refusal: Refusal): void {
+  if (NO_REFUSALS.has(refusal.code)) return;
+  const { counters, limits } = context;
+  const { reason, lastSeen } = traceRefusal(context, "connection", who, refusal);
+  counters.connectionsRefused.add(reason);
+  counters.refusedClients.add(who.clientId, who.user, reason, lastSeen, limits.maxTopicLength);
+}
+
+export function refusedPublish(context: Context, who: Refused, refusal: Refusal): void {
+  const { counters, log } = context;
+  const { clientId, user, reason, lastSeen } = traceRefusal(context, "publish", who, refusal);
+  counters.publishRefused.add(reason);
+  counters.refusedPublishers.add(clientId, user, reason, lastSeen, LONGEST_TEXT_BYTES);
+  log.warn("refused a publish", {
+    client: who.clientId,
+    topic: who.topic,
+    code: refusal.code,
+    reason: refusal.reason,
+    ...user === "" ? {} : { user },
+    ...refusal.limit === undefined ? {} : { limit: refusal.limit },
+  });
+}
+
+/** Keeps a refusal among the recent ones. */
+export function traceRefusal(
+  { counters, clock }: Context,
+  what: RefusalTrace["what"],
+  { clientId, user, topic = "" }: Refused,
+  refusal: Refusal,
+): RefusalTrace {
+  const trace = {
+    what,
+    clientId: cutToBytes(clientId, LONGEST_TEXT_BYTES),
+    user: cutToBytes(user, LONGEST_TEXT_BYTES),
+    topic: cutToBytes(topic, LONGEST_TEXT_BYTES),
+    reason: refusalName(refusal),
+    detail: cutToBytes(refusal.cause ?? refusal.reason, LONGEST_TEXT_BYTES),
+    lastSeen: clock.wall(),
+  };
+  counters.recentRefusals.add(trace);
+  return trace;
+}
+
+/** The refusal of a publish that cannot wait for its client's rate. */
+export function rateRefusal({ limit, perSecond }: OverRate): Refusal {
+  return {
+    code: Reason.QuotaExceeded,
+    reason: `this client is too far over its ${limit} (${perSecond} a second) to be waited for`,
+    counted: "publish rate exceeded",
+    limit,
+  };
+}
+
+export function slowedPublisher(log: Log, { clientId, user }: Spender, over: OverRate): void {
+  log.warn("a client is over its rate and is read more slowly", {
+    client: clientId,
+    user: user === "" ? undefined : user,
+    limit: over.limit,
+    value: over.perSecond,
+  });
+}
