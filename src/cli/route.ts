@@ -3,7 +3,7 @@ import { plain } from "../config/finding.ts";
 import type { Channel, Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
 import type { Surroundings } from "../config/walk.ts";
-import { filterFault } from "../topics/filter.ts";
+import { filterFault, isSystem } from "../topics/filter.ts";
 import { TopicHolders } from "../topics/holder.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 import { type Input, LineTooLong } from "./input.ts";
@@ -118,9 +118,10 @@ export async function routeCommand(command: RouteCommand, on: RouteStreams): Pro
 
 /** What no channel could hold and is not broadcast either has no route. */
 function subjectFault(subject: string): string | undefined {
+  if (isSystem(subject)) {
+    return "there is no $SYS tree; the operations listener tells how a broker is";
+  }
   switch (subject.split("/", 1)[0]) {
-    case "$SYS":
-      return "there is no $SYS tree; the operations listener tells how a broker is";
     case "$saguin":
       return "topics under $saguin are the broker's own, and no channel holds them";
     case "$share":

@@ -89,6 +89,7 @@ export class Wills {
         request(will),
         clientId,
         {
+          user: will.user,
           answered: (_token, refusal) => {
             if (refusal === undefined) this.context.counters.willsPublished.add(cause);
             else {

@@ -1,7 +1,7 @@
 import type { Limits } from "../../config/configuration.ts";
 import type { StoredSubscription } from "../../storage/contract.ts";
 import type { Headers, QoS } from "../../storage/record.ts";
-import { filterFault, isFault, levels, splitShared } from "../../topics/filter.ts";
+import { filterFault, isFault, isSystem, levels, splitShared } from "../../topics/filter.ts";
 import { parseDeclaration, type Partitions } from "../../topics/partition.ts";
 import { unreadProperty } from "../session/delivery.ts";
 import { Reason, type Refusal } from "../reason.ts";
@@ -95,7 +95,7 @@ export class FilterAdmission {
       if (!inside && SEEK_REPLY.test(filter)) return { qos: asked.qos };
       return notAllowed("nothing is delivered under that topic of $saguin/");
     }
-    if (filter === "$SYS" || filter.startsWith("$SYS/")) {
+    if (isSystem(filter)) {
       return notAllowed("there is no $SYS tree");
     }
     const queue = inside ? undefined : this.routes.insideQueue(filter);
@@ -113,14 +113,14 @@ export class FilterAdmission {
     shared: NonNullable<ReturnType<typeof splitShared>>,
     partitions: Partitions | undefined,
   ): Refusal | { readonly qos: QoS } {
-    if (session.outbox.level === 4) {
-      return invalid("a shared subscription is made with MQTT 5 only");
-    }
     if (session.access?.rules.denies("share")) {
-      throw new SubscribeProtocolError({
+      const denied = {
         code: Reason.SharedSubscriptionsNotSupported,
         reason: "the roles of this client deny shared subscriptions",
-      });
+      };
+      // Only a client of MQTT 5 was told so in its CONNACK.
+      if (session.outbox.level === 4) return denied;
+      throw new SubscribeProtocolError(denied);
     }
     if (isFault(shared)) return invalid(shared.fault);
     if (asked.noLocal) {
@@ -188,8 +188,7 @@ export class FilterAdmission {
   }
 
   #reserved(filter: string): Refusal | undefined {
-    const reserved = filter.startsWith("$saguin/") || filter.startsWith("$SYS/") ||
-      filter === "$saguin" || filter === "$SYS";
+    const reserved = filter.startsWith("$saguin/") || filter === "$saguin" || isSystem(filter);
     return reserved ? notAllowed("nothing is delivered under that topic") : undefined;
   }
 }

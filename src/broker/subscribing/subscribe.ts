@@ -22,6 +22,7 @@ import {
 } from "./filter_admission.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import { Reason, type ReasonCode, type Refusal } from "../reason.ts";
+import { traceRefusal } from "../refusing.ts";
 import { type RetainedParts, serveRetained } from "../broadcast/retained.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
@@ -139,6 +140,13 @@ export class Subscriptions {
     const refusal = refusals[at];
     if (refusal === undefined) return;
     if (refusal === this.#tooMany) this.#full.add(session);
+    const { clientId, user } = session;
+    traceRefusal(
+      this.context,
+      "subscription",
+      { clientId, user, topic: filters[at].filter },
+      refusal,
+    );
     this.context.log.warn("refused a subscription", {
       client: session.clientId,
       filter: filters[at].filter,
