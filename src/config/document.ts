@@ -18,6 +18,7 @@ import {
   type YAMLParseError,
 } from "yaml";
 import type { Findings, Place } from "./finding.ts";
+import { blankFault } from "./slips.ts";
 
 /** Largest file that is read; a hundred thousand channels take about half of it. */
 export const LARGEST_FILE_BYTES = 16 * 1024 * 1024;
@@ -86,6 +87,7 @@ export function readDocument(
     findings.add(top, undefined, "is not UTF-8 text; save it as UTF-8");
     return undefined;
   }
+  findings.read(file, text);
   const lines = new LineCounter();
   let document: Document.Parsed<ParsedNode>;
   try {
@@ -149,7 +151,7 @@ class Reader {
       if (lines.has(place.line) || lines.size === MOST_SYNTAX_FAULTS) continue;
       lines.add(place.line);
       this.findings.add(place, undefined, syntaxFault(error.code, error.message));
-      if (BRACKET_IN_TEXT.test(error.message)) return;
+      if (error.code === "TAB_AS_INDENT" || BRACKET_IN_TEXT.test(error.message)) return;
     }
   }
 
@@ -190,6 +192,8 @@ class Reader {
     if (!quoted && !include && (text === "" || text === "~" || text === "null")) {
       return { form: "empty", place };
     }
+    const blank = quoted ? undefined : blankFault(text);
+    if (blank !== undefined) this.findings.add(place, shown, blank);
     if (!text.isWellFormed()) {
       this.findings.add(place, shown, "holds half of a character; write valid Unicode", text);
     }

@@ -1,3 +1,5 @@
+import { slipsIn } from "./slips.ts";
+
 /**
  * Where something is written: one-based, columns in UTF-16 code units; line 0 is a file of which nothing
  * could be read.
@@ -25,9 +27,23 @@ export interface Finding {
 /** Collects every finding of one load. */
 export class Findings {
   readonly #found: Finding[] = [];
+  readonly #texts = new Map<string, string>();
 
   add(place: Place, key: string | undefined, message: string, value?: string): void {
     this.#found.push({ place, key, value, message });
+  }
+
+  /** Keeps the text of a YAML file, so that the report can name a slip in place of what follows from it. */
+  read(file: string, text: string): void {
+    this.#texts.set(file, text);
+  }
+
+  #causes(file: string, found: Finding[]): Finding[] {
+    const unreadable = found.some(({ key }) => key === undefined);
+    const lines = new Set(found.map(({ place }) => place.line));
+    const slips = slipsIn(this.#texts.get(file) ?? "", (line) => unreadable || lines.has(line));
+    if (slips.length === 0) return found;
+    return slips.map(({ message, ...at }) => ({ place: { file, ...at }, key: undefined, message }));
   }
 
   get empty(): boolean {
@@ -35,7 +51,7 @@ export class Findings {
   }
 
   /**
-   * The report (spec README, "layout of configuration findings"): a header, then each file with its
+   * The report: a header, then each file with its
    * findings by line, the main file first and the others in the order of their first finding.
    */
   report(mainFile: string): string {
@@ -46,8 +62,9 @@ export class Findings {
       else of.push(finding);
     }
     let text = "configuration is invalid:\n";
-    for (const [file, found] of files) {
-      if (found.length === 0) continue;
+    for (const [file, all] of files) {
+      if (all.length === 0) continue;
+      const found = this.#causes(file, all);
       text += `${plain(file)}:\n`;
       found.sort((a, b) => a.place.line - b.place.line || a.place.column - b.place.column);
       for (const finding of found) text += `  - ${sentence(finding)}\n`;

@@ -1,7 +1,7 @@
 /** Reads a document against the schema table: every key known, in its place, of its kind. */
 import { readNamedFile } from "../platform/files.ts";
 import { errorText } from "../platform/log.ts";
-import type { Entry, MapNode, Node, ScalarNode } from "./document.ts";
+import type { Entry, ListNode, MapNode, Node, ScalarNode } from "./document.ts";
 import { readDocument } from "./document.ts";
 import { at, type Findings, type Place } from "./finding.ts";
 import { isScalarKind, read, treatmentOf, wanted } from "./kinds.ts";
@@ -38,11 +38,15 @@ const REFUSED: ReadonlyMap<string, string> = new Map(
 export function walk(root: Node, findings: Findings, surroundings: Surroundings): Settings {
   const settings = new Settings("", { ...root.place, line: 1, column: 1 });
   const walker = new Walker(settings, findings, surroundings);
-  if (root.form !== "map" && root.form !== "empty") {
+  if (root.form === "empty") {
+    findings.add(settings.place, undefined, "is empty; write broker: with its id and storage");
+    return settings;
+  }
+  if (root.form !== "map") {
     findings.add(root.place, undefined, "is not a mapping of keys; write broker: first");
     return settings;
   }
-  walker.fill(settings, SCHEMA_ROOT, root.form === "map" ? root.entries : []);
+  walker.fill(settings, SCHEMA_ROOT, root.entries);
   walker.finish();
   return settings;
 }
@@ -236,7 +240,11 @@ class Walker {
   ): Block[] {
     const groups: MapNode[] = [];
     if (node.form === "map") groups.push(node);
-    else if (node.form === "list" && kind.include) {
+    else if (node.form === "list" && isListOfThings(node, schema)) {
+      const says = `is written as a list; write a mapping: each ${kind.noun}'s name and a colon, ` +
+        "without a dash, and its keys indented under it";
+      this.findings.add(node.place, path, says);
+    } else if (node.form === "list" && kind.include) {
       for (const item of node.items) {
         const group = item.form === "scalar" && item.include
           ? this.#include(item, path, kind.noun)
@@ -420,6 +428,15 @@ function isOfForm(kind: Kind, node: Node): boolean {
     default:
       return true;
   }
+}
+
+/** Whether a list holds bare names, or the keys of one thing an item, where mappings of names belong. */
+function isListOfThings({ items }: ListNode, schema: SchemaNode): boolean {
+  const keys = schema.children.get("*")?.children;
+  const isKey = ({ key, value }: Entry) =>
+    value.form === "scalar" && (key === "name" || keys?.has(key));
+  return items.some((item) => item.form === "map" && item.entries.some(isKey)) ||
+    (items.length > 0 && items.every((item) => item.form === "scalar" && !item.include));
 }
 
 function takesInclude(kind: Kind): boolean {

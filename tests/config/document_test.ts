@@ -104,9 +104,9 @@ Deno.test("a file of text that is no mapping is refused", () => {
   refused("- broker\n", "1:1 is not a mapping of keys; write broker: first");
 });
 
-Deno.test("an empty file misses everything that must be written", () => {
+Deno.test("an empty file is called that, and nothing more", () => {
   for (const text of ["", "# nothing\n", "---\n"]) {
-    assert.equal(findings(load(text)).length, 5, JSON.stringify(text));
+    assert.deepEqual(findings(load(text)), ["1:1 is empty; write broker: with its id and storage"]);
   }
 });
 

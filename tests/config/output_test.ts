@@ -53,11 +53,13 @@ Deno.test("the document of a file with includes is one, says where from, and loa
       "    storage: disk",
       "    start: floor",
       "    retention_period: none",
+      "    retention_bytes: none",
       "  # from /etc/saguin/north.yaml",
       "  true:",
       "    type: latest",
       '    filter: "true/#"',
       "    storage: ram",
+      "    retention_period: none",
       "    deletion_retention_period: 1d",
       "  # from /etc/saguin/saguin.yaml",
       "  q:",
@@ -69,6 +71,8 @@ Deno.test("the document of a file with includes is one, says where from, and loa
       "      max_attempts: 5",
       "      backoff: linear",
       "      backoff_base: 90s",
+      "    dlq_retention_period: none",
+      "    dlq_retention_bytes: none",
       "",
     ].join("\n").replace('"true/#"', '"true/#"'),
   );
@@ -76,7 +80,7 @@ Deno.test("the document of a file with includes is one, says where from, and loa
 
 Deno.test("no half of a pair is printed, and no derived channel", () => {
   const written = output(channels("q: {type: queue}"));
-  assert.ok(!/backoff|publish_commit|__dlq|retention_period: none\n\s*dlq/.test(written), written);
+  assert.ok(!/backoff|publish_commit|__dlq/.test(written), written);
   assert.deepEqual(findings(load(written)), []);
 });
 
@@ -118,4 +122,18 @@ Deno.test("rfcs/manual/configuration.md is what the table says", () => {
     writeReference(),
     "run deno run --allow-write=rfcs src/config/reference_main.ts",
   );
+});
+
+Deno.test("the retention that channels and tables come to is printed", () => {
+  const text = channels("log: {type: append}").replace("period: none", "period: 7d").replace(
+    "bytes: none",
+    "bytes: 1GiB",
+  ) +
+    "ingest: {routes: ['a:t', {filter: b, table: t, retention_period: 2h}, 'c:u']}\n";
+  const written = output(text);
+  assert.deepEqual(
+    written.slice(written.indexOf("\nchannels:")).match(/(?<=retention_\w+: ).*/g),
+    ["7d", "1GiB", "2h", "2h", "7d"],
+  );
+  assert.equal(resolved(written), resolved(text));
 });

@@ -1,9 +1,9 @@
 /** Ingest routes against each other, and against the names that a database has taken (07 C3). */
-import { filterFault } from "../../topics/filter.ts";
+import { filterFault, isSystem } from "../../topics/filter.ts";
 import type { Place } from "../configuration.ts";
 import { at, type Findings, quoted } from "../finding.ts";
 import { columnName, FIXED_COLUMNS, namesOf } from "../ingest_names.ts";
-import { list } from "../reading.ts";
+import { list, wordPairs } from "../reading.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
 
 /** Tables of the broker's own in the same database; a test compares them with its schema. */
@@ -28,12 +28,7 @@ type ColumnType = "TEXT" | "REAL" | "INTEGER";
 
 /** The columns that a route writes down, by payload key. */
 export function columnsOf(route: Block): ReadonlyMap<string, ColumnType> {
-  return new Map(
-    route.texts("columns").map((text) => {
-      const colon = text.lastIndexOf(": ");
-      return [text.slice(0, colon), text.slice(colon + 2) as ColumnType];
-    }),
-  );
+  return new Map(wordPairs(route.texts("columns")) as [string, ColumnType][]);
 }
 
 export function checkIngest(settings: Settings, findings: Findings): void {
@@ -44,7 +39,7 @@ export function checkIngest(settings: Settings, findings: Findings): void {
   const tables = new Map<string, Table>();
   for (const route of ingest.list("routes")) {
     const filter = route.settings.get("filter");
-    if (filter !== undefined) checkFilter(filter, findings);
+    if (filter !== undefined) checkFilter(filter, settings, findings);
     checkColumns(route, findings);
     const table = route.settings.get("table");
     if (table === undefined) continue;
@@ -53,6 +48,7 @@ export function checkIngest(settings: Settings, findings: Findings): void {
     else addRoute(tables, table, route, findings);
   }
   for (const table of tables.values()) checkIndex(table, findings);
+  for (const route of ingest.list("routes")) fillRetention(route, tables);
   checkNames([...tables.values()], findings);
 }
 
@@ -65,14 +61,48 @@ function checkStorage(ingest: Block, providers: readonly Block[], findings: Find
   findings.add(setting.place, setting.path, says, setting.text);
 }
 
-function checkFilter({ text, place, path }: Setting, findings: Findings): void {
+function checkFilter({ text, place, path }: Setting, settings: Settings, findings: Findings): void {
   const fault = filterFault(text);
   if (fault !== undefined) {
     const says = `is no topic filter: ${fault}; write whole levels, + for one, # for the rest`;
     findings.add(place, path, says, text);
   } else if (/[{}]/.test(text)) {
     findings.add(place, path, "holds braces; write one route for each spelling", text);
+  } else {
+    const why = whyNeverMatches(text, settings);
+    if (why !== undefined) findings.add(place, path, `can never match: ${why}`, text);
   }
+}
+
+function whyNeverMatches(filter: string, settings: Settings): string | undefined {
+  const levels = filter.split("/").filter((level) => level !== "#");
+  if (filter.startsWith("$share/")) {
+    return "no topic begins with $share/; write the filter without $share and its group";
+  }
+  if (isSystem(filter) || filter.startsWith("$saguin/")) {
+    return `nothing that is published under ${levels[0]} is kept; write another filter`;
+  }
+  const shortest = new TextEncoder().encode(levels.join("/").replaceAll("+", "")).length;
+  for (
+    const [key, least] of [["max_topic_levels", levels.length], [
+      "max_topic_length",
+      shortest,
+    ]] as const
+  ) {
+    const limit = settings.at(`broker.limits.${key}`);
+    if (limit !== undefined && least > Number(limit.value)) {
+      return `each of its topics is above ${limit.path} (${limit.text}); shorten it, or raise the limit`;
+    }
+  }
+  return undefined;
+}
+
+/** A route without a retention of its own has that of its table, where another route says it. */
+function fillRetention(route: Block, tables: ReadonlyMap<string, Table>): void {
+  const retention = tables.get(route.text("table")?.toLowerCase() ?? "")?.retention;
+  if (retention === undefined || route.settings.get("retention_period")?.written) return;
+  const path = `${route.path}.retention_period`;
+  route.settings.set("retention_period", { ...retention, path, written: false });
 }
 
 function tableFault(name: string): string | undefined {
@@ -159,7 +189,8 @@ function agreed(
   order: (texts: string[]) => string[],
   findings: Findings,
 ): Setting | undefined {
-  if (earlier === undefined || setting === undefined) return earlier ?? setting;
+  if (setting?.written !== true) return earlier;
+  if (earlier === undefined) return setting;
   const form = ({ value }: Setting) =>
     JSON.stringify(Array.isArray(value) ? order([...value]) : value);
   if (form(earlier) !== form(setting)) {

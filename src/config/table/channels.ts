@@ -1,4 +1,5 @@
 /** Regions of topic space that keep what is published to them. */
+import { writeDuration, writeSize } from "../units.ts";
 import type { Derived, Key } from "./key.ts";
 import { block, count, filter, provider, seconds, size, word } from "./kinds.ts";
 import { DEFAULT_PROVIDER } from "./storage.ts";
@@ -8,8 +9,18 @@ const LATEST: readonly string[] = ["latest"];
 const QUEUE: readonly string[] = ["queue"];
 
 const KEEP = "keep everything";
-const DEFAULT_PERIOD: Derived = { says: "broker.storage.default_retention_period" };
-const DEFAULT_BYTES: Derived = { says: "broker.storage.default_retention_bytes" };
+export const DEFAULT_PERIOD = sameAs("broker.storage.default_retention_period", writeDuration);
+const DEFAULT_BYTES = sameAs("broker.storage.default_retention_bytes", writeSize);
+
+function sameAs(path: string, write: (value: number) => string): Derived {
+  return {
+    says: path,
+    of(_near, root) {
+      const value = root(path);
+      return typeof value === "number" ? write(value) : value?.toString();
+    },
+  };
+}
 
 export const CHANNEL_KEYS: readonly Key[] = [
   {

@@ -1,5 +1,6 @@
 /** The AMQP 0-9-1 door and the ingest of topics into tables. */
 import { amqpDoorKeys } from "./doors.ts";
+import { DEFAULT_PERIOD } from "./channels.ts";
 import type { Key } from "./key.ts";
 import { block, count, doors, filter, flag, optionalBlock, provider } from "./kinds.ts";
 import { seconds, size, text } from "./kinds.ts";
@@ -108,7 +109,7 @@ export const EXTENSION_KEYS: readonly Key[] = [
   {
     path: "ingest.routes.retention_period",
     kind: seconds("1s", undefined, "keep everything"),
-    default: { says: "broker.storage.default_retention_period" },
+    default: DEFAULT_PERIOD,
     doc: "Age at which rows of the table are deleted.",
   },
   {

@@ -2,6 +2,8 @@
  * `ingest/<table>`: rows of an ingest table, the newest first (07 N12). No SQL comes in: a request names
  * columns of the configuration and values, and the values are bound.
  */
+import { toMilliseconds } from "../../platform/clock.ts";
+import { readMoment } from "../../platform/moment.ts";
 import { columnName } from "../../config/ingest_names.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type {
@@ -163,9 +165,8 @@ function numberOf(text: string): number | bigint | undefined {
 /** Epoch ms of a parameter. */
 function momentOf(text: string): number | undefined {
   if (/^\d{1,15}$/.test(text)) return Number(text);
-  if (!/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/.test(text)) return undefined;
-  const ms = Date.parse(text);
-  return Number.isNaN(ms) ? undefined : ms;
+  const at = readMoment(text);
+  return at === undefined ? undefined : toMilliseconds(at);
 }
 
 function placeOf(text: string): IngestPlace | undefined {

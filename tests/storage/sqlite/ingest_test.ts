@@ -138,7 +138,7 @@ Deno.test("N10, N11 columns are typed keys of the payload, and a condition on on
   await house.close();
   assert.deepEqual(house.rows("SELECT value, unit, pos_lat FROM readings ORDER BY _id"), [
     { value: 412, unit: "C", pos_lat: 48.5 },
-    { value: "much", unit: null, pos_lat: null },
+    { value: null, unit: null, pos_lat: null },
     { value: null, unit: null, pos_lat: null },
     { value: null, unit: null, pos_lat: null },
   ]);
@@ -345,4 +345,28 @@ Deno.test("S160, S198 a migration leaves rows of ingest tables behind and says s
   assert.deepEqual(notes.filter((note) => note.includes("readings")), [
     `${house.filePath}: 3 rows of readings stay behind`,
   ]);
+});
+
+Deno.test("N10 a number column of an earlier version comes to hold only numbers, unless a view leans on it", () => {
+  using database = new DatabaseSync(":memory:");
+  createIngestTables(database, [PLAIN]);
+  for (const key of ["v", "w"]) {
+    database.exec(
+      `ALTER TABLE "readings" ADD COLUMN "${key}" REAL GENERATED ALWAYS AS (json_extract(doc,'$.${key}')) VIRTUAL`,
+    );
+    database.exec(`CREATE INDEX "readings__${key}" ON "readings"("${key}")`);
+  }
+  database.exec("CREATE VIEW theirs AS SELECT w FROM readings");
+  const insert = database.prepare(
+    "INSERT INTO readings (_topic, _received_at, doc) VALUES ('', 0, ?)",
+  );
+  for (const v of [20.5, "31.5", "30,90", [1], "", true]) insert.run(JSON.stringify({ v, w: v }));
+  const columns = new Map([["v", "REAL"], ["w", "REAL"]] as const);
+  const all = (column: string) =>
+    database.prepare(`SELECT ${column} AS x FROM readings ORDER BY _id`).all().map(({ x }) => x);
+  for (let start = 0; start < 2; start++) {
+    createIngestTables(database, [{ ...PLAIN, columns, index: ["v", "w"] }]);
+    assert.deepEqual(all("v"), [20.5, 31.5, null, null, null, 1]);
+    assert.deepEqual(all("w"), [20.5, 31.5, "30,90", "[1]", "", 1]);
+  }
 });

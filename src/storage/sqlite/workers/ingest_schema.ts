@@ -8,7 +8,7 @@ import {
   topicIndex,
 } from "../../../config/ingest_names.ts";
 import { sqliteCode } from "../../lock.ts";
-import type { IngestTable } from "../../ingest.ts";
+import type { ColumnType, IngestTable } from "../../ingest.ts";
 
 /**
  * Makes the ingest tables what the configuration says, in one transaction: creates what is missing, and
@@ -55,16 +55,16 @@ const VIRTUAL = 2;
 class TableMaker {
   readonly #name: string;
   /** Definition by column name. */
-  readonly #columns: ReadonlyMap<string, string>;
+  readonly #columns: Map<string, string>;
   /** Statement after CREATE INDEX, by index name; those of columns. */
   readonly #indexes: ReadonlyMap<string, string>;
 
-  constructor(private readonly database: DatabaseSync, table: IngestTable) {
+  constructor(private readonly database: DatabaseSync, private readonly table: IngestTable) {
     this.#name = table.name;
     this.#columns = new Map(
       [...table.columns].map(([key, type]) => {
         const column = columnName(key);
-        return [column, `${quoted(column)} ${type} ${GENERATED}${key}')) VIRTUAL`];
+        return [column, definitionOf(key, type)];
       }),
     );
     this.#indexes = new Map(
@@ -89,6 +89,7 @@ class TableMaker {
       .all();
     this.#index(topicIndex(name), `${quoted(topicIndex(name))} ON ${table}(_topic,_received_at)`);
     this.#index(timeIndex(name), `${quoted(timeIndex(name))} ON ${table}(_received_at)`);
+    this.#keepWhatOthersUse();
     this.#dropIndexes();
     this.#dropColumns();
     for (const [column, definition] of this.#columns) this.#column(column, definition);
@@ -115,6 +116,27 @@ class TableMaker {
     ).get(name) as { sql: string };
     if (sql !== `CREATE INDEX ${statement}`) {
       throw new Mismatch(`an index ${name} is there that is somebody else's`);
+    }
+  }
+
+  /**
+   * A number column that an earlier version made lets text through, and is made again. That cannot be done
+   * under somebody's view or index, and such a column stays as it is.
+   */
+  #keepWhatOthersUse(): void {
+    for (const [key, type] of this.table.columns) {
+      const earlier = definitionOf(key, type, false);
+      if (type === "TEXT" || !this.#tableSql().includes(earlier)) continue;
+      this.#run("SAVEPOINT trial");
+      try {
+        this.#dropIndexes();
+        this.#run(`ALTER TABLE ${quoted(this.#name)} DROP COLUMN ${quoted(columnName(key))}`);
+      } catch (error) {
+        if (!isMismatch(error)) throw error;
+        this.#columns.set(columnName(key), earlier);
+      }
+      this.#run("ROLLBACK TO trial");
+      this.#run("RELEASE trial");
     }
   }
 
@@ -151,7 +173,9 @@ class TableMaker {
       const wanted = this.#columns.get(column);
       if (wanted !== undefined && sql.includes(wanted)) continue;
       const ours = ["TEXT", "REAL", "INTEGER"].some((type) =>
-        sql.includes(`${quoted(column)} ${type} ${GENERATED}`)
+        [EXTRACT, `CASE WHEN CAST(${EXTRACT}`].some((begin) =>
+          sql.includes(`${quoted(column)} ${type} GENERATED ALWAYS AS (${begin}`)
+        )
       );
       if (ours) stale.add(column);
     }
@@ -176,7 +200,19 @@ class TableMaker {
 }
 
 /** Keys are dotted identifiers, so they are a path as they stand. */
-const GENERATED = "GENERATED ALWAYS AS (json_extract(doc,'$.";
+const EXTRACT = "json_extract(doc,'$.";
+
+/**
+ * A number column is NULL where the document has no number: SQL would count "29,53" as 29, and any text
+ * would win `max()`. A text equals its cast only when the whole of it is a number.
+ */
+function definitionOf(key: string, type: ColumnType, numbersOnly = type !== "TEXT"): string {
+  const value = `${EXTRACT}${key}')`;
+  const kept = numbersOnly
+    ? `CASE WHEN CAST(${value} AS NUMERIC) = ${value} THEN ${value} END`
+    : value;
+  return `${quoted(columnName(key))} ${type} GENERATED ALWAYS AS (${kept}) VIRTUAL`;
+}
 
 function indexOn(table: string, index: string, column: string): string {
   return `${quoted(index)} ON ${quoted(table)}(${quoted(column)})`;

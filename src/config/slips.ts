@@ -1,0 +1,61 @@
+/**
+ * Slips of typing and pasting that YAML reads as something else, so that whatever is found afterwards
+ * misleads. They are looked for only in a file that has findings.
+ */
+
+export interface Slip {
+  readonly line: number;
+  readonly column: number;
+  readonly message: string;
+}
+
+/** What looks like a space or like nothing, and is a letter to YAML. */
+const BLANK = "[\\u00a0\\u2000-\\u200b\\u202f\\u205f\\u2060\\u3000\\ufeff]";
+const BLANK_AT_AN_END = new RegExp(`^${BLANK}|${BLANK}$`);
+
+/** What is said of a text without quotes that begins or ends with such a character. */
+export function blankFault(text: string): string | undefined {
+  const found = BLANK_AT_AN_END.exec(text);
+  return found === null ? undefined : saysOfBlank(found[0]);
+}
+
+function saysOfBlank(character: string): string {
+  const code = character.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0");
+  const name = /[\u00a0\u202f]/.test(character) ? "a no-break space" : "an invisible character";
+  return `has ${name} (U+${code}), as text copied from a page does; ` +
+    "delete it, and type a plain space where one belongs";
+}
+
+/** The first group of each pattern is the place of the slip. */
+const SLIPS: readonly (readonly [RegExp, (found: string) => string])[] = [
+  [new RegExp(`((?<![\\p{L}\\d])${BLANK}|${BLANK}(?![\\p{L}\\d]))`, "du"), saysOfBlank],
+  [
+    /(?:^ *|[{,] *)([a-z_]\w*):(?!\/\/|\s|$|[,}]|[\w:]*:(?: |$))/d,
+    (key) => `has no space after the colon of ${key}; write "${key}: " and then the value`,
+  ],
+  [/^ *([a-z_]\w*) *=/d, (key) => `has = after ${key}; write "${key}: " and then the value`],
+  [/: +([“”„‘’])/d, (mark) => `has the typographic quotation mark ${mark}; write a plain "`],
+  [/(\r)./d, () => "ends a line with a carriage return alone; save the file with Unix line ends"],
+];
+
+/** Quoted texts, lists of plain texts and comments, where anything may stand. */
+const FREE_TEXT = /"[^"]*"|'[^']*'|\[[^[\]{]*\]|(?<=^| )#[^\r]*/g;
+
+/** Nobody types a longer line, and the patterns stay quick. */
+const LONGEST_LINE = 2_000;
+
+/** The first slip of each kind among the lines that `suspect` accepts, by their numbers. */
+export function slipsIn(text: string, suspect: (line: number) => boolean): Slip[] {
+  const lines = text.split(/\r?\n/).map((line, i) =>
+    suspect(i + 1)
+      ? line.slice(0, LONGEST_LINE).replace(FREE_TEXT, (free) => "~".repeat(free.length))
+      : ""
+  );
+  return SLIPS.flatMap(([pattern, says]) => {
+    const [first, ...others] = lines.flatMap((line, i) => pattern.test(line) ? [i] : []);
+    if (first === undefined) return [];
+    const found = pattern.exec(lines[first])!;
+    const more = others.length === 0 ? "" : ` (${others.length + 1} lines have this)`;
+    return { line: first + 1, column: found.indices![1]![0] + 1, message: says(found[1]) + more };
+  });
+}
