@@ -59,7 +59,7 @@ check: dependencies
 	$(DENO) lint --quiet
 	$(DENO) fmt --check --quiet
 	tests/every_test_runs.sh
-	$(DENO) run --allow-read --cached-only tests/coverage_of_rules.ts
+	$(DENO) run --allow-read --cached-only tests/checks/main.ts
 
 # The clients and servers that `interop`, the benches and the campaigns drive; installs what is missing.
 peers:
