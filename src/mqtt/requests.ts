@@ -167,10 +167,8 @@ export class Requests {
     if (!this.link.open) return;
     const { qos, packetId } = request;
     const token = this.answers.push(qos, packetId, request.payload.byteLength);
-    const applies = qos === 2 ? broker.exactlyOnce.apply(session, packetId) : true;
-    const refusal = applies === true
-      ? await broker.request(session, this.link, request)
-      : applies || undefined;
+    const applies = qos !== 2 || broker.exactlyOnce.apply(session, packetId);
+    const refusal = applies ? await broker.request(session, this.link, request) : undefined;
     if (refusal === undefined) return this.answers.answered(token, undefined);
     // A PUBREC that refuses ends the exchange (MQTT 5 4.3.3).
     forgetApplied(session, packetId);

@@ -64,7 +64,19 @@ export interface Selection extends Window {
  * - `amqp-copy`, `amqp-drop`: what the publish changes in AMQP queues (`amqp.ts`), without an offset
  * - `ingest`: a row of a table of its own (`ingest.ts`), without an offset
  */
-export type PublishRow = RecordRow | ExtensionRow;
+export type PublishRow = RecordRow | ReleaseRow | ExtensionRow;
+
+/**
+ * Drops a hold, as the first row of the entry that publishes it. The entry fails where nothing is held.
+ * Its publisher was promised room, so it may use the reserve, and it waits for no commit interval.
+ */
+export interface ReleaseRow {
+  readonly kind: "release";
+  readonly store: HoldStore;
+  readonly clientId: string;
+  readonly packetId: number;
+  offset: Offset;
+}
 
 /** Rows of tables outside the eleven; they count against no channel and take no offset. */
 export type ExtensionRow = AmqpRow | IngestRow;
@@ -141,20 +153,6 @@ export interface Hold {
 export interface HoldStore {
   /** What is held, read without releasing it; undefined when nothing is. */
   held(clientId: string, packetId: number): Promise<Message | undefined>;
-  /**
-   * Ends a held exchange by writing its record at the next offset, one relief transaction.
-   * Undefined when nothing is held under that identifier any more. `copies`: rows of the same provider
-   * that are written in the same transaction. `stored` hears of the record in the turn of the answer,
-   * before anybody hears of what was stored after it, and does not throw: whoever is told by the promise
-   * alone may be told of a later record first.
-   * @throws StorageFailure; the hold is then still there
-   */
-  releaseHold(
-    clientId: string,
-    packetId: number,
-    copies?: readonly ExtensionRow[],
-    stored?: (record: StoredRecord) => void,
-  ): Promise<StoredRecord | undefined>;
   /** Drops a hold. False when there was none: the other side of the race won. */
   abandonHold(clientId: string, packetId: number, urgency: Urgency): Promise<boolean>;
 }

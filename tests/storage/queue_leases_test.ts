@@ -42,9 +42,6 @@ class GatedRows implements JobRows {
   held(): Promise<undefined> {
     return Promise.resolve(undefined);
   }
-  releaseHold(): Promise<undefined> {
-    return Promise.resolve(undefined);
-  }
   abandonHold(): Promise<boolean> {
     return Promise.resolve(false);
   }

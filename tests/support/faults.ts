@@ -79,9 +79,10 @@ export class Faults {
     }
     const submit = provider.submit.bind(provider);
     provider.submit = (entry: PublishEntry) => {
-      const refusal = this.#refusal("submit");
+      const place = entry.rows[0]?.kind === "release" ? "release" : "submit";
+      const refusal = this.#refusal(place);
       if (refusal !== undefined) return queueMicrotask(() => entry.settled(refusal));
-      const gate = this.#gates.get("submit");
+      const gate = this.#gates.get(place);
       if (gate !== undefined) gate.waiting.push(() => submit(entry));
       else submit(entry);
     };
@@ -130,7 +131,6 @@ const METHODS = [
   "readFrom",
   "readMatching",
   "removeMany",
-  "releaseHold",
   "abandonHold",
   "scan",
 ];

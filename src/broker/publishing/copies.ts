@@ -1,4 +1,4 @@
-import type { ExtensionRow, Provider } from "../../storage/contract.ts";
+import type { Provider, PublishRow, ReleaseRow } from "../../storage/contract.ts";
 import type { Message } from "../../storage/record.ts";
 
 /**
@@ -8,12 +8,23 @@ import type { Message } from "../../storage/record.ts";
 export interface Copies {
   readonly provider: Provider;
   /** Empty when nothing of them has to be stored. */
-  readonly rows: readonly ExtensionRow[];
+  readonly rows: readonly PublishRow[];
   readonly bytes: number;
   /** The publish is accepted and stored: they may be delivered. Before the publisher is answered. */
   accepted(): void;
   /** It is refused. `written`: their rows were stored all the same, by a provider of their own. */
   refused(written: boolean): void;
+}
+
+/**
+ * The end of a QoS 2 exchange, as a row of its publish. Other providers store their parts first: after a
+ * crash in between, the publish is still held and its PUBREL comes again.
+ */
+export interface Release {
+  readonly provider: Provider;
+  readonly row: ReleaseRow;
+  /** The row is with its provider: a later release cannot overtake it. */
+  submitted(): void;
 }
 
 export const NO_COPIES: readonly Copies[] = Object.freeze([]);

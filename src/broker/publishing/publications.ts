@@ -7,9 +7,9 @@ import type {
 } from "../../storage/contract.ts";
 import { type Message, type Offset, ownedMessage, recordSize } from "../../storage/record.ts";
 import type { Audience } from "../broadcast/broadcast.ts";
-import type { Copies } from "./copies.ts";
+import type { Copies, Release } from "./copies.ts";
 import type { BroadcastLog, Debt } from "../broadcast/log.ts";
-import type { Answerer, Publisher } from "./publish.ts";
+import type { Answerer, Pipeline } from "./pipeline.ts";
 import { SENT_AT_ONCE } from "./reach.ts";
 import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
@@ -20,7 +20,7 @@ type Row = Extract<PublishRow, { kind: "append" | "set" | "retain" | "enqueue" }
 type LogRow = Extract<PublishRow, { kind: "append" }>;
 
 /** The row that puts `message` into `channel`. */
-export function channelRow(channel: Destination, message: Message): Row {
+function channelRow(channel: Destination, message: Message): Row {
   switch (channel.kind) {
     case "append":
       return { kind: "append", store: channel.store, message, offset: 0 };
@@ -32,7 +32,7 @@ export function channelRow(channel: Destination, message: Message): Row {
 }
 
 /** The log's copy of a channel record, owed to shared groups alone. */
-export function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
+function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
   return {
     kind: "append",
     store: broadcastLog.store,
@@ -42,7 +42,7 @@ export function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
 }
 
 /** Tells the channel of a stored record; offset 0 is a deletion that found no value. */
-export function reportRecord(channel: Destination, offset: Offset, message: Message): void {
+function reportRecord(channel: Destination, offset: Offset, message: Message): void {
   if (offset > 0) channel.recorded(offset, message);
   else if (channel.kind === "latest") channel.deletedNothing(message);
 }
@@ -57,7 +57,7 @@ export class ChannelPublication implements PublishEntry {
   readonly bytes: number;
 
   constructor(
-    private readonly publisher: Publisher,
+    private readonly publisher: Pipeline,
     private readonly channel: Destination,
     message: Message,
     private readonly answerer: Answerer,
@@ -105,9 +105,11 @@ abstract class LoggedPublication {
   #failure: StorageFailure | undefined;
   /** Providers that have stored their part. */
   readonly #written: Provider[] = [];
+  /** Submits the part that waits for all others. */
+  #last: (() => void) | undefined;
 
   constructor(
-    protected readonly publisher: Publisher,
+    protected readonly publisher: Pipeline,
     protected readonly message: Message,
     private readonly answerer: Answerer,
     private readonly token: number,
@@ -133,16 +135,22 @@ abstract class LoggedPublication {
   /** Refused: nothing is delivered. */
   protected refused(): void {}
 
-  submit(): void {
+  submit(release?: Release): void {
     const { logRow, publisher } = this;
     const logHome = logRow === undefined ? undefined : publisher.homeOf(logRow.store);
     this.#pending = 1;
     let logged = logRow === undefined;
-    for (const part of this.#requiredParts()) {
-      if (logged || part.home !== logHome) this.#alone(part);
+    for (const part of this.#requiredParts(release)) {
+      const logs = part.home === logHome;
+      logged ||= logs;
+      const enter = () => logs ? this.#together(part, logRow!) : this.#alone(part);
+      if (part.home !== release?.provider) enter();
       else {
-        logged = true;
-        this.#together(part, logRow!);
+        this.#last = () => {
+          this.#last = undefined;
+          enter();
+          release.submitted();
+        };
       }
     }
     if (!logged) this.#logAlone(logHome!, logRow!);
@@ -150,20 +158,17 @@ abstract class LoggedPublication {
   }
 
   /** What the publish cannot do without, by provider. */
-  #requiredParts(): readonly Part[] {
+  #requiredParts(release: Release | undefined): readonly Part[] {
     const { required, copies, publisher } = this;
-    const parts: Part[] = [];
+    const parts: Part[] = release === undefined
+      ? []
+      : [{ home: release.provider, rows: [release.row], bytes: 0 }];
     if (required !== undefined) {
       const home = publisher.homeOf(required.store);
-      parts.push({ home, rows: [required], bytes: recordSize(this.message) });
+      addPart(parts, { home, rows: [required], bytes: recordSize(this.message) });
     }
     for (const { provider: home, rows, bytes } of copies) {
-      if (rows.length === 0) continue;
-      const at = parts.findIndex((part) => part.home === home);
-      if (at < 0) parts.push({ home, rows, bytes });
-      else {
-        parts[at] = { home, rows: [...parts[at].rows, ...rows], bytes: parts[at].bytes + bytes };
-      }
+      if (rows.length > 0) addPart(parts, { home, rows, bytes });
     }
     return parts;
   }
@@ -191,7 +196,7 @@ abstract class LoggedPublication {
   }
 
   #partStored({ rows, home }: Part): void {
-    if (rows[0] === this.required) this.requiredStored();
+    if (this.required !== undefined && rows.includes(this.required)) this.requiredStored();
     this.#written.push(home);
   }
 
@@ -215,11 +220,17 @@ abstract class LoggedPublication {
   #done(failure: StorageFailure | undefined): void {
     this.#failure ??= failure;
     if (--this.#pending > 0) return;
+    if (this.#last !== undefined && this.#failure === undefined) return this.#last();
     const { publisher, message } = this;
     if (this.#failure !== undefined) {
       const { topic, clientId } = message;
       for (const copies of this.copies) copies.refused(this.#written.includes(copies.provider));
       publisher.failed(topic, clientId, this.answerer, this.token, this.#failure);
+      // Another provider may have logged it all the same: nobody is owed that row.
+      const { logRow } = this;
+      if (logRow !== undefined && logRow.offset > 0) {
+        publisher.destinations.broadcastLog.recorded(logRow.offset, logRow.message, []);
+      }
       this.refused();
       return;
     }
@@ -246,7 +257,7 @@ export class BroadcastPublication extends LoggedPublication {
   #place: Place | undefined;
 
   constructor(
-    publisher: Publisher,
+    publisher: Pipeline,
     message: Message,
     private readonly subscribers: readonly Session[],
     groups: readonly ShareGroup[],
@@ -260,21 +271,21 @@ export class BroadcastPublication extends LoggedPublication {
     this.#unmatched = subscribers.length === 0 && groups.length === 0;
     const { debts, live } = this.#audience;
     this.reach = debts.length + SENT_AT_ONCE * live.length;
-    const holding = groups.filter((group) => group.holds(message));
-    this.#debts = holding.length === 0 ? debts : [...debts, ...holding];
-    this.#liveGroups = holding.length === groups.length
+    const keeping = groups.filter((group) => group.holds(message));
+    this.#debts = keeping.length === 0 ? debts : [...debts, ...keeping];
+    this.#liveGroups = keeping.length === groups.length
       ? []
-      : groups.filter((group) => !holding.includes(group));
+      : groups.filter((group) => !keeping.includes(group));
     this.required = message.retain ? retainRow(retained, message) : undefined;
     this.logRow = this.#debts.length === 0
       ? undefined
       : { kind: "append", store: broadcastLog.store, message, offset: 0 };
   }
 
-  override submit(): void {
-    const stores = this.logRow !== undefined || this.copies.length > 0;
+  override submit(release?: Release): void {
+    const stores = release !== undefined || this.logRow !== undefined || this.copies.length > 0;
     this.#place = this.publisher.destinations.broadcast.order.publish(this.message, stores);
-    super.submit();
+    super.submit(release);
   }
 
   protected requiredStored(): void {}
@@ -318,10 +329,10 @@ export class GroupedPublication extends LoggedPublication {
   protected readonly required: Row;
   protected readonly logRow: LogRow | undefined;
   protected readonly reach: number;
-  readonly #holding: readonly ShareGroup[];
+  readonly #keeping: readonly ShareGroup[];
 
   constructor(
-    publisher: Publisher,
+    publisher: Pipeline,
     channel: Destination,
     message: Message,
     private readonly groups: readonly ShareGroup[],
@@ -333,8 +344,8 @@ export class GroupedPublication extends LoggedPublication {
     this.destination = channel;
     this.required = channelRow(channel, message);
     this.reach = channelReach(channel, message);
-    this.#holding = groups.filter((group) => group.holds(message));
-    this.logRow = this.#holding.length === 0
+    this.#keeping = groups.filter((group) => group.holds(message));
+    this.logRow = this.#keeping.length === 0
       ? undefined
       : copyRow(publisher.destinations.broadcastLog, message);
   }
@@ -344,20 +355,27 @@ export class GroupedPublication extends LoggedPublication {
   }
 
   protected lost(): void {
-    this.publisher.destinations.broadcastLog.noRoom(this.#holding);
+    this.publisher.destinations.broadcastLog.noRoom(this.#keeping);
   }
 
   protected answered(logged: boolean): void {
     const { broadcastLog } = this.publisher.destinations;
-    if (logged) broadcastLog.recorded(this.logRow!.offset, this.logRow!.message, this.#holding);
-    if (this.groups.length === this.#holding.length) return;
+    if (logged) broadcastLog.recorded(this.logRow!.offset, this.logRow!.message, this.#keeping);
+    if (this.groups.length === this.#keeping.length) return;
     const owned = ownedMessage(this.message);
     for (const group of this.groups) {
-      if (!this.#holding.includes(group)) group.offer(owned, true);
+      if (!this.#keeping.includes(group)) group.offer(owned, true);
     }
   }
 }
 
 function retainRow(retained: LatestStore, message: Message): Row {
   return { kind: "retain", store: retained, message, offset: 0 };
+}
+
+function addPart(parts: Part[], part: Part): void {
+  const at = parts.findIndex(({ home }) => home === part.home);
+  if (at < 0) return void parts.push(part);
+  const { home, rows, bytes } = parts[at];
+  parts[at] = { home, rows: [...rows, ...part.rows], bytes: bytes + part.bytes };
 }

@@ -1,42 +1,26 @@
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
-import type {
-  LatestStore,
-  Provider,
-  PublishEntry,
-  PublishRow,
-  StorageFailure,
-} from "../../storage/contract.ts";
+import type { Provider, PublishEntry, StorageFailure } from "../../storage/contract.ts";
 import {
   type Headers,
   type Message,
   NO_HEADERS,
   NO_PROPERTIES,
-  type Offset,
-  ownedMessage,
   type PublishProperties,
-  type QoS,
-  recordSize,
   utf8Length,
 } from "../../storage/record.ts";
-import type { Broadcast } from "../broadcast/broadcast.ts";
 import type { Context } from "../context.ts";
-import { type Copies, type Copying, NO_COPIES } from "./copies.ts";
+import { type Copies, type Copying, NO_COPIES, type Release } from "./copies.ts";
 import { publishedHeaders, RESERVED_PREFIX } from "../session/delivery.ts";
-import type { BroadcastLog } from "../broadcast/log.ts";
-import {
-  BroadcastPublication,
-  ChannelPublication,
-  copyRow,
-  GroupedPublication,
-  reportRecord,
-} from "./publications.ts";
+import { BroadcastPublication, ChannelPublication, GroupedPublication } from "./publications.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import { refusedPublish } from "../refusing.ts";
-import { DROPPED, type Route, type Routes } from "../routes.ts";
+import { DROPPED, type Route } from "../routes.ts";
 import type { ShareGroup } from "../share/group.ts";
-import type { Shares } from "../share/shares.ts";
 import type { Destination } from "../destination.ts";
+import type { Answerer, Destinations, Pipeline, PublishRequest } from "./pipeline.ts";
+
+export type { Answerer, PublishRequest };
 
 /** Of a topic that is what it should be: the client may not write there. */
 export const NO_GRANT: Refusal = {
@@ -51,44 +35,14 @@ const REQUESTS_ONLY: Refusal = {
 
 const NO_GROUPS: readonly ShareGroup[] = [];
 
-/** A publish as a front door decoded it, or as the broker itself makes one (a Will). */
-export interface PublishRequest {
-  readonly topic: string;
-  /** May be a view of a read buffer; whoever keeps it past the turn of the answer copies it. */
-  readonly payload: Uint8Array;
-  readonly qos: QoS;
-  readonly retain: boolean;
-  /** `NO_PROPERTIES` itself when none were sent. User Properties in order, repeats kept. */
-  readonly properties: PublishProperties & { readonly userProperties?: Headers };
-}
-
-/** Who is answered once a publish is stored or refused. One object for many publishes. */
-export interface Answerer {
-  /** Whom a refusal is traced to. */
-  readonly user?: string;
-  /** `token` is the one given with the publish. Called once for each, maybe before `publish` returns. */
-  answered(token: number, refusal: Refusal | undefined): void;
-}
-
 /** An answer nobody waits for: QoS 0. */
 export const NOBODY_WAITS: Answerer = { answered: () => {} };
-
-/** Where a publish is kept, by kind of topic. */
-export interface Destinations {
-  readonly routes: Routes;
-  readonly broadcast: Broadcast;
-  readonly broadcastLog: BroadcastLog;
-  readonly shares: Shares;
-  readonly retained: LatestStore;
-  /** The provider that keeps a store. */
-  providerOf(store: { readonly channel: string }): Provider;
-}
 
 /**
  * The one pipeline of a publish: admit, route, store, acknowledge, deliver. Nothing
  * is answered before it is stored, and nobody else's socket is on the way to an answer.
  */
-export class Publisher {
+export class Publisher implements Pipeline {
   /** The provider that stopped accepting at the last publish; a door clears it and stops reading. */
   saturated: Provider | undefined;
   /** Subscribers that broadcasts had since a door last set it to 0, which looks at its clock then. */
@@ -153,7 +107,9 @@ export class Publisher {
   }
 
   /** The message of a channel record: every reserved name out, the id lifted or made. */
-  channelMessage(request: PublishRequest, clientId: string, retain: boolean): Message {
+  channelMessage(channel: Destination, request: PublishRequest, clientId: string): Message {
+    if (channel.kind === "queue" && request.retain) channel.retainIgnored++;
+    const retain = request.retain && channel.kind !== "queue";
     const { headers, messageId } = publishedHeaders(request.properties.userProperties);
     return this.#message(
       request,
@@ -239,9 +195,7 @@ export class Publisher {
     token: number,
     given: Copies | undefined,
   ): void {
-    if (channel.kind === "queue" && request.retain) channel.retainIgnored++;
-    const retain = request.retain && channel.kind !== "queue";
-    const message = this.channelMessage(request, clientId, retain);
+    const message = this.channelMessage(channel, request, clientId);
     const groups = this.#groupsOver(channel, message.topic);
     const copies = this.copies(message, channel, given);
     const publication = groups.length === 0 && copies.length === 0
@@ -291,55 +245,26 @@ export class Publisher {
     return all;
   }
 
-  // ------------------------------------------------------------- what a release at PUBREL publishes
-
-  /** Some shared group exists, so a release may owe it a copy. */
-  get hasGroups(): boolean {
-    return !this.destinations.shares.isEmpty;
-  }
-
-  /** A released broadcast is a record of the log already: it is owed and delivered. */
-  releasedBroadcast(offset: Offset, message: Message): void {
-    const { broadcast, broadcastLog, shares } = this.destinations;
-    const subscribers = broadcast.subscribers(message.topic);
-    const audience = broadcast.audience(message, subscribers);
-    const groups = shares.matching(message.topic);
-    this.countStored(undefined);
-    if (subscribers.length === 0 && groups.length === 0) this.countUnmatched();
-    const holding = groups.filter((group) => group.holds(message));
-    broadcastLog.recorded(offset, message, [...audience.debts, ...holding]);
-    broadcast.deliver(message, audience.live);
-    for (const group of groups) if (!group.holds(message)) group.offer(message, false);
-  }
-
-  /** A released channel record; its groups that hold messages have their copy. */
-  releasedRecord(channel: Destination, offset: Offset, message: Message): void {
-    this.countStored(channel);
-    reportRecord(channel, offset, message);
-    for (const group of this.#groupsOver(channel, message.topic)) {
-      if (!group.holds(message)) group.offer(ownedMessage(message), true);
+  /** Publishes a message that was admitted and held at its PUBLISH. `channel`: undefined for a broadcast. */
+  publishHeld(
+    channel: Destination | undefined,
+    message: Message,
+    release: Release,
+    answerer: Answerer,
+  ): void {
+    const { broadcast, shares } = this.destinations;
+    const { topic } = message;
+    const copies = this.copies(message, channel);
+    if (channel === undefined) {
+      const subscribers = broadcast.subscribers(topic);
+      const groups = shares.matching(topic);
+      new BroadcastPublication(this, message, subscribers, groups, answerer, 0, copies).submit(
+        release,
+      );
+    } else {
+      const groups = this.#groupsOver(channel, topic);
+      new GroupedPublication(this, channel, message, groups, answerer, 0, copies).submit(release);
     }
-  }
-
-  /** Writes the copy of a channel record that shared groups are owed. @throws StorageFailure */
-  async copyToGroups(message: Message): Promise<void> {
-    const { broadcastLog, shares } = this.destinations;
-    const holding = shares.matching(message.topic).filter((group) => group.holds(message));
-    if (holding.length === 0) return;
-    const row = copyRow(broadcastLog, message);
-    const failure = await this.#write(row, broadcastLog.store, (failure) => {
-      if (failure === undefined) broadcastLog.recorded(row.offset, row.message, holding);
-      else if (failure.kind === "full") broadcastLog.noRoom(holding);
-    });
-    if (failure?.kind === "failed") throw failure;
-  }
-
-  /** Stores a retained value on its own. @throws StorageFailure */
-  async retain(message: Message): Promise<void> {
-    const { retained } = this.destinations;
-    const row: PublishRow = { kind: "retain", store: retained, message, offset: 0 };
-    const failure = await this.#write(row, retained, () => {});
-    if (failure !== undefined) throw failure;
   }
 
   /** The provider that keeps a row's store. */
@@ -352,24 +277,6 @@ export class Publisher {
   submit(provider: Provider, entry: PublishEntry): void {
     provider.submit(entry);
     if (!provider.accepting) this.saturated = provider;
-  }
-
-  /** `told` hears of it in the turn of the store's answer, in the order of storage. */
-  #write(
-    row: PublishRow & { readonly message: Message },
-    store: { readonly channel: string },
-    told: (failure: StorageFailure | undefined) => void,
-  ): Promise<StorageFailure | undefined> {
-    return new Promise((resolve) => {
-      this.destinations.providerOf(store).submit({
-        rows: [row],
-        bytes: recordSize(row.message),
-        settled: (failure) => {
-          told(failure);
-          resolve(failure);
-        },
-      });
-    });
   }
 
   // -------------------------------------------------------------------------------------- answers

@@ -20,10 +20,13 @@ export class ByteCount {
     return this.#used;
   }
 
-  /** Charges `bytes` if they fit under the ceiling of publishes. Growth of 0 or less always fits. */
-  charge(bytes: number): boolean {
-    if (bytes > 0 && this.maxBytes !== undefined) {
-      const ceiling = this.maxBytes - this.reserveBytes;
+  /**
+   * Charges `bytes` if they fit under the ceiling of publishes. What takes the place of `freed` bytes,
+   * which the caller gives back next, may use the reserve. Growth of 0 or less always fits.
+   */
+  charge(bytes: number, freed = 0): boolean {
+    if (bytes > freed && this.maxBytes !== undefined) {
+      const ceiling = this.maxBytes + (freed > 0 ? freed : -this.reserveBytes);
       if (bytes > ceiling) return false;
       const missing = this.#used + bytes - ceiling;
       if (missing > 0 && !this.makeRoom(missing)) return false;

@@ -1,10 +1,4 @@
-import {
-  type ExtensionRow,
-  type Hold,
-  type RecordStore,
-  StorageFailure,
-  type Urgency,
-} from "../contract.ts";
+import { type Hold, type RecordStore, StorageFailure, type Urgency } from "../contract.ts";
 import {
   type Message,
   type Offset,
@@ -46,8 +40,10 @@ export abstract class MemoryStore implements RecordStore {
    */
   abstract put(message: Message, bytes: number): StoredRecord | undefined;
 
-  hasHold(clientId: string, packetId: number): boolean {
-    return this.#holds.has(holdKey(clientId, packetId));
+  /** What a hold is charged; undefined when there is none. */
+  heldBytes(clientId: string, packetId: number): number | undefined {
+    const hold = this.#holds.get(holdKey(clientId, packetId));
+    return hold && recordSize(hold.message);
   }
 
   putHold(hold: Hold): void {
@@ -63,28 +59,6 @@ export abstract class MemoryStore implements RecordStore {
 
   held(clientId: string, packetId: number): Promise<Message | undefined> {
     return Promise.resolve(this.#holds.get(holdKey(clientId, packetId))?.message);
-  }
-
-  /** No `copies`: rows that are no records are nothing a memory provider keeps. */
-  releaseHold(
-    clientId: string,
-    packetId: number,
-    _copies?: readonly ExtensionRow[],
-    stored?: (record: StoredRecord) => void,
-  ): Promise<StoredRecord | undefined> {
-    const key = holdKey(clientId, packetId);
-    const hold = this.#holds.get(key);
-    if (hold === undefined) return Promise.resolve(undefined);
-    const { message } = hold;
-    const bytes = recordSize(message);
-    const refusal = this.refusal(bytes, 0);
-    if (refusal !== undefined) return Promise.reject(refusal);
-    this.#holds.delete(key);
-    this.count.adjust(this.growth(message, bytes) - bytes);
-    // A deletion with nothing to delete ends the exchange all the same, without an offset.
-    const record = this.put(message, bytes) ?? { offset: 0, message };
-    stored?.(record);
-    return Promise.resolve(record);
   }
 
   abandonHold(clientId: string, packetId: number, _urgency: Urgency): Promise<boolean> {

@@ -10,6 +10,7 @@ import {
   type PublishEntry,
   type QueueStore,
   type RecordRow,
+  type ReleaseRow,
   type SessionStore,
   StorageFailure,
   type StoreSpec,
@@ -160,9 +161,13 @@ export class MemoryProvider implements Provider {
   /** Settles `entry` before it returns. */
   submit(entry: PublishEntry): void {
     // `amqp` and `ingest` hand no store out, so no row of one comes here.
-    const rows = entry.rows as readonly RecordRow[];
-    const failure = this.#refusal(rows);
+    const release = entry.rows[0]?.kind === "release" ? entry.rows[0] : undefined;
+    const rows = (release === undefined ? entry.rows : entry.rows.slice(1)) as readonly RecordRow[];
+    const failure = this.#refusal(rows, release);
     if (failure === undefined) {
+      if (release !== undefined) {
+        this.#storeOf(release).dropHold(release.clientId, release.packetId);
+      }
       for (const row of rows) this.#apply(row);
       this.#entries++;
     }
@@ -177,14 +182,21 @@ export class MemoryProvider implements Provider {
   }
 
   /** Charges the whole entry, or says why it may not be stored. An entry has one value of a topic at most. */
-  #refusal(rows: readonly RecordRow[]): StorageFailure | undefined {
+  #refusal(
+    rows: readonly RecordRow[],
+    release: ReleaseRow | undefined,
+  ): StorageFailure | undefined {
+    const freed = release === undefined
+      ? 0
+      : this.#storeOf(release).heldBytes(release.clientId, release.packetId);
+    if (freed === undefined) return new StorageFailure("failed", "what is released is not held");
     let growth = 0;
     for (let i = 0; i < rows.length; i++) {
       const row = rows[i];
       if (row.kind === "hold") {
         const { clientId, packetId, message } = row.hold;
         const store = this.#storeOf(row);
-        if (store.hasHold(clientId, packetId)) {
+        if (store.heldBytes(clientId, packetId) !== undefined) {
           return new StorageFailure("failed", `packet ${packetId} of ${clientId} is held already`);
         }
         // It counts in no channel, but a channel that is full takes no hold.
@@ -205,7 +217,7 @@ export class MemoryProvider implements Provider {
       if (refusal !== undefined) return refusal;
       growth += store.growth(message, bytes);
     }
-    if (this.#count.charge(growth)) return undefined;
+    if (this.#count.charge(growth, freed)) return undefined;
     return new StorageFailure("full", `storage provider ${this.name} is full`);
   }
 
@@ -222,7 +234,7 @@ export class MemoryProvider implements Provider {
     row.offset = this.#storeOf(row).put(message, recordSize(message))?.offset ?? 0;
   }
 
-  #storeOf(row: RecordRow): MemoryStore {
+  #storeOf(row: RecordRow | ReleaseRow): MemoryStore {
     return (row.store instanceof QueueLeases
       ? row.store.rows
       : row.store) as unknown as MemoryStore;

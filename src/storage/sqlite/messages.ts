@@ -35,10 +35,11 @@ export const RowKind = {
   AmqpCopy: 5,
   AmqpDrop: 6,
   Ingest: 7,
+  Release: 8,
 } as const;
 
 /** In `kind` of a packed row, beside one of `RowKind`: the first row of an entry. */
-export const FIRST_OF_ENTRY = 8;
+export const FIRST_OF_ENTRY = 16;
 
 export interface OpenWriter {
   readonly ask: "open";
@@ -64,7 +65,7 @@ export interface OpenReader {
 }
 
 /** A group of publish entries; all in one transaction. */
-export interface PublishGroup {
+export interface PackedPublishes {
   readonly ask: "publish";
   readonly pack: Pack;
 }
@@ -84,15 +85,6 @@ export type Write =
     readonly store: number;
     readonly clientId: string;
     readonly packetId: number;
-  }
-  | {
-    readonly op: "releaseHold";
-    readonly store: number;
-    readonly clientId: string;
-    readonly packetId: number;
-    readonly maxBytes: number | undefined;
-    /** Rows of tables outside the eleven; undefined for none. */
-    readonly copies?: Pack;
   }
   | {
     readonly op: "recordAttempt";
@@ -303,7 +295,7 @@ export interface Close {
 
 export type WriterRequest =
   | OpenWriter
-  | PublishGroup
+  | PackedPublishes
   | WriteGroup
   | ReadRequest
   | ResetLog

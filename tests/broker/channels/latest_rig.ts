@@ -141,7 +141,6 @@ class ObservedStore implements LatestStore {
   size = () => this.inner.size();
   get = (topic: string) => this.inner.get(topic);
   held: LatestStore["held"] = (...args) => this.inner.held(...args);
-  releaseHold: LatestStore["releaseHold"] = (...args) => this.inner.releaseHold(...args);
   abandonHold: LatestStore["abandonHold"] = (...args) => this.inner.abandonHold(...args);
   topics: LatestStore["topics"] = (...args) => this.inner.topics(...args);
   trim: LatestStore["trim"] = (...args) => this.inner.trim(...args);

@@ -17,6 +17,7 @@ import {
   submit,
   window,
 } from "./subject.ts";
+import { released } from "./release.ts";
 
 const SIZE = 4;
 const KILOBYTE = "x".repeat(1_000);
@@ -124,7 +125,7 @@ export function boundsScript(subject: Subject): void {
     assert.equal(await queue.resolve(b), true);
     const position = { reader: "bridge:up", offset: 2, expiry: 0, lastSeen: 0n };
     await provider.append("events").savePosition(position, "connected");
-    assert.equal((await provider.append("audit").releaseHold("c1", 7))?.offset, 1);
+    assert.equal((await released(provider, provider.append("audit"), "c1", 7))?.offset, 1);
 
     assert.equal(await submit(provider, [appended(provider.append("events"), full)]), "full");
     assert.equal(counters(provider.append("events")), before);

@@ -12,6 +12,7 @@ import {
   text,
   window,
 } from "./subject.ts";
+import { released } from "./release.ts";
 
 const SIZE = 4;
 
@@ -29,10 +30,16 @@ export function holdsScript(subject: Subject): void {
     assert.equal(text((await store.held("c1", 7))!), "h");
     assert.equal(await store.held("c1", 8), undefined);
     assert.equal(await store.held("c2", 7), undefined);
-    const record = await store.releaseHold("c1", 7);
+    const record = await released(provider, store, "c1", 7);
     assert.deepEqual([record?.offset, text(record!.message)], [2, "h"]);
     assert.equal(await store.held("c1", 7), undefined);
-    assert.equal(await store.releaseHold("c1", 7), undefined);
+    assert.equal(await released(provider, store, "c1", 7), undefined);
+    const again = { kind: "release" as const, store, clientId: "c1", packetId: 7, offset: 0 };
+    const rows = [again, appended(store, message("t", "h"))];
+    assert.ok(
+      await new Promise((settled) => provider.submit({ rows, bytes: SIZE, settled })),
+      "an entry that releases nothing fails",
+    );
     assert.equal(await store.abandonHold("c1", 7, "departed"), false);
     assert.equal(await window(store, 1), "1:a 2:h");
     assert.equal(counters(store), `next=3 floor=1 bytes=${2 * SIZE}`);
@@ -48,7 +55,7 @@ export function holdsScript(subject: Subject): void {
       await submit(provider, [held(store, "c1", packetId, message("t", "h"))]);
     }
     for (let packetId = 1; packetId <= 20; packetId++) {
-      all.push(store.releaseHold("c1", packetId, [], ({ offset }) => heard.push(offset)));
+      all.push(released(provider, store, "c1", packetId, ({ offset }) => heard.push(offset)));
       const row = appended(store, message("t", "a"));
       all.push(
         new Promise<void>((resolve) =>
@@ -66,7 +73,7 @@ export function holdsScript(subject: Subject): void {
     await Promise.all(all);
     assert.deepEqual(heard, Array.from({ length: 40 }, (_, i) => i + 1));
     // Nothing is held any more, so there is nothing to hear of.
-    await store.releaseHold("c1", 1, [], ({ offset }) => heard.push(offset));
+    await released(provider, store, "c1", 1, ({ offset }) => heard.push(offset));
     assert.equal(heard.length, 40);
   });
 
@@ -76,7 +83,7 @@ export function holdsScript(subject: Subject): void {
     const store = provider.append("events");
     await submit(provider, [held(store, "c1", 7, message("t", "h"))]);
     assert.equal(await store.abandonHold("c1", 7, "connected"), true);
-    assert.equal(await store.releaseHold("c1", 7), undefined);
+    assert.equal(await released(provider, store, "c1", 7), undefined);
     assert.equal(counters(store), "next=1 floor=1 bytes=0");
   });
 
@@ -87,9 +94,9 @@ export function holdsScript(subject: Subject): void {
     await submit(provider, [held(store, "c1", 7, message("t", "h"))]);
     assert.equal(await submit(provider, [held(store, "c1", 7, message("t", "i"))]), "failed");
     assert.deepEqual(await submit(provider, [held(store, "c2", 7, message("t", "j"))]), [0]);
-    assert.equal(text((await store.releaseHold("c1", 7))!.message), "h");
-    assert.equal(await store.releaseHold("c1", 7), undefined);
-    assert.equal(text((await store.releaseHold("c2", 7))!.message), "j");
+    assert.equal(text((await released(provider, store, "c1", 7))!.message), "h");
+    assert.equal(await released(provider, store, "c1", 7), undefined);
+    assert.equal(text((await released(provider, store, "c2", 7))!.message), "j");
   });
 
   Deno.test(`${name}: D5.4 D5.5 a release refused by the channel's bound keeps the hold`, async () => {
@@ -103,10 +110,10 @@ export function holdsScript(subject: Subject): void {
       store.setMaxBytes(SIZE);
       assert.deepEqual(await submit(provider, [held(store, "c1", 7, message("t", "h"))]), [0]);
       store.setMaxBytes(SIZE - 1);
-      assert.equal(await kindOf(store.releaseHold("c1", 7)), "full");
+      assert.equal(await kindOf(released(provider, store, "c1", 7)), "full");
       assert.equal(store.next(), 1);
       store.setMaxBytes(100);
-      assert.equal((await store.releaseHold("c1", 7))?.offset, 1);
+      assert.equal((await released(provider, store, "c1", 7))?.offset, 1);
       assert.equal(store.bytes(), SIZE);
     }
     assert.equal(provider.queue("jobs").depth(), 1);
@@ -121,13 +128,13 @@ export function holdsScript(subject: Subject): void {
     await submit(provider, [held(store, "c1", 2, message("t", ""))]);
     await submit(provider, [held(store, "c1", 3, message("u", ""))]);
     await submit(provider, [set(store, message("t", "a"))]);
-    assert.equal((await store.releaseHold("c1", 1))?.offset, 2);
+    assert.equal((await released(provider, store, "c1", 1))?.offset, 2);
     assert.equal(text((await store.get("t"))!.message), "h");
-    assert.equal((await store.releaseHold("c1", 2))?.offset, 3);
+    assert.equal((await released(provider, store, "c1", 2))?.offset, 3);
     assert.equal((await store.get("t"))?.message.payload.byteLength, 0);
     // A deletion that deletes nothing ends its exchange and takes no offset.
-    assert.equal((await store.releaseHold("c1", 3))?.offset, 0);
-    assert.equal(await store.releaseHold("c1", 3), undefined);
+    assert.equal((await released(provider, store, "c1", 3))?.offset, 0);
+    assert.equal(await released(provider, store, "c1", 3), undefined);
     assert.equal(store.next(), 4);
   });
 
@@ -146,7 +153,10 @@ export function holdsScript(subject: Subject): void {
         .sort(),
       [[BROADCAST_LOG, "kept", 2, 5n], ["events", "kept", 1, 5n]],
     );
-    assert.equal(text((await provider.append("events").releaseHold("kept", 1))!.message), "a");
-    assert.equal(await provider.queue("jobs").releaseHold("gone", 3), undefined);
+    assert.equal(
+      text((await released(provider, provider.append("events"), "kept", 1))!.message),
+      "a",
+    );
+    assert.equal(await released(provider, provider.queue("jobs"), "gone", 3), undefined);
   });
 }

@@ -23,6 +23,7 @@ import {
   values,
   window,
 } from "./subject.ts";
+import { released } from "./release.ts";
 
 /** Numbers that a seed repeats (mulberry32). */
 export class Dice {
@@ -139,7 +140,7 @@ function hold(dice: Dice): readonly [string, Step] {
     const store = holder(provider, log);
     const before = await store.held(client, packet);
     const outcome = release
-      ? await kindOf(store.releaseHold(client, packet).then((record) => record?.offset))
+      ? await kindOf(released(provider, store, client, packet).then((record) => record?.offset))
       : await store.abandonHold(client, packet, "departed");
     return `${before && text(before)} ${outcome} ${await store.held(client, packet) !== undefined}`;
   }];

@@ -14,6 +14,7 @@ import {
   set,
   submit,
 } from "../conformance/subject.ts";
+import { released } from "../conformance/release.ts";
 import { memory } from "../conformance/memory_subject.ts";
 
 function session(clientId: string, filters: string[] = []): SessionRecord {
@@ -56,7 +57,7 @@ Deno.test("S177 S183 one counter for every store, and every removal gives its by
   assert.equal(used(), 16);
   await submit(provider, [retained(provider.latest(RETAINED), message("t", ""))]);
   assert.equal(used(), 12);
-  assert.equal((await provider.append("events").releaseHold("c", 1))?.offset, 2);
+  assert.equal((await released(provider, provider.append("events"), "c", 1))?.offset, 2);
   assert.equal(used(), 12);
   const offer = await provider.queue("jobs").offer(0);
   const letters = provider.append("jobs__dlq");

@@ -10,6 +10,7 @@ import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
 import type { InFlight, Position, SessionImage } from "../../../src/storage/contract.ts";
 import { Dice } from "../conformance/random_steps.ts";
 import { appended, message, STORES, submit } from "../conformance/subject.ts";
+import { released } from "../conformance/release.ts";
 import { ForgetfulDirectory } from "./forgetful_directory.ts";
 import { flipped, live, session, shown, START, World } from "./world.ts";
 
@@ -339,7 +340,7 @@ Deno.test("S79 a snapshot over the bound loads whole, is charged, and is reporte
     const full = [appended(provider.append("events"), message("t", "x"))];
     assert.equal(await submit(provider, full), "full");
     await provider.sessions().save(session("c-a", { expiry: 1 }), "answering");
-    assert.equal((await provider.append("events").releaseHold("c1", 97))?.offset, 2);
+    assert.equal((await released(provider, provider.append("events"), "c1", 97))?.offset, 2);
     await world.stop(provider);
   }));
 

@@ -103,18 +103,16 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     await held(writer, "log/d5.12", "1", 1);
     await held(writer, "plain/d5.12", "2", 2);
     await held(writer, "values/d5.12", "3", 3);
-    await writer.publish({ topic: "log/d5.12", qos: 2, packetId: 4 });
-    const refused = await writer.expectPubrec(4, 0x97);
-    assert.match(refused.properties.reasonString!, /max_inflight_per_client/);
     await writer.publish({ topic: "log/d5.12", qos: 2, packetId: 2, dup: true });
     await writer.expectPubrec(2);
     await writer.pubrel(2);
     await writer.expectPubcomp(2);
     await held(writer, "log/d5.12", "4", 4);
-    for (const id of [1, 3, 4]) {
-      await writer.pubrel(id);
-      await writer.expectPubcomp(id);
-    }
+    await writer.publish({ topic: "log/d5.12", qos: 2, packetId: 5 });
+    const { reasonCode, properties } = await writer.expect("disconnect");
+    assert.equal(reasonCode, 0x93);
+    assert.match(properties.reasonString!, /max_inflight_per_client \(3\)/);
+    await house.away("d5.12");
   },
 
   "D5.4 a channel without room refuses the release and keeps it held until there is": async (
@@ -144,7 +142,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     ) => {
       const { client } = await durable(house, "d5.5");
       await held(client, "log/d5.5", "kept");
-      house.faults.refuse("log.releaseHold", "failed", 1);
+      house.faults.refuse("release", "failed", 1);
       await client.pubrel(1);
       await client.expectClose(0x83);
       const again = await durable(house, "d5.5");
@@ -159,7 +157,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     ) => {
       const { client: old } = await durable(house, "d5.6");
       await held(old, "log/d5.6", "once");
-      const gate = house.faults.hold("log.releaseHold");
+      const gate = house.faults.hold("release");
       await old.pubrel(1);
       await until("the release at the store", () => gate.waiting === 1);
       const { client } = await durable(house, "d5.6");
@@ -197,7 +195,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     const before = house.counters.qos2Abandoned;
     using writer = await house.client({ clientId: "d5.8b" });
     await held(writer, "log/d5.8b", "in time");
-    const gate = house.faults.hold("log.releaseHold");
+    const gate = house.faults.hold("release");
     await writer.pubrel(1);
     await until("the release at the store", () => gate.waiting === 1);
     await house.time.leap(120_000);
@@ -252,31 +250,29 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     assert.equal((await taken(late, "plain/d5.14", "r")).retain, true);
   },
 
-  "D5.14 a value retained before its release was refused stays, and the abandonment names the client":
-    async (
-      house,
-    ) => {
-      const { client } = await durable(house, "d5.14b", { expiry: 10 });
-      await client.publish({ topic: "plain/d5.14b", payload: "r", qos: 2, retain: true });
-      await client.expectPubrec(1);
-      house.faults.refuse("log.releaseHold", "failed", 1);
-      await client.pubrel(1);
-      await client.expectClose(0x83);
-      const before = house.counters.qos2Abandoned;
-      await house.time.leap(10_000);
-      await until("the session to end", () => house.counters.qos2Abandoned === before + 1);
-      const [line] = house.lines("an abandoned QoS 2 publish had its value retained before");
-      assert.deepEqual([line.level, line.fields.client], ["warn", "d5.14b"]);
-      using late = await house.client({ clientId: "d5.14bl" });
-      await subscribed(late, "plain/d5.14b");
-      await taken(late, "plain/d5.14b", "r");
-    },
+  "D5.14 a release that was refused has retained nothing": async (
+    house,
+  ) => {
+    const { client } = await durable(house, "d5.14b", { expiry: 10 });
+    await client.publish({ topic: "plain/d5.14b", payload: "r", qos: 2, retain: true });
+    await client.expectPubrec(1);
+    house.faults.refuse("release", "failed", 1);
+    await client.pubrel(1);
+    await client.expectClose(0x83);
+    const before = house.counters.qos2Abandoned;
+    await house.time.leap(10_000);
+    await until("the session to end", () => house.counters.qos2Abandoned === before + 1);
+    using late = await house.client({ clientId: "d5.14bl" });
+    await subscribed(late, "plain/d5.14b");
+    await house.settled();
+    await nothingMore(late);
+  },
 
   "D5.15 a retained value that finds no room refuses the release": async (house) => {
     const { client } = await durable(house, "d5.15");
     await client.publish({ topic: "plain/d5.15", payload: "r", qos: 2, retain: true });
     await client.expectPubrec(1);
-    house.faults.refuse("submit", "full", 1);
+    house.faults.refuse("release", "full", 1);
     await client.pubrel(1);
     await client.expectClose(0x97);
     const again = await durable(house, "d5.15");
@@ -407,7 +403,7 @@ overBoth(
     const repeats = 5_000;
     using writer = await house.client({ clientId: "w" });
     await held(writer, "log/x", "once", 7);
-    const gate = house.faults.hold("log.releaseHold");
+    const gate = house.faults.hold("release");
     const pubrel = encodePubrel({ packetId: 7 });
     const flood = join(...Array(repeats).fill(pubrel), encodePingreq());
     const sending = writer.send(flood);

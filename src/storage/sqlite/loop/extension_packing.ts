@@ -1,7 +1,7 @@
 import type { ExtensionRow } from "../../contract.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES } from "../../record.ts";
 import { RowKind } from "../messages.ts";
-import { type Pack, Packer } from "../packing.ts";
+import type { Packer } from "../packing.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
@@ -30,19 +30,12 @@ export function packExtensionRow(packer: Packer, row: ExtensionRow, first: numbe
   }
 }
 
-/** Rows that go with another write; undefined for none. */
-export function packExtensionRows(rows: readonly ExtensionRow[]): Pack | undefined {
-  if (rows.length === 0) return undefined;
-  const packer = new Packer();
-  for (const row of rows) packExtensionRow(packer, row, 0);
-  return packer.finish();
-}
-
 function seqOf({ seq }: { readonly seq: number }): bigint {
   return BigInt(seq);
 }
 
-function carrier(
+/** A message that only carries fields of a row which is none. */
+export function carrier(
   messageId: string,
   topic: string,
   payload: Uint8Array,

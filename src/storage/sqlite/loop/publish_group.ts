@@ -2,12 +2,13 @@ import {
   type PublishEntry,
   type PublishRow,
   type RecordRow,
+  type ReleaseRow,
   StorageFailure,
 } from "../../contract.ts";
 import { QueueLeases } from "../../queue_leases.ts";
 import { type Message, recordSize } from "../../record.ts";
 import type { ChannelState } from "./channel_state.ts";
-import { packExtensionRow } from "./extension_packing.ts";
+import { carrier, packExtensionRow } from "./extension_packing.ts";
 import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "../messages.ts";
 import { goesOn, type Hearing, type Turn } from "./outcomes.ts";
 import { type Pack, Packer } from "../packing.ts";
@@ -72,7 +73,7 @@ export class PublishGroup implements Hearing {
 
   #addRow(row: PublishRow): StorageFailure | undefined {
     if (!isRecord(row)) {
-      packExtensionRow(this.packer, row, FIRST_OF_ENTRY);
+      this.#packOther(row, FIRST_OF_ENTRY);
       return undefined;
     }
     const state = stateOf(row);
@@ -96,11 +97,17 @@ export class PublishGroup implements Hearing {
     }
     rows.forEach((row, i) => {
       const first = i === 0 ? FIRST_OF_ENTRY : 0;
-      if (!isRecord(row)) return packExtensionRow(this.packer, row, first);
+      if (!isRecord(row)) return this.#packOther(row, first);
       const message = messageOf(row);
       this.#pack(row, stateOf(row), message, recordSize(message), first);
     });
     return undefined;
+  }
+
+  #packOther(row: Exclude<PublishRow, RecordRow>, first: number): void {
+    if (row.kind !== "release") return packExtensionRow(this.packer, row, first);
+    const holder = { ...NO_MESSAGE, clientId: row.clientId };
+    this.packer.add(holder, RowKind.Release | first, stateOf(row).index, row.packetId, 0, 0n);
   }
 
   /** False when the channel has no room. A hold only asks: it is counted by the provider. */
@@ -176,6 +183,8 @@ export class PublishGroup implements Hearing {
   }
 }
 
+const NO_MESSAGE = carrier("", "", new Uint8Array(0));
+
 const KINDS = {
   append: RowKind.Append,
   set: RowKind.Set,
@@ -183,9 +192,10 @@ const KINDS = {
   enqueue: RowKind.Enqueue,
 } as const;
 
-/** Rows of tables outside the eleven count against no channel and take no offset. */
+/** Other rows count against no channel and take no offset. */
 function isRecord(row: PublishRow): row is RecordRow {
-  return row.kind !== "amqp-copy" && row.kind !== "amqp-drop" && row.kind !== "ingest";
+  return row.kind !== "amqp-copy" && row.kind !== "amqp-drop" && row.kind !== "ingest" &&
+    row.kind !== "release";
 }
 
 function messageOf(row: RecordRow): Message {
@@ -194,7 +204,7 @@ function messageOf(row: RecordRow): Message {
   return message.clientId === clientId ? message : { ...message, clientId };
 }
 
-function stateOf(row: RecordRow): ChannelState {
+function stateOf(row: RecordRow | ReleaseRow): ChannelState {
   const { store } = row;
   if (store instanceof QueueLeases) return (store.rows as unknown as StateHolder).state;
   return (store as unknown as StateHolder).state;

@@ -1,13 +1,6 @@
-import {
-  type ExtensionRow,
-  type Hold,
-  type RecordStore,
-  StorageFailure,
-  type Urgency,
-} from "../../contract.ts";
+import { type Hold, type RecordStore, StorageFailure, type Urgency } from "../../contract.ts";
 import { type Message, type Offset, type StoredRecord } from "../../record.ts";
 import type { ChannelState } from "./channel_state.ts";
-import { packExtensionRows } from "./extension_packing.ts";
 import { type PackedRecords, unpackRecords } from "../packing.ts";
 import type { StateHolder } from "./publish_group.ts";
 import type { ReadPool } from "./read_pool.ts";
@@ -50,27 +43,6 @@ export abstract class SqliteRecordStore implements RecordStore, StateHolder {
     });
     const message = this.unpack(found)[0]?.message;
     return message === undefined ? undefined : { ...message, clientId };
-  }
-
-  async releaseHold(
-    clientId: string,
-    packetId: number,
-    copies: readonly ExtensionRow[] = [],
-    stored?: (record: StoredRecord) => void,
-  ): Promise<StoredRecord | undefined> {
-    const { index: store, maxBytes } = this.state;
-    let record: StoredRecord | undefined;
-    await this.parts.writes.write<PackedRecords | undefined>(
-      "release",
-      { op: "releaseHold", store, clientId, packetId, maxBytes, copies: packExtensionRows(copies) },
-      clientId,
-      (released) => {
-        if (released === undefined) return;
-        record = this.unpack(released)[0];
-        stored?.(record);
-      },
-    );
-    return record;
   }
 
   abandonHold(clientId: string, packetId: number, urgency: Urgency): Promise<boolean> {

@@ -24,7 +24,7 @@ import type { WorkerLink } from "./worker_link.ts";
 const ENTRIES_PER_GROUP = 256;
 /** Bytes of records after which a group is closed: what one group may copy. */
 const BYTES_PER_GROUP = 8 * 1024 * 1024;
-/** Writes that relieve, or releases, of one transaction. */
+/** Writes that relieve, of one transaction. */
 const RELIEFS_PER_GROUP = 64;
 
 /** Bounds on what waits: past either, publishers are not read; at half they are again. */
@@ -32,7 +32,7 @@ export const MOST_WAITING_ENTRIES = 16_384;
 export const MOST_WAITING_BYTES = 32 * 1024 * 1024;
 
 /** Where a write stands that is no publish: sessions by urgency, the rest in publish turns. */
-export type WriteClass = Urgency | "release" | "relief" | "maintenance";
+export type WriteClass = Urgency | "relief" | "maintenance";
 
 export interface WriteQueueOptions {
   readonly filePath: string;
@@ -53,30 +53,28 @@ export interface WriteQueueOptions {
   thrown(error: unknown): void;
 }
 
-type PublishTurn = "release" | "publishes" | "ungrouped";
-
 /**
  * What a provider's writer does next. Everything here runs on the event loop; the writer gets one
  * request at a time, whole, and what arrives while it commits is the next group.
  *
  * ```
  * submit ----> publishes --+
- * write  ----> releases  --+--> publish turn --+
- *              ungrouped --+                   +--> writer (turns alternate)
+ * write  ----> ungrouped --+--> publish turn --+
+ *                                              +--> writer (turns alternate)
  *              sessions -------> session turn -+
  * ```
  */
 export class WriteQueue {
   #publishes = new Fifo<PublishEntry>();
-  #releases = new Fifo<QueuedWrite>();
   #ungrouped = new Fifo<QueuedWrite & { readonly alone: boolean }>();
   readonly sessions = new SessionTurns();
 
   #running = false;
   #pumpIsDue = false;
   #lastTurn: "publish" | "session" = "session";
-  #releasesRanLast = false;
-  #lastButReleases: PublishTurn = "ungrouped";
+  #publishesRanLast = false;
+  /** Releases among the publishes that wait: they are due whatever the interval says. */
+  #releases = 0;
   #resets: ((answer: Answer | undefined) => void)[] = [];
   #packer = new Packer();
   #closed: StorageFailure | undefined;
@@ -101,7 +99,7 @@ export class WriteQueue {
   accepting = true;
   #onceAccepting: (() => void)[] = [];
   #groupsUnanswered = 0;
-  /** Publish groups and releases, which are told in the order of their commits. */
+  /** Publish groups, which are told in the order of their commits. */
   readonly #outcomes = new Outcomes(() => {
     if (this.#onceIdle !== undefined) this.#pumpSoon();
   });
@@ -109,7 +107,7 @@ export class WriteQueue {
 
   constructor(private readonly options: WriteQueueOptions) {
     const { publishCommit, timers } = options;
-    if (publishCommit.kind !== "interval") return;
+    if (publishCommit.kind !== "interval" || this.#releases > 0) return;
     this.#interval = new CommitInterval(publishCommit.intervalMs, timers, () => {
       this.#signal();
       this.#pump();
@@ -127,6 +125,7 @@ export class WriteQueue {
     const refusal = this.#closed ?? this.#refusing;
     if (refusal !== undefined) return entry.settled(refusal);
     this.#publishes.push(entry);
+    if (isRelease(entry)) this.#releases++;
     this.#interval?.add(entry);
     this.waitingEntries++;
     this.waitingBytes += entry.bytes;
@@ -163,8 +162,7 @@ export class WriteQueue {
         } else reject(new StorageFailure(outcome.failure.kind, outcome.failure.text));
       };
       const queued = { write, clientId, answered, alone: place === "maintenance" };
-      if (place === "release") this.#releases.push(queued);
-      else if (place === "relief" || place === "maintenance") this.#ungrouped.push(queued);
+      if (place === "relief" || place === "maintenance") this.#ungrouped.push(queued);
       else this.sessions.push(queued, place);
       this.#signal();
       this.#pumpSoon();
@@ -217,9 +215,8 @@ export class WriteQueue {
       this.#settled(1, entry.bytes);
       this.#hear(() => entry!.settled(failure));
     }
-    for (const list of [this.#releases, this.#ungrouped]) {
-      for (let queued = list.shift(); queued; queued = list.shift()) queued.answered(refused);
-    }
+    this.#releases = 0;
+    while (this.#ungrouped.length > 0) this.#ungrouped.shift()!.answered(refused);
     for (let turn = this.sessions.next(); turn; turn = this.sessions.next()) {
       for (const queued of turn.group) queued.answered(refused);
     }
@@ -260,7 +257,7 @@ export class WriteQueue {
   }
 
   #publishTurnWaits(): boolean {
-    return this.#publishesAreDue() || this.#releases.length > 0 || this.#ungrouped.length > 0;
+    return this.#publishesAreDue() || this.#ungrouped.length > 0;
   }
 
   #publishesAreDue(): boolean {
@@ -276,23 +273,10 @@ export class WriteQueue {
   }
 
   #runPublishTurn(): void {
-    const turn = this.#choosePublishTurn();
-    this.#releasesRanLast = turn === "release";
-    if (turn !== "release") this.#lastButReleases = turn;
-    if (turn === "publishes") this.#runPublishes();
-    else if (turn === "release") this.#runWrites(take(this.#releases, RELIEFS_PER_GROUP));
+    this.#publishesRanLast = this.#publishesAreDue() &&
+      (this.#ungrouped.length === 0 || !this.#publishesRanLast);
+    if (this.#publishesRanLast) this.#runPublishes();
     else this.#runWrites(this.#takeUngrouped());
-  }
-
-  /** Releases go ahead, but never twice in a row past something else; the others take turns. */
-  #choosePublishTurn(): PublishTurn {
-    const publishes = this.#publishesAreDue();
-    const ungrouped = this.#ungrouped.length > 0;
-    if (this.#releases.length > 0 && (!this.#releasesRanLast || !publishes && !ungrouped)) {
-      return "release";
-    }
-    if (publishes && (!ungrouped || this.#lastButReleases === "ungrouped")) return "publishes";
-    return "ungrouped";
   }
 
   #takeUngrouped(): QueuedWrite[] {
@@ -318,6 +302,7 @@ export class WriteQueue {
       if (group.length >= most || full) break;
       this.#publishes.shift();
       bytes += entry.bytes;
+      if (isRelease(entry)) this.#releases--;
       group.add(entry);
     }
     const closedBy = kind === "each"
@@ -418,37 +403,8 @@ export class WriteQueue {
       const failed = outcomes.find((outcome) => "failure" in outcome && !outcome.failure.decided);
       if (failed !== undefined) this.options.failed((failed as { failure: Failure }).failure);
       putBack(group.slice(outcomes.length));
-      this.#answer(group, outcomes);
+      outcomes.forEach((outcome, i) => group[i].answered(outcome));
       this.#pump();
-    });
-  }
-
-  /**
-   * Hands outcomes out. Those of a release keep their place among the publishes, and where answers wait for
-   * the disk they do too.
-   */
-  #answer(group: readonly QueuedWrite[], outcomes: readonly Outcome[]): void {
-    if (group[0].write.op !== "releaseHold") return tellAll(group, outcomes);
-    const { answerable } = this.options;
-    if (answerable === undefined) return this.#answerReleases(group, outcomes);
-    this.#groupsUnanswered++;
-    answerable((unsynced) => {
-      this.#groupsUnanswered--;
-      const { kind = "failed" as const, message: text = "" } = unsynced ?? {};
-      this.#answerReleases(
-        group,
-        unsynced === undefined ? outcomes : outcomes.map(() => ({ failure: { kind, text } })),
-      );
-      this.#pumpSoon();
-    });
-  }
-
-  #answerReleases(group: readonly QueuedWrite[], outcomes: readonly Outcome[]): void {
-    this.#outcomes.add({
-      tell: () => {
-        tellAll(group, outcomes);
-        return true;
-      },
     });
   }
 
@@ -494,12 +450,6 @@ export class WriteQueue {
   }
 }
 
-function tellAll(group: readonly QueuedWrite[], outcomes: readonly Outcome[]): void {
-  for (let i = 0; i < outcomes.length; i++) group[i].answered(outcomes[i]);
-}
-
-function take<T>(list: Fifo<T>, most: number): T[] {
-  const taken: T[] = [];
-  while (taken.length < most && list.length > 0) taken.push(list.shift()!);
-  return taken;
+function isRelease({ rows }: PublishEntry): boolean {
+  return rows[0]?.kind === "release";
 }

@@ -24,6 +24,7 @@ export class PublishRows {
   #storeDeletion: StatementSync;
   #insertJob: StatementSync;
   #insertHold: StatementSync;
+  #deleteHold: StatementSync;
   /** Arguments of records not inserted yet. */
   #pending: Value[] = [];
   /** Set where the AMQP tables are kept in this file. */
@@ -56,6 +57,9 @@ export class PublishRows {
         "topic, message_id, timestamp, headers, props, payload, retain, bridge, client, qos) " +
         `VALUES (?, ?, 0, 0, 0, ${new Array(11 - 1).fill("?").join(", ")})`,
     );
+    this.#deleteHold = database.prepare(
+      "DELETE FROM held_publishes WHERE channel = ? AND client = ? AND packet = ?",
+    );
     this.#insertHold = database.prepare(
       "INSERT INTO held_publishes (channel, client, packet, held_at, topic, message_id, " +
         `timestamp, headers, props, payload, retain, bridge, qos) VALUES ${slots(13)}`,
@@ -81,6 +85,9 @@ export class PublishRows {
         return this.set(channel, row, kind === RowKind.Retain);
       case RowKind.Enqueue:
         return this.enqueue(channel, row);
+      case RowKind.Release:
+        if (this.dropHold(channel.name, row.client ?? "", row.extra)) return 0;
+        throw new Error("what is released is not held");
       case RowKind.Hold:
         this.#insertHold.run(
           channel.name,
@@ -101,6 +108,11 @@ export class PublishRows {
       default:
         throw new Error(`unknown kind of publish row: ${kind}`);
     }
+  }
+
+  /** False when there was none. */
+  dropHold(channel: string, clientId: string, packetId: number): boolean {
+    return Number(this.#deleteHold.run(channel, clientId, packetId).changes) === 1;
   }
 
   /** Queues a record for insertion; `flush` comes before the commit. */

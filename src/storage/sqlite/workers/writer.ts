@@ -17,9 +17,10 @@ import {
   type Opened,
   type OpenWriter,
   type Outcome,
+  type PackedPublishes,
   type PublishAnswer,
-  type PublishGroup,
   type Read,
+  RowKind,
   type Say,
   type Sizes,
   type Write,
@@ -137,7 +138,7 @@ export class Writer {
 
   // ------------------------------------------------------------------------------ publish groups
 
-  #publish({ pack }: PublishGroup): PublishAnswer {
+  #publish({ pack }: PackedPublishes): PublishAnswer {
     const rows = new Unpacker(pack);
     const touched = new Set<StoredChannel>();
     for (let room = pack.buffer.byteLength;; room *= 2) {
@@ -156,26 +157,36 @@ export class Writer {
         this.#rollback();
         if (isFull(error) && this.#makeRoom(room, touched)) continue;
         const failure = failureOf(error, this.#filePath);
-        if (!cannotWrite(error)) return this.#publishInHalves(pack, failure);
-        return { failure, counters: countersOf(touched) };
+        if (cannotWrite(error) && !isFull(error)) return { failure, counters: countersOf(touched) };
+        return this.#publishApart(pack, failure, touched);
       }
     }
   }
 
-  /** One row that SQLite does not take must not fail its neighbours: it is looked for by halves. */
-  #publishInHalves(pack: Pack, failure: Failure): PublishAnswer {
+  /**
+   * One row that SQLite does not take must not fail its neighbours: it is looked for by halves. In a full
+   * file only the releases are tried again, with the reserve.
+   */
+  #publishApart(pack: Pack, failure: Failure, touched: Set<StoredChannel>): PublishAnswer {
     const rows = new Unpacker(pack);
     const entries: number[] = [];
-    for (let i = 0; rows.next(); i++) if (rows.kind & FIRST_OF_ENTRY) entries.push(i);
-    if (entries.length <= 1) return { failure, counters: [] };
+    const releases = new Set<number>();
+    for (let i = 0; rows.next(); i++) {
+      if (rows.kind & FIRST_OF_ENTRY) entries.push(i);
+      if (rows.kind === (RowKind.Release | FIRST_OF_ENTRY)) releases.add(i);
+    }
+    const full = failure.kind === "full";
+    if (full ? releases.size === 0 : entries.length <= 1) {
+      return { failure, counters: countersOf(touched) };
+    }
     entries.push(rows.rows);
     const offsets = new Float64Array(rows.rows);
     const failures = new Map<number, Failure>();
-    const touched = new Set<StoredChannel>();
     const publish = (from: number, to: number) => {
       const [first, end] = [entries[from], entries[to]];
       try {
         this.#transactions.begin();
+        this.#transactions.useReserve(full);
         rows.rewind();
         for (let i = 0; i < end; i++) {
           rows.next();
@@ -192,9 +203,16 @@ export class Writer {
         publish(half, to);
       }
     };
-    const half = entries.length >> 1;
-    publish(0, half);
-    publish(half, entries.length - 1);
+    if (full) {
+      for (let at = 0; at < entries.length - 1; at++) {
+        if (releases.has(entries[at])) publish(at, at + 1);
+        else failures.set(entries[at], failure);
+      }
+    } else {
+      const half = entries.length >> 1;
+      publish(0, half);
+      publish(half, entries.length - 1);
+    }
     return { offsets, failures, counters: countersOf(touched) };
   }
 

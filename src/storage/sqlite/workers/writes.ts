@@ -1,15 +1,11 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import { arraysOf } from "./connection.ts";
-import { type Offset, recordSize } from "../../record.ts";
+import type { Offset } from "../../record.ts";
 import type { StoredHold, StoredPosition, Write } from "../messages.ts";
-import { RowKind } from "../messages.ts";
 import { storedSize } from "./opening.ts";
 import type { SizedRow } from "./opening.ts";
-import { FLAGS_SQL, messageColumns, type MessageRow, packRows, Unpacker } from "../packing.ts";
-import type { PackedRecords } from "../packing.ts";
+import { Unpacker } from "../packing.ts";
 import { amqpWriteRelieves } from "../amqp_messages.ts";
 import type { PublishRows } from "./publish_rows.ts";
-import { Refused } from "./refused.ts";
 import { SessionWrites } from "./session_writes.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 
@@ -19,7 +15,6 @@ export function mayUseReserve(write: Write): boolean {
     case "savePosition":
     case "dropPosition":
     case "abandonHold":
-    case "releaseHold":
     case "recordAttempt":
     case "removeJob":
     case "deadLetter":
@@ -44,8 +39,6 @@ export class Writes {
   #updatePosition: StatementSync;
   #insertPosition: StatementSync;
   #deletePosition: StatementSync;
-  #selectHold: StatementSync;
-  #deleteHold: StatementSync;
   #updateAttempts: StatementSync;
   #selectJobSize: StatementSync;
   #deleteJob: StatementSync;
@@ -71,14 +64,6 @@ export class Writes {
     );
     this.#deletePosition = database.prepare(
       "DELETE FROM positions WHERE channel = ? AND reader = ?",
-    );
-    this.#selectHold = arraysOf(
-      database,
-      `SELECT 0, ${messageColumns(FLAGS_SQL)} FROM held_publishes ` +
-        "WHERE channel = ? AND client = ? AND packet = ?",
-    );
-    this.#deleteHold = database.prepare(
-      "DELETE FROM held_publishes WHERE channel = ? AND client = ? AND packet = ?",
     );
     this.#updateAttempts = database.prepare(
       "UPDATE queue_items SET attempts = ?1, last_delivered = ?2, first_delivered = " +
@@ -134,10 +119,8 @@ export class Writes {
         return this.#dropPosition(this.channels.at(write.store).name, write.reader);
       case "abandonHold": {
         const { name } = this.channels.at(write.store);
-        return changed(this.#deleteHold.run(name, write.clientId, write.packetId)) === 1;
+        return this.rows.dropHold(name, write.clientId, write.packetId);
       }
-      case "releaseHold":
-        return this.#releaseHold(write);
       case "amqp":
         return this.rows.amqp!.run(write.write);
       case "trimIngested":
@@ -181,36 +164,6 @@ export class Writes {
 
   #dropPosition(channel: string, reader: string): boolean {
     return changed(this.#deletePosition.run(channel, reader)) === 1;
-  }
-
-  // ------------------------------------------------------------------------------------ holds
-
-  /** The record takes the next offset and the hold goes, or neither. */
-  #releaseHold(write: Extract<Write, { op: "releaseHold" }>): PackedRecords | undefined {
-    const channel = this.channels.at(write.store);
-    const held = this.#selectHold.get(channel.name, write.clientId, write.packetId) as unknown as
-      | MessageRow
-      | undefined;
-    if (held === undefined) return undefined;
-    const CLIENT = 10;
-    held[CLIENT] = write.clientId;
-    const pack = packRows([held]);
-    const row = new Unpacker(pack);
-    row.next();
-    row.tag = channel.index;
-    row.size = recordSize(row.message());
-    if (write.maxBytes !== undefined && channel.bytes + row.size > write.maxBytes) {
-      throw new Refused(`channel "${channel.name}" is at its max_bytes`, "full");
-    }
-    const kinds = { append: RowKind.Append, latest: RowKind.Set, queue: RowKind.Enqueue };
-    pack.offsets[0] = this.rows.write(row, kinds[channel.kind]);
-    this.rows.flush();
-    if (write.copies !== undefined) {
-      const copies = new Unpacker(write.copies);
-      while (copies.next()) this.rows.write(copies, copies.kind);
-    }
-    this.#deleteHold.run(channel.name, write.clientId, write.packetId);
-    return pack;
   }
 
   // ------------------------------------------------------------------------------------- jobs
@@ -326,7 +279,7 @@ export class Writes {
   #dropHolds(rows: readonly StoredHold[]): number {
     let dropped = 0;
     for (const { channel, clientId, packetId } of rows) {
-      dropped += changed(this.#deleteHold.run(channel, clientId, packetId));
+      dropped += Number(this.rows.dropHold(channel, clientId, packetId));
     }
     return dropped;
   }
