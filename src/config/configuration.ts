@@ -46,7 +46,7 @@ export interface MqttConfiguration {
   /** At least one; with no door written, the plain default on port 1883. */
   readonly doors: readonly MqttDoor[];
   /** Protocol level: 4 is MQTT 3.1.1, 5 is MQTT 5. */
-  readonly minProtocolVersion: 4 | 5;
+  readonly minProtocolVersion: 3 | 4 | 5;
   readonly aclFile: string | undefined;
 }
 

@@ -83,7 +83,7 @@ function resolveMqtt(mqtt: Block): MqttConfiguration {
       tls: undefined,
       ...credentials(undefined, mqtt),
     }],
-    minProtocolVersion: mqtt.text("min_protocol_version") === "5" ? 5 : 4,
+    minProtocolVersion: protocolLevel(mqtt.text("min_protocol_version")),
     aclFile: mqtt.text("acl_file"),
   };
 }
@@ -385,4 +385,8 @@ function number(block: Block, key: string): number {
   const value = block.number(key);
   if (value === undefined) throw new TypeError(`${block.path}.${key} was not checked`);
   return value;
+}
+
+function protocolLevel(version: string | undefined): 3 | 4 | 5 {
+  return version === "5" ? 5 : version === "3.1.1" ? 4 : 3;
 }

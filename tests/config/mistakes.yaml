@@ -19,7 +19,7 @@ broker:
         path: run/x.sock
         mode: 0660
     allow_anonymous: false
-    min_protocol_version: 3.1
+    min_protocol_version: 3.2
     acl_file: /nowhere/acl
   operations:
     listen:

@@ -34,7 +34,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
         passwordFile: undefined,
         allowAnonymous: true,
       }],
-      minProtocolVersion: 4,
+      minProtocolVersion: 3,
       aclFile: undefined,
     },
     storage: {
@@ -61,7 +61,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
       ]),
     },
     retained: { storage: "disk", retentionPeriodMs: undefined },
-    qos2: { maxInflightPerClient: 20, expiresAfterMs: 300_000 },
+    qos2: { maxInflightPerClient: 1024, expiresAfterMs: 300_000 },
     share: { expiresAfterMs: undefined },
     session: { storage: "disk", ackCommitIntervalMs: 200 },
     amqp: undefined,

@@ -131,13 +131,14 @@ export const DOOR_KEYS: readonly Key[] = [
     path: "broker.mqtt.listen.ws.same_origin",
     kind: flag,
     default: "true",
-    doc: "Whether a page's scheme, host and port must be those of the request.",
+    doc:
+      "Whether pages of the request's own host and port may connect; false without allowed_origins lets every page in.",
   },
   {
     path: "broker.mqtt.listen.ws.allowed_origins",
     kind: { of: "texts", fault: originFault },
-    default: { says: "empty, which checks nothing" },
-    doc: "Pages that may connect, as scheme://host or scheme://host:port.",
+    default: { says: "empty" },
+    doc: "Further pages that may connect, as scheme://host or scheme://host:port.",
   },
   {
     path: "broker.mqtt.listen.unix",

@@ -90,12 +90,13 @@ export const LIMIT_KEYS: readonly Key[] = [
   {
     path: "broker.limits.publish_rate",
     kind: count(1),
-    doc: "Publishes a second of one client; absent, unbounded.",
+    doc: "Publishes a second of one client, above which it is read more slowly; absent, unbounded.",
   },
   {
     path: "broker.limits.publish_bytes",
     kind: size("1"),
-    doc: "Published bytes a second of one client; absent, unbounded.",
+    doc:
+      "Published bytes a second of one client, above which it is read more slowly; absent, unbounded.",
   },
   {
     path: "broker.limits.write_timeout",

@@ -40,8 +40,8 @@ export const PROCESS_KEYS: readonly Key[] = [
   },
   {
     path: "broker.mqtt.min_protocol_version",
-    kind: word("a protocol version this broker speaks", "3.1.1", "5"),
-    default: "3.1.1",
-    doc: "The oldest MQTT version that may connect; MQTT 3.1 never may.",
+    kind: word("a protocol version this broker speaks", "3.1", "3.1.1", "5"),
+    default: "3.1",
+    doc: "The oldest MQTT version that may connect.",
   },
 ];

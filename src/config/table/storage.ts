@@ -128,8 +128,9 @@ export const STORAGE_KEYS: readonly Key[] = [
   {
     path: "broker.qos2.max_inflight_per_client",
     kind: count(1, 65_535),
-    default: "20",
-    doc: "Unreleased publishes that one client may hold, over all channels together.",
+    default: "1024",
+    doc:
+      "Unfinished publishes of one client, announced as Receive Maximum; MQTT 3.1.1 is read so many at a time.",
   },
   {
     path: "broker.qos2.expires_after",
