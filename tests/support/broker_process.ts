@@ -36,6 +36,8 @@ export interface Parts {
    * such a door on the place's port all the same.
    */
   readonly listen?: string;
+  /** Further keys below `broker.mqtt:`, not indented. */
+  readonly mqtt?: string;
   /** Further keys of the default provider, one `key: value` a line. */
   readonly providerKeys?: string;
   /** The lines below `broker.limits:`, not indented. */
@@ -58,6 +60,7 @@ export function configurationText(place: Place, parts: Parts = {}): string {
     "  mqtt:",
     "    listen:",
     indented(parts.listen ?? `tcp:\n  address: 127.0.0.1:${place.port}`, 6),
+    ...parts.mqtt === undefined ? [] : [indented(parts.mqtt, 4)],
     "  storage:",
     "    default: store",
     "    default_retention_period: none",
