@@ -13,6 +13,7 @@ import type { IngestRow, IngestStore } from "./ingest.ts";
 import type { SessionStore } from "./contract/sessions.ts";
 import type { Urgency } from "./contract/urgency.ts";
 import type { Message, Offset, StoredRecord } from "./record.ts";
+import type { Beyond } from "./beyond.ts";
 
 export type * from "./contract/sessions.ts";
 export type { Urgency };
@@ -126,11 +127,12 @@ export interface PublishEntry {
 
 // ------------------------------------------------------------------------------------ the stores
 
-/** A durable reader's cursor in one append channel: `mqtt:<client id>` or `bridge:<rule>`. */
+/** A durable reader's cursor in one append channel: `mqtt:<client id>`, `bridge:<rule>` or `group:<name>`. */
 export interface Position {
   readonly reader: string;
   /** Lowest offset not acknowledged. */
   readonly offset: Offset;
+  readonly beyond?: Beyond;
   /** Session expiry in seconds, after the cap; 0 for a bridge. */
   readonly expiry: number;
   readonly lastSeen: Nanoseconds;

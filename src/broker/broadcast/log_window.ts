@@ -9,6 +9,7 @@ import { Reason } from "../reason.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 import { Serial } from "../../platform/serial.ts";
+import type { Beyond } from "../../storage/beyond.ts";
 
 /** Charged for a log message on the wire beside `ENTRY_BYTES` and its size. */
 export const LOG_ENTRY_BYTES = OWED_BYTES + 192;
@@ -332,8 +333,23 @@ export class LogWindow implements WindowSource, Flushable {
     return this.#changes.any && this.#kept;
   }
 
+  /** The lowest offset that has not left. */
+  get #unsent(): Offset {
+    return Math.min(this.firstOwed(), this.broadcastLog.end);
+  }
+
+  /** What has left above `cursor` is acknowledged unless it has a row, so a start does not send it again. */
+  #beyond(cursor: Offset): Beyond | undefined {
+    let end = this.#unsent;
+    for (const [packetId, { entry, group }] of this.#out) {
+      const hasRow = this.#rows.has(packetId) || this.#changes.put.has(packetId);
+      if (group === undefined && !hasRow) end = Math.min(end, entry.offset);
+    }
+    return end > cursor + 1 ? [1, end - cursor - 1] : undefined;
+  }
+
   #cursorNow(): Offset {
-    let cursor = Math.min(this.firstOwed(), this.broadcastLog.end);
+    let cursor = this.#unsent;
     for (const { entry, group } of this.#out.values()) {
       if (group === undefined && entry.offset < cursor) cursor = entry.offset;
     }
@@ -391,11 +407,13 @@ export class LogWindow implements WindowSource, Flushable {
   }
 
   #change(cursors: ReadonlyMap<HandingGroup, Offset>): WindowChange {
+    const cursor = this.#cursorNow();
     return {
       clientId: this.session.clientId,
       put: [...this.#changes.put.values()],
       drop: this.#changes.drop,
-      cursor: this.#cursorNow(),
+      cursor,
+      beyond: this.#beyond(cursor),
       groups: [...cursors].map(([{ name }, cursor]) => ({ name, cursor })),
       taken: this.#changes.handOvers.filter(({ group, returned }) => returned && group.kept)
         .map(({ group, offset }) => ({ group: group.name, offset })),

@@ -10,6 +10,8 @@ import { QUANTUM, type Source } from "../session/outbox.ts";
 
 import { MOST_FILTERS } from "../../storage/index/selector.ts";
 import { AppendCursor, type ReadChannel } from "./append_cursor.ts";
+import { Serial } from "../../platform/serial.ts";
+import { Acknowledged, sameStanding, type Standing } from "./acknowledged.ts";
 
 /** How long a consumer waits before it reads again after a store that failed. */
 const READ_RETRY_MS = 1_000;
@@ -45,9 +47,10 @@ export class AppendConsumer implements Source, Flushable {
   /** The filters that the cursor reads by, and which version of the session's they are. */
   #filters: readonly string[] | undefined;
   #filterVersion = -1;
-  #savedPosition: Offset;
+  #saved: Standing;
+  #acknowledged = new Acknowledged();
   #dirty = false;
-  #saving: Promise<void> | undefined;
+  readonly #writes = new Serial();
   /** The record that the client may not read, and is held at; said once. */
   #heldAt: Offset = 0;
 
@@ -59,7 +62,14 @@ export class AppendConsumer implements Source, Flushable {
     private readonly context: Context,
   ) {
     this.#cursor = new AppendCursor(channel, start, () => this.#filtersToRead());
-    this.#savedPosition = saved;
+    this.#saved = { offset: saved };
+  }
+
+  /** It came back from the store, and waits for a filter. */
+  restore(stored: Standing): void {
+    this.#saved = stored;
+    this.#acknowledged = new Acknowledged(stored);
+    this.pause();
   }
 
   /** Lowest offset not acknowledged. */
@@ -133,7 +143,7 @@ export class AppendConsumer implements Source, Flushable {
 
   /** Retention removed what is below `floor`. */
   trimmed(floor: Offset): void {
-    if (this.#following && this.#savedPosition < floor) this.touch();
+    if (this.#following && this.#saved.offset < floor) this.touch();
   }
 
   /**
@@ -191,14 +201,15 @@ export class AppendConsumer implements Source, Flushable {
   detached(): void {
     this.#cursor.drop();
     this.#standStill();
-    if (this.position !== this.#savedPosition) this.#dirty = true;
+    if (this.position !== this.#saved.offset) this.#dirty = true;
   }
 
   /** Hands `record` over, or steps over it. False: no room, it stays next. */
   #hand(record: StoredRecord, bytes: number): boolean {
     const grant = this.session.grant(record.message);
-    if (grant === undefined) {
-      this.#stepTo(record.offset + 1);
+    const open = this.#acknowledged.skip(record.offset);
+    if (grant === undefined || open > record.offset) {
+      this.#stepTo(Math.max(open, record.offset + 1));
       return true;
     }
     if (!this.session.mayRead(record.message.topic, this.channel.name)) return this.#hold(record);
@@ -209,6 +220,7 @@ export class AppendConsumer implements Source, Flushable {
       if (!this.session.outbox.sendUnacknowledged(delivery)) {
         return this.#tooLarge(record);
       }
+      this.#acknowledged.note(record.offset);
       this.#stepTo(record.offset + 1);
     } else {
       const entry = this.session.outbox.send(this, record.offset, this.#era, delivery, bytes);
@@ -306,6 +318,7 @@ export class AppendConsumer implements Source, Flushable {
     else newer.older = older;
     entry.older = undefined;
     entry.newer = undefined;
+    this.#acknowledged.note(entry.offset);
     this.touch();
   }
 
@@ -350,6 +363,7 @@ export class AppendConsumer implements Source, Flushable {
   /** Moves the reader to `offset`; what is on the wire belongs to a closed era now. */
   seek(offset: Offset): void {
     this.#era++;
+    this.#acknowledged = new Acknowledged();
     this.#forget(0);
     this.#cursor.drop();
     this.session.outbox.dropUnsent(this);
@@ -361,43 +375,48 @@ export class AppendConsumer implements Source, Flushable {
    * As `seek`, with the position stored first. `moved` runs in the turn in which the reader
    * moves, before anything is delivered from its new place. Rejects with the reader where it was.
    */
-  async seekStored(offset: Offset, moved: () => void): Promise<void> {
-    while (this.#saving !== undefined) await this.#saving.catch(() => {});
-    await this.#save(offset, "answering");
-    if (this.#closed) return;
-    moved();
-    this.seek(offset);
+  seekStored(offset: Offset, moved: () => void): Promise<void> {
+    return this.#writes.run(async () => {
+      await this.#save({ offset }, "answering");
+      if (this.#closed) return;
+      moved();
+      this.seek(offset);
+    });
   }
 
   // ------------------------------------------------------------------------------------ positions
 
   /** Writes the position if it moved. Never ahead of what is acknowledged; one write at a time. */
-  async flush(urgency: Urgency): Promise<void> {
-    while (this.#saving !== undefined) await this.#saving.catch(() => {});
-    const position = this.position;
+  flush(urgency: Urgency): Promise<void> {
+    return this.#writes.run(() => this.#write(urgency));
+  }
+
+  *#onWire(): Iterable<Offset> {
+    for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) yield entry.offset;
+  }
+
+  async #write(urgency: Urgency): Promise<void> {
     const { durable, lifetime: { frozen } } = this.session;
     if (!this.#dirty || this.#closed || !durable || frozen) return;
     this.#dirty = false;
-    if (position === this.#savedPosition) return;
+    const standing = this.#acknowledged.standing(this.#onWire(), this.#next);
+    if (sameStanding(standing, this.#saved)) return;
     try {
-      await this.#save(position, urgency);
+      await this.#save(standing, urgency);
     } catch (error) {
       this.#dirty = true;
       throw error;
     }
   }
 
-  #save(offset: Offset, urgency: Urgency): Promise<void> {
-    const saving = this.channel.store.savePosition({
+  async #save(standing: Standing, urgency: Urgency): Promise<void> {
+    await this.channel.store.savePosition({
       reader: sessionReader(this.session.clientId),
-      offset,
+      ...standing,
       expiry: this.session.lifetime.expiry,
       lastSeen: this.context.clock.wall(),
-    }, urgency).then(() => {
-      this.#savedPosition = offset;
-    }).finally(() => this.#saving = undefined);
-    this.#saving = saving;
-    return saving;
+    }, urgency);
+    this.#saved = standing;
   }
 
   close(): void {

@@ -13,6 +13,7 @@ import type { Session } from "../session/session.ts";
 import type { Sessions } from "./sessions.ts";
 import type { ShareGroup } from "../share/group.ts";
 import { ENTRY_BYTES, type WindowEntry } from "../session/window.ts";
+import { beyondEnd } from "../../storage/beyond.ts";
 
 const READ_RECORDS = 512;
 const READ_BYTES = 4 * 1024 * 1024;
@@ -238,7 +239,7 @@ export class Restoration {
 
 /** True when the session is owed the record beyond its wire. */
 function owed({ session, image }: Restored, { offset, message }: StoredRecord): boolean {
-  if (offset < image.cursor || message.groupCopy) return false;
+  if (offset < beyondEnd(image.cursor, image.beyond) || message.groupCopy) return false;
   if (message.onlyFor !== "") return message.onlyFor === session.clientId;
   if (message.qos === 0) return false;
   return image.record.subscriptions.some((subscription) =>

@@ -6,13 +6,14 @@ import type { Offset } from "../record.ts";
 import { openToLook } from "../sqlite/workers/connection.ts";
 import { parseHeaders, parseProperties } from "../sqlite/message_text.ts";
 import { type SizedRow, storedSize } from "../sqlite/workers/opening.ts";
-import { schemaFault, schemaVersion, tableNames } from "../sqlite/workers/schema.ts";
+import { beyondColumn, schemaFault, schemaVersion, tableNames } from "../sqlite/workers/schema.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { partFault } from "../sqlite/workers/upgrade.ts";
 import { type CheckedChannel, letterOf, OffsetCheck } from "./entries.ts";
 import { checkIngestTables } from "./ingest_tables.ts";
 import { type Checked, type CheckReport, Findings } from "./report.ts";
 import { checkSessionRows } from "./session_rows.ts";
+import { beyondEnd, readBeyond } from "../beyond.ts";
 
 const SQLITE_NOTADB = 26;
 /** Faults of the file itself that are listed. */
@@ -174,15 +175,24 @@ class DatabaseCheck {
   }
 
   #checkPositions({ name, kind, next }: CheckedChannel, findings: Findings): void {
-    const rows = this.#all("SELECT reader, offset, expiry FROM positions WHERE channel = ?", name);
+    const rows = this.#all(
+      `SELECT reader, offset, expiry, ${
+        beyondColumn(this.database)
+      } FROM positions WHERE channel = ?`,
+      name,
+    );
     if (kind !== "append" && rows.length > 0) {
       findings.add(`is of type ${kind} and has positions`, `${rows.length}`);
     }
-    for (const { reader, offset, expiry } of rows as unknown as PositionRow[]) {
+    for (const { reader, offset, expiry, beyond: text } of rows as unknown as PositionRow[]) {
       if (offset < 1 || offset > next) {
         findings.add(`has positions past its end ${next}`, `${reader} at ${offset}`);
       }
-      if (!/^(mqtt|bridge):/.test(reader)) findings.add("has a reader of no scheme", reader);
+      if (!/^(mqtt|bridge|group):/.test(reader)) findings.add("has a reader of no scheme", reader);
+      const { beyond } = readBeyond(text);
+      if (text !== null && (beyond === undefined || beyondEnd(offset, beyond) > next)) {
+        findings.add("has a position with impossible acknowledgements", reader);
+      }
       if (expiry < 0) findings.add("has a position with an impossible expiry", reader);
     }
   }
@@ -234,6 +244,7 @@ interface EntryRow extends SizedRow {
 
 interface PositionRow {
   readonly reader: string;
+  readonly beyond: string | null;
   readonly offset: Offset;
   readonly expiry: number;
 }

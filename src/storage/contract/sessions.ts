@@ -2,6 +2,7 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Message, Offset, QoS } from "../record.ts";
 import type { Urgency } from "./urgency.ts";
+import type { Beyond } from "../beyond.ts";
 
 /** One granted filter with its options. */
 export interface StoredSubscription {
@@ -60,6 +61,8 @@ export interface SessionImage {
   readonly record: SessionRecord;
   /** Log cursor: lowest unacknowledged log offset. */
   readonly cursor: Offset;
+  /** What has left above the cursor: of that, only what is in flight is still owed. */
+  readonly beyond?: Beyond;
   readonly inFlight: readonly InFlight[];
 }
 
@@ -78,6 +81,8 @@ export interface WindowChange {
   readonly drop: readonly { readonly packetId: number; readonly offset: Offset }[];
   /** The session's log cursor afterwards; undefined leaves it. */
   readonly cursor?: Offset;
+  /** Replaces `SessionImage.beyond` whenever a cursor is given. */
+  readonly beyond?: Beyond;
   /** Group cursors moved by a hand-over. */
   readonly groups?: readonly { readonly name: string; readonly cursor: Offset }[];
   /** Returned deliveries taken by this hand-over. */

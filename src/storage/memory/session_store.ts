@@ -14,6 +14,7 @@ import {
 import type { Offset } from "../record.ts";
 import type { ByteCount } from "./byte_count.ts";
 import { filterCharge, sessionCharge } from "./session_charge.ts";
+import { type Beyond, beyondField } from "../beyond.ts";
 
 interface Session {
   /** Read through `recordOf`. */
@@ -22,6 +23,7 @@ interface Session {
   changed?: Map<string, StoredSubscription>;
   bytes: number;
   cursor: Offset;
+  beyond?: Beyond;
   /** By packet id, in the order they were put. */
   readonly inFlight: Map<number, InFlight>;
 }
@@ -200,7 +202,10 @@ export class MemorySessionStore implements SessionStore {
       session.inFlight.set(entry.packetId, entry);
       this.#toWire(entry.offset);
     }
-    if (change.cursor !== undefined) session.cursor = change.cursor;
+    if (change.cursor !== undefined) {
+      session.cursor = change.cursor;
+      session.beyond = change.beyond;
+    }
     for (const { name, cursor } of change.groups ?? []) {
       const group = this.#groups.get(name)!;
       // Members' writes come in any order; a cursor that was further stays there.
@@ -220,8 +225,13 @@ export class MemorySessionStore implements SessionStore {
   copy(): { readonly sessions: readonly SessionImage[]; readonly groups: readonly GroupImage[] } {
     const sessions: SessionImage[] = [];
     for (const session of this.#sessions.values()) {
-      const { cursor, inFlight } = session;
-      sessions.push({ record: recordOf(session), cursor, inFlight: [...inFlight.values()] });
+      const { cursor, beyond, inFlight } = session;
+      sessions.push({
+        record: recordOf(session),
+        cursor,
+        ...beyondField(beyond),
+        inFlight: [...inFlight.values()],
+      });
     }
     const groups: GroupImage[] = [];
     for (const [name, { cursor, returned }] of this.#groups) {
@@ -232,14 +242,14 @@ export class MemorySessionStore implements SessionStore {
 
   /** Takes what a snapshot held; before anything else was stored. Charged without asking. */
   restore(sessions: readonly SessionImage[], groups: readonly GroupImage[]): void {
-    for (const { record, cursor, inFlight } of sessions) {
+    for (const { record, cursor, beyond, inFlight } of sessions) {
       const bytes = sessionCharge(record);
       const byId = new Map<number, InFlight>();
       for (const entry of inFlight) {
         byId.set(entry.packetId, entry);
         this.#toWire(entry.offset);
       }
-      this.#keep({ record, bytes, cursor, inFlight: byId });
+      this.#keep({ record, bytes, cursor, beyond, inFlight: byId });
       this.count.adjust(bytes);
     }
     for (const group of groups) this.#found(group);

@@ -14,9 +14,10 @@ import {
   RECORD_FLAGS_SQL,
   unpackRecords,
 } from "../sqlite/packing.ts";
-import { schemaFault, TABLE_NAMES } from "../sqlite/workers/schema.ts";
+import { beyondColumn, schemaFault, TABLE_NAMES } from "../sqlite/workers/schema.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
 import { ENTRIES_PER_REPORT } from "./report.ts";
+import { readBeyond } from "../beyond.ts";
 
 const SQLITE_NOTADB = 26;
 
@@ -238,7 +239,8 @@ export class DatabaseSource {
 
   #positions({ name, next }: SourceChannel): Position[] {
     const rows = this.database.prepare(
-      "SELECT reader, offset, expiry, CAST(last_seen AS TEXT) AS last_seen FROM positions " +
+      "SELECT reader, offset, expiry, CAST(last_seen AS TEXT) AS last_seen, " +
+        `${beyondColumn(this.database)} FROM positions ` +
         "WHERE channel = ? ORDER BY reader",
     ).all(name);
     return rows.map((row) => {
@@ -252,6 +254,7 @@ export class DatabaseSource {
         offset,
         expiry: u32(row.expiry as number, `expiry of ${reader} in channel ${name}`),
         lastSeen: BigInt(row.last_seen as string),
+        ...readBeyond(row.beyond),
       };
     });
   }

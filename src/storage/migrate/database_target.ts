@@ -11,6 +11,7 @@ import { headersText, propertiesText } from "../sqlite/message_text.ts";
 import { createSchema, MESSAGE_COLUMNS } from "../sqlite/workers/schema.ts";
 import { BESIDE_DATABASE } from "./places.ts";
 import { ENTRIES_PER_REPORT } from "./report.ts";
+import { beyondText } from "../beyond.ts";
 
 /** The write-ahead log is copied into the file between transactions once it has so many pages. */
 const CHECKPOINT_PAGES = 16_384;
@@ -49,7 +50,10 @@ export class DatabaseTarget {
       "queue_items",
       `channel, offset, attempts, first_delivered, last_delivered, topic, ${MESSAGE_COLUMNS}`,
     );
-    this.#insertPosition = insert("positions", "channel, reader, offset, expiry, last_seen");
+    this.#insertPosition = insert(
+      "positions",
+      "channel, reader, offset, expiry, last_seen, beyond",
+    );
   }
 
   /**
@@ -103,8 +107,8 @@ export class DatabaseTarget {
       this.#insertJob.run(...history, message.topic, ...columns(message));
       if (++count % ENTRIES_PER_REPORT === 0) written(ENTRIES_PER_REPORT);
     }
-    for (const { reader, offset, expiry, lastSeen } of positions) {
-      this.#insertPosition.run(name, reader, offset, expiry, lastSeen);
+    for (const { reader, offset, expiry, lastSeen, beyond } of positions) {
+      this.#insertPosition.run(name, reader, offset, expiry, lastSeen, beyondText(beyond));
     }
     this.#insertChannel.run(name, kind, next, floor, bytes);
     written(count % ENTRIES_PER_REPORT);

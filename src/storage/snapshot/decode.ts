@@ -21,6 +21,7 @@ import {
 import { ByteReader } from "./byte_reader.ts";
 import { PackedRecords } from "./packed_records.ts";
 import { IN_FLIGHT_STATES, type ManifestEntry, SnapshotFault, STORE_KINDS } from "./format.ts";
+import { beyondField } from "../beyond.ts";
 
 /** The fewest bytes that an item of each list takes: what a count is held against. */
 export const SMALLEST = {
@@ -165,6 +166,7 @@ function position(from: ByteReader): Position {
     offset: from.offset(),
     expiry: from.u32(),
     lastSeen: from.time(),
+    ...beyondField(from.format >= 22 ? from.list(8, () => from.offset()) : undefined),
   };
 }
 

@@ -9,6 +9,7 @@ export const MAGIC = new TextEncoder().encode("SAGUSNAP");
  */
 export const FORMATS: readonly number[] = [
   21, // The first that was released.
+  22, // Positions say what is acknowledged beyond them.
 ];
 export const FORMAT_VERSION = FORMATS[FORMATS.length - 1];
 

@@ -4,6 +4,7 @@ import type { ChannelState } from "../memory/state.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import type { StoredSession } from "./decode.ts";
 import { SnapshotFault } from "./format.ts";
+import { beyondEnd, beyondField, isBeyond } from "../beyond.ts";
 
 /**
  * What a checksum cannot say of a channel: that its numbers agree with each other. Reads stop early,
@@ -27,8 +28,11 @@ export function* contradictions(channel: ChannelState): Generator<string> {
   }
   const readers = channel.positions.map(({ reader }) => reader);
   for (const reader of repeated(readers)) yield `has two positions of ${reader}`;
-  for (const { reader, offset } of channel.positions) {
+  for (const { reader, offset, beyond = [] } of channel.positions) {
     if (offset > next) yield `has the position of ${reader} at ${offset}, past its end ${next}`;
+    else if (!isBeyond(beyond) || beyondEnd(offset, beyond) > next) {
+      yield `has impossible acknowledgements of ${reader}`;
+    }
   }
   const packets = channel.holds.map(({ clientId, packetId }) => `${packetId} of ${clientId}`);
   for (const packet of repeated(packets)) yield `holds packet ${packet} twice`;
@@ -68,18 +72,18 @@ export function joinSessions(
   onlyOnce(stored.map(({ record }) => record.clientId), (clientId) => {
     throw new SnapshotFault(`contradicts itself: it has two sessions of ${clientId}`);
   });
-  const cursors = new Map<string, Offset>();
-  for (const { reader, offset } of log.positions) cursors.set(reader, offset);
+  const cursors = new Map(log.positions.map((position) => [position.reader, position]));
   const sessions: SessionImage[] = [];
   for (const { record, inFlight } of stored) {
     const { clientId, window } = record;
     checkWindow(clientId, window, inFlight, log.next);
-    const cursor = cursors.get(sessionReader(clientId));
-    if (cursor === undefined) continue;
+    const position = cursors.get(sessionReader(clientId));
+    if (position === undefined) continue;
+    const { offset: cursor, beyond } = position;
     const kept = inFlight.filter(({ offset, group }) =>
       (offset >= cursor || group !== "") && has(log.records, offset)
     );
-    sessions.push({ record, cursor, inFlight: kept });
+    sessions.push({ record, cursor, ...beyondField(beyond), inFlight: kept });
   }
   return { sessions, ended: stored.length - sessions.length };
 }

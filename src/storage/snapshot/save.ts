@@ -131,9 +131,10 @@ function asStored(channel: ChannelState, { sessions }: ProviderState): ChannelSt
     return { ...channel, records: channel.records.toSorted((a, b) => a.offset - b.offset) };
   }
   if (channel.name !== BROADCAST_LOG) return channel;
-  const cursors = sessions.map(({ record, cursor }) => ({
+  const cursors = sessions.map(({ record, cursor, beyond }) => ({
     reader: sessionReader(record.clientId),
     offset: cursor,
+    beyond,
     expiry: record.expiry,
     lastSeen: record.awaySince,
   }));

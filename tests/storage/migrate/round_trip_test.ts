@@ -171,6 +171,13 @@ Deno.test("S164 positions that a start would drop are carried", () =>
     await snapshotsToSqlite(from, database, STAMP, new RecordedReport());
     assert.deepEqual(
       rowsOf(database).positions.filter((row) => (row as { channel: string }).channel === "events"),
-      [{ channel: "events", reader: "mqtt:gone", offset: 1n, expiry: 0n, last_seen: 1n }],
+      [{
+        channel: "events",
+        reader: "mqtt:gone",
+        offset: 1n,
+        expiry: 0n,
+        last_seen: 1n,
+        beyond: null,
+      }],
     );
   }));

@@ -27,6 +27,7 @@ import {
 } from "../packing.ts";
 import { Segments } from "./segments.ts";
 import { ValueReads } from "./value_reads.ts";
+import { readBeyond } from "../../beyond.ts";
 
 /** Rows of one pass over values, matching or not: what one read may take of a read worker's time. */
 const VALUES_PER_PASS = 4096;
@@ -75,11 +76,11 @@ export class Reads {
     );
     this.#segments = new Segments(database);
     this.#position = database.prepare(
-      "SELECT offset, expiry, last_seen FROM positions WHERE channel = ? AND reader = ?",
+      "SELECT offset, expiry, last_seen, beyond FROM positions WHERE channel = ? AND reader = ?",
     );
     this.#position.setReadBigInts(true);
     this.#lowestPositions = database.prepare(
-      "SELECT reader, offset, expiry, last_seen FROM positions WHERE channel = ? " +
+      "SELECT reader, offset, expiry, last_seen, beyond FROM positions WHERE channel = ? " +
         "ORDER BY offset, reader LIMIT ?",
     );
     this.#lowestPositions.setReadBigInts(true);
@@ -283,6 +284,7 @@ function positionOf(row: Record<string, SQLOutputValue>): Position {
     offset: exact(row.offset),
     expiry: Number(row.expiry),
     lastSeen: row.last_seen as bigint,
+    ...readBeyond(row.beyond),
   };
 }
 

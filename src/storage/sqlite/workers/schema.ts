@@ -199,3 +199,8 @@ function creator(database: DatabaseSync): string {
 function rfc3339(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d{3}Z$/, "Z");
 }
+
+/** `positions.beyond`, for those who read a file without upgrading it. */
+export function beyondColumn(database: DatabaseSync): string {
+  return schemaVersion(database) >= 21 ? "beyond" : "NULL AS beyond";
+}

@@ -48,6 +48,10 @@ export const SCHEMA_STEPS: readonly Step[] = [{
       ],
     },
     {
+      what: "acknowledgements beyond positions",
+      statements: ["ALTER TABLE positions ADD COLUMN beyond TEXT"],
+    },
+    {
       what: "index of records",
       // Its rows are made after the step, in transactions of their own.
       writes:

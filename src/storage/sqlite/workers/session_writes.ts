@@ -3,6 +3,7 @@ import {
   BROADCAST_LOG,
   type GroupImage,
   type InFlight,
+  type Position,
   sessionReader,
   type SessionRecord,
   type StoredWill,
@@ -17,16 +18,11 @@ import { exact } from "./reads.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 import { Refused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
+import { readBeyond } from "../../beyond.ts";
 
 /** What a session's log cursor is kept with: positions are another part's statements. */
 interface Positions {
-  savePosition(
-    channel: string,
-    reader: string,
-    offset: Offset,
-    expiry: number,
-    lastSeen: bigint,
-  ): void;
+  savePosition(channel: string, position: Position): void;
   dropPosition(channel: string, reader: string): boolean;
 }
 
@@ -124,10 +120,7 @@ export class SessionWrites {
     for (const group of groups) this.#found(group);
     this.positions.savePosition(
       BROADCAST_LOG,
-      sessionReader(clientId),
-      cursor,
-      record.expiry,
-      now,
+      { reader: sessionReader(clientId), offset: cursor, expiry: record.expiry, lastSeen: now },
     );
   }
 
@@ -191,7 +184,13 @@ export class SessionWrites {
     }
     if (cursor !== undefined) {
       const expiry = this.#sql.cursorExpiry.get(clientId)!.expiry as number;
-      this.positions.savePosition(BROADCAST_LOG, sessionReader(clientId), cursor, expiry, now);
+      this.positions.savePosition(BROADCAST_LOG, {
+        reader: sessionReader(clientId),
+        offset: cursor,
+        beyond: change.beyond,
+        expiry,
+        lastSeen: now,
+      });
     }
     for (const group of groups) this.#sql.updateGroup.run(group.cursor, group.name);
     for (const { group, offset } of taken) this.#sql.deleteReturned.run(group, offset);
@@ -307,7 +306,7 @@ export class SessionWrites {
     }
     const select = this.database.prepare(
       "SELECT client, sessions.expiry AS expiry, away_since, window, will, " +
-        "will_due, offset FROM sessions JOIN positions " +
+        "will_due, offset, beyond FROM sessions JOIN positions " +
         "ON channel = ? AND reader = 'mqtt:' || client",
     );
     select.setReadBigInts(true);
@@ -323,7 +322,12 @@ export class SessionWrites {
         willDue: row.will_due as bigint,
         window: Number(row.window),
       };
-      sessions.push({ record, cursor: exact(row.offset), inFlight: inFlight.get(clientId) ?? [] });
+      sessions.push({
+        record,
+        cursor: exact(row.offset),
+        ...readBeyond(row.beyond),
+        inFlight: inFlight.get(clientId) ?? [],
+      });
     }
     return sessions;
   }

@@ -8,6 +8,8 @@ import { amqpWriteRelieves } from "../amqp_messages.ts";
 import type { PublishRows } from "./publish_rows.ts";
 import { SessionWrites } from "./session_writes.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
+import { beyondText } from "../../beyond.ts";
+import type { Position } from "../../contract.ts";
 
 /** Writes that relieve a full provider. */
 export function mayUseReserve(write: Write): boolean {
@@ -57,10 +59,12 @@ export class Writes {
     private readonly rows: PublishRows,
   ) {
     this.#updatePosition = database.prepare(
-      "UPDATE positions SET offset = ?, expiry = ?, last_seen = ? WHERE channel = ? AND reader = ?",
+      "UPDATE positions SET offset = ?, expiry = ?, last_seen = ?, beyond = ? " +
+        "WHERE channel = ? AND reader = ?",
     );
     this.#insertPosition = database.prepare(
-      "INSERT INTO positions (offset, expiry, last_seen, channel, reader) VALUES (?, ?, ?, ?, ?)",
+      "INSERT INTO positions (offset, expiry, last_seen, beyond, channel, reader) " +
+        "VALUES (?, ?, ?, ?, ?, ?)",
     );
     this.#deletePosition = database.prepare(
       "DELETE FROM positions WHERE channel = ? AND reader = ?",
@@ -106,14 +110,7 @@ export class Writes {
   run(write: Write): unknown {
     switch (write.op) {
       case "savePosition": {
-        const { reader, offset, expiry, lastSeen } = write.position;
-        return this.#savePosition(
-          this.channels.at(write.store).name,
-          reader,
-          offset,
-          expiry,
-          lastSeen,
-        );
+        return this.#savePosition(this.channels.at(write.store).name, write.position);
       }
       case "dropPosition":
         return this.#dropPosition(this.channels.at(write.store).name, write.reader);
@@ -149,17 +146,9 @@ export class Writes {
     }
   }
 
-  #savePosition(
-    channel: string,
-    reader: string,
-    offset: Offset,
-    expiry: number,
-    lastSeen: bigint,
-  ): void {
-    const updated = this.#updatePosition.run(offset, expiry, lastSeen, channel, reader);
-    if (changed(updated) === 0) {
-      this.#insertPosition.run(offset, expiry, lastSeen, channel, reader);
-    }
+  #savePosition(channel: string, { reader, offset, expiry, lastSeen, beyond }: Position): void {
+    const values = [offset, expiry, lastSeen, beyondText(beyond), channel, reader];
+    if (changed(this.#updatePosition.run(...values)) === 0) this.#insertPosition.run(...values);
   }
 
   #dropPosition(channel: string, reader: string): boolean {
