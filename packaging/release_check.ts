@@ -2,7 +2,7 @@
  * Whether a release is one: its tag, the version constant, deno.json and the changelog have to agree,
  * and the changelog has to say of which day it is.
  *
- *     deno run -A packaging/release_check.ts v0.1.0 [notes.md]
+ *     deno run -A packaging/release_check.ts v0.1.0 [NOTES_FILE]
  *
  * Prints what disagrees and ends with 1; or writes the changelog's entry to the file.
  */

@@ -156,7 +156,7 @@ export function contenders(names: readonly string[]): readonly Contender[] {
   });
 }
 
-/** A helper script of this room, run on the Deno that runs the bench. */
+/** A helper script of this module, run on the Deno that runs the bench. */
 function script(name: string, args: readonly string[]): Deno.Command {
   return new Deno.Command(Deno.execPath(), {
     args: [
@@ -174,7 +174,7 @@ function script(name: string, args: readonly string[]): Deno.Command {
 }
 
 /**
- * Runs a load to its end: a helper script of this room that is given `options` and prints one line.
+ * Runs a load to its end: a helper script of this module that is given `options` and prints one line.
  * @throws Error when it fails; its own words are on standard error by then
  */
 export async function load<T>(

@@ -1,4 +1,4 @@
-/** What the tests of this room share. */
+/** What the tests of this module share. */
 import { type Configuration } from "../../src/config/configuration.ts";
 import { Findings } from "../../src/config/finding.ts";
 import { accepted, ALL_BUILT, channels, load } from "../config/support.ts";

@@ -1,4 +1,4 @@
-/** `--check-config --output` loads again to the same thing (02b 16). */
+/** `--check-config --output` loads again to the same thing. */
 import assert from "node:assert/strict";
 import { writeOut } from "../../src/config/output.ts";
 import { isScalarKind } from "../../src/config/kinds.ts";

@@ -1,4 +1,4 @@
-/** Rows of ingest tables over HTTP (07 N12). */
+/** Rows of ingest tables over HTTP. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { START } from "../broker/rig.ts";

@@ -65,7 +65,7 @@ export class Departures {
     this.armExpiry(session, session.lifetime.expiry * 1_000);
     const delay = session.will.armed?.delay ?? 0;
     if (delay > 0) this.waitWill(session, Math.min(delay, session.lifetime.expiry) * 1_000);
-    // Published before the record forgets it.
+    // The Will is published before the record forgets it, so that a crash cannot lose it.
     else await wills.publish(session, "immediate");
     await this.#storeDeparture(session);
   }

@@ -118,7 +118,7 @@ export class Endings {
   async #endRecord(retired: Retired): Promise<void> {
     const { session, will, groups, handed } = retired;
     const { shares } = this.parts;
-    // Published before the record goes.
+    // The Will is published before the record goes, so that a crash cannot lose it.
     await will;
     const release = await shares.lock(groups);
     try {

@@ -1,4 +1,4 @@
-/** Ingest routes against each other, and against the names that a database has taken (07 C3). */
+/** Ingest routes against each other, and against the names that a database has taken. */
 import { filterFault, isSystem } from "../../topics/filter.ts";
 import type { Place } from "../configuration.ts";
 import { at, type Findings, quoted } from "../finding.ts";

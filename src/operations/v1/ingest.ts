@@ -1,5 +1,5 @@
 /**
- * `ingest/<table>`: rows of an ingest table, the newest first (07 N12). No SQL comes in: a request names
+ * `ingest/<table>`: rows of an ingest table, the newest first. No SQL comes in: a request names
  * columns of the configuration and values, and the values are bound.
  */
 import { toMilliseconds } from "../../platform/clock.ts";

@@ -35,7 +35,7 @@ export abstract class MemoryStore implements RecordStore {
   abstract growth(message: Message, bytes: number): number;
 
   /**
-   * Stores a message of this room's own (`ownedMessage`) at the next offset. The bytes were charged by the
+   * Stores a message of this module's own (`ownedMessage`) at the next offset. The bytes were charged by the
    * caller. Undefined when there is nothing to store: a deletion of a topic without a value.
    */
   abstract put(message: Message, bytes: number): StoredRecord | undefined;

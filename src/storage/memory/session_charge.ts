@@ -3,7 +3,7 @@ import type { SessionRecord, StoredWill } from "../contract.ts";
 import { utf8Length } from "../record.ts";
 
 /**
- * What a session counts against a memory provider (02b-config.md section 15): its cost in the whole
+ * What a session counts against a memory provider: its cost in the whole
  * broker, not only in its store. Log messages on its wire are bounded by its window and charged nowhere.
  */
 const SESSION_BYTES = 3_500;

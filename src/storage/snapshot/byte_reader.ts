@@ -55,7 +55,7 @@ export class ByteReader {
     return this.#view.getUint32(this.#take(4), true);
   }
 
-  /** Refused past 2^53-1, never rounded. */
+  /** A value past 2^53-1 is refused, never rounded. */
   offset(): Offset {
     const at = this.#take(8);
     const high = this.#view.getUint32(at + 4, true);

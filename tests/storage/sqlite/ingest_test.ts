@@ -48,7 +48,7 @@ Deno.test("N6, 11.3 a row keeps topic, receipt in ms, Message ID and document; _
   assert.equal(house.rows("PRAGMA user_version")[0].user_version, 21);
 });
 
-Deno.test("11.2 every kind of payload becomes the document it says", () => {
+Deno.test("every kind of payload becomes the document it says", () => {
   using database = new DatabaseSync(":memory:");
   const valid = database.prepare("SELECT json_valid(?) AS valid");
   const isValid = (json: string) => valid.get(json)!.valid === 1;

@@ -11,7 +11,7 @@ export const SCHEMA_VERSION = versionAfter(OLDEST_SCHEMA, SCHEMA_STEPS);
 /** Bytes of a page in a file created here; a file made elsewhere keeps its own. */
 export const PAGE_SIZE = 4096;
 
-/** Columns of a message less its topic, in the order every statement of this room uses. */
+/** Columns of a message less its topic, in the order every statement of this module uses. */
 export const MESSAGE_COLUMNS =
   "message_id, timestamp, headers, props, payload, retain, bridge, client, qos";
 

@@ -229,8 +229,7 @@ export class SessionWrites {
   // -------------------------------------------------------------------------------- at the start
 
   /**
-   * What is kept of sessions, after what a crash or another provider left half is put right (S65,
-   * S97).
+   * What is kept of sessions, after what a crash or another provider left half is put right.
    */
   #load(now: bigint): LoadedSessions {
     const log = this.channels.named(BROADCAST_LOG);

@@ -4,7 +4,7 @@ import type { Say } from "../messages.ts";
 import { roleOf } from "../worker_name.ts";
 import { Writer } from "./writer.ts";
 
-/** The part of a worker's global scope that this room uses. */
+/** The part of a worker's global scope that this module uses. */
 interface WorkerScope {
   readonly name: string;
   onmessage: ((event: MessageEvent) => void) | null;
