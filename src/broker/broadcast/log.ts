@@ -9,7 +9,7 @@ import { Watermark } from "./watermark.ts";
 /** A full log is said this often at most. */
 const NO_ROOM_SAID_MS = 10_000;
 
-/** Log messages released in one removal at the latest when so many wait. */
+/** Delivered messages are removed together, at the latest when this many wait. */
 const RELEASE_BATCH = 500;
 
 const RETRY_MS = 1_000;

@@ -51,7 +51,7 @@ export interface ViewRequest {
   readonly filter: string;
   /** Current values are wanted. */
   readonly statePass: boolean;
-  /** Stored deletions among them. */
+  /** Stored deletions are wanted among the current values. */
   readonly deletions: boolean;
 }
 

@@ -17,7 +17,7 @@ export interface Grant {
 export interface TopicGrants {
   /** For messages of other clients. */
   readonly others: Grant | undefined;
-  /** For the session's own: only what lacks No Local. */
+  /** The grant for the session's own messages, from its subscriptions without No Local. */
   readonly own: Grant | undefined;
 }
 
