@@ -1,5 +1,6 @@
 import { AccessControl } from "../auth/acl/access.ts";
 import { PublishBudgets } from "../auth/publish_rates.ts";
+import { BRIDGE_NOTES } from "../config/bridges.ts";
 import type { Configuration } from "../config/configuration.ts";
 import {
   BROADCAST_LOG,
@@ -24,6 +25,7 @@ import { BroadcastLog } from "./broadcast/log.ts";
 import { Publisher, type PublishRequest } from "./publishing/publish.ts";
 import type { ReasonCode, Refusal } from "./reason.ts";
 import type { Parts } from "./lifecycle/parts.ts";
+import { Relays } from "./publishing/relays.ts";
 import { Restoration } from "./lifecycle/restore.ts";
 import { type Placement, Routes } from "./routes.ts";
 import type { Session } from "./session/session.ts";
@@ -101,7 +103,7 @@ export class Broker {
       shares,
       retained,
       providerOf: (store) => homes.get(store.channel)!,
-    });
+    }, new Relays(configuration));
     this.budgets = new PublishBudgets(context.clock, context.timers);
     this.#wills = new Wills(context, this.publisher, access);
     this.exactlyOnce = new ExactlyOnce(
@@ -422,7 +424,12 @@ function storesOf(configuration: Configuration, name: string): StoreSpec[] {
     .map((channel) => ({ channel: channel.name, kind: channel.type }));
   if (configuration.session.storage === name) {
     stores.push({ channel: BROADCAST_LOG, kind: "append" });
+    const kept = configuration.bridges.flatMap(({ rules }) => rules).flatMap(({ keep }) =>
+      keep?.store ?? []
+    );
+    for (const channel of new Set(kept)) stores.push({ channel, kind: "append" });
   }
+  if (configuration.bridges.length > 0) stores.push({ channel: BRIDGE_NOTES, kind: "latest" });
   if (configuration.retained.storage === name) stores.push({ channel: RETAINED, kind: "latest" });
   return stores;
 }

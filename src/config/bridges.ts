@@ -4,6 +4,9 @@ import { expandBraces } from "../topics/braces.ts";
 import { parsePeer, type Peer } from "./peer.ts";
 import type { Block } from "./settings.ts";
 
+/** The store in which bridges keep their notes, in every provider. */
+export const BRIDGE_NOTES = "$saguin/bridges";
+
 export interface BridgeConfiguration {
   readonly name: string;
   readonly peer: Peer;

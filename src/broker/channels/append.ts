@@ -139,17 +139,17 @@ export class AppendChannel {
     return delivery;
   }
 
-  /** Retention passed the position of a session that reads here. */
+  /** Retention passed the position of a session that reads here, or of a reader by its name. */
   passed(
-    session: Session,
-    kind: "consumer" | "session",
+    reader: Session | string,
+    kind: "consumer" | "session" | "bridge",
     position: Offset,
     floor: Offset,
   ): void {
     const { counters, clock, limits } = this.context;
     this.positionsLost++;
     counters.positionLosses.add({
-      reader: sessionReader(session.clientId),
+      reader: typeof reader === "string" ? reader : sessionReader(reader.clientId),
       channel: this.name,
       kind,
       // A session that comes back is told by Session Present; a connected one cannot be.

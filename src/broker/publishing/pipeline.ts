@@ -8,6 +8,7 @@ import type {
 import type { Headers, PublishProperties, QoS } from "../../storage/record.ts";
 import type { Broadcast } from "../broadcast/broadcast.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
+import type { Arrival } from "./relays.ts";
 import type { Refusal } from "../reason.ts";
 import type { Routes } from "../routes.ts";
 import type { Shares } from "../share/shares.ts";
@@ -22,6 +23,8 @@ export interface PublishRequest {
   readonly retain: boolean;
   /** `NO_PROPERTIES` itself when none were sent. User Properties in order, repeats kept. */
   readonly properties: PublishProperties & { readonly userProperties?: Headers };
+  /** Of what came from another broker. */
+  readonly arrival?: Arrival;
 }
 
 /** Who is answered once a publish is stored or refused. One object for many publishes. */

@@ -13,6 +13,7 @@ import type { Context } from "../context.ts";
 import { type Copies, type Copying, NO_COPIES, type Release } from "./copies.ts";
 import { publishedHeaders, RESERVED_PREFIX } from "../session/delivery.ts";
 import { BroadcastPublication, ChannelPublication, GroupedPublication } from "./publications.ts";
+import { arrivalOf, type Relays } from "./relays.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import { refusedPublish } from "../refusing.ts";
 import { DROPPED, type Route } from "../routes.ts";
@@ -51,7 +52,11 @@ export class Publisher implements Pipeline {
   readonly copying: Copying[] = [];
   readonly #utf8 = new TextDecoder("utf-8", { fatal: true });
 
-  constructor(private readonly context: Context, readonly destinations: Destinations) {}
+  constructor(
+    private readonly context: Context,
+    readonly destinations: Destinations,
+    readonly relays: Relays,
+  ) {}
 
   /**
    * Why a publish is refused before anything is stored, whatever its QoS and whoever makes it: the one
@@ -71,7 +76,7 @@ export class Publisher implements Pipeline {
   #packetRefusal(request: PublishRequest): Refusal | undefined {
     const { userProperties } = request.properties;
     if (userProperties !== undefined) {
-      const refusal = this.#headersRefusal(userProperties);
+      const refusal = this.#headersRefusal(request.arrival?.headers ?? userProperties);
       if (refusal !== undefined) return refusal;
     }
     if (request.properties.payloadFormat === 1) {
@@ -141,7 +146,7 @@ export class Publisher implements Pipeline {
     messageId: string,
   ): Message {
     return {
-      messageId,
+      messageId: messageId === "" && this.relays.active ? this.context.ids.messageId() : messageId,
       topic: request.topic,
       timestamp: this.#now(),
       headers,
@@ -150,7 +155,7 @@ export class Publisher implements Pipeline {
         : storedProperties(request.properties),
       payload: request.payload,
       retain,
-      bridge: "",
+      bridge: (request.arrival ?? arrivalOf(request))?.mark ?? "",
       clientId,
       qos: request.qos,
       groupCopy: false,
@@ -169,6 +174,33 @@ export class Publisher implements Pipeline {
    * it crosses over from AMQP.
    */
   publish(
+    request: PublishRequest,
+    clientId: string,
+    answerer: Answerer,
+    token: number,
+    rules?: ClientRules,
+    copies?: Copies,
+  ): void {
+    const arrival = request.arrival ?? (copies === undefined ? arrivalOf(request) : undefined);
+    if (arrival === undefined) {
+      return this.#publish(request, clientId, answerer, token, rules, copies);
+    }
+    const { topic, payload, retain, properties } = request;
+    // A link between two of these brokers carries QoS 2 as QoS 1, and knows repeats by their id.
+    const qos = arrival.qos === 2 && request.qos === 1 && !rules?.denies("qos2") ? 2 : request.qos;
+    const relayed = { topic, payload, qos, retain, properties, arrival };
+    const refusal = this.refusal(relayed, this.destinations.routes.route(topic), rules);
+    if (refusal !== undefined) return this.refuse(relayed, clientId, answerer, token, refusal);
+    this.relays.once(
+      relayed,
+      arrival,
+      (refusal) => answerer.answered(token, refusal),
+      (answer) =>
+        this.#publish(relayed, clientId, { answered: (_, refusal) => answer(refusal) }, 0),
+    );
+  }
+
+  #publish(
     request: PublishRequest,
     clientId: string,
     answerer: Answerer,

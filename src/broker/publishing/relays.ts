@@ -1,0 +1,153 @@
+/**
+ * What keeps a record from going round among brokers, and from arriving twice by two ways.
+ *
+ * On a link a record carries `saguin-id` and `saguin-via: <seal>;<qos>;<broker>,<broker>`, the trail
+ * of those it has passed. In a store its arrival mark (`Message.bridge`) is `<bridge>@<trail>`, with
+ * no name where the peer's own bridge pushed it here. The seal is a digest of topic and payload: an
+ * application that copies User Properties into its answer has made a new message.
+ */
+import { createHash } from "node:crypto";
+import type { Configuration } from "../../config/configuration.ts";
+import type { Headers, Message, QoS } from "../../storage/record.ts";
+import { crc32c } from "../../storage/snapshot/crc32c.ts";
+import type { Refusal } from "../reason.ts";
+import { ID_HEADER, publishedHeaders } from "../session/delivery.ts";
+
+/** The User Property of CONNECT and CONNACK by which a bridge and a broker know each other. */
+export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
+
+const VIA_HEADER = "saguin-via";
+/** A trail names the last 32 brokers; nobody builds a longer ring. */
+const NAME_LENGTH = 10;
+const LONGEST_TRAIL = 32 * (NAME_LENGTH + 1) - 1;
+const VIA = new RegExp(`^(\\w{1,7});([012]);([\\w,-]{1,${LONGEST_TRAIL}})$`);
+
+/** Between one and two times so many arrivals are remembered, at about 100 bytes each. */
+const REMEMBERED = 32_768;
+/** A longer id is carried like any User Property, and not remembered. */
+const LONGEST_ID = 128;
+
+type Content = Pick<Message, "topic" | "payload">;
+type Published = Content & { readonly properties: { readonly userProperties?: Headers } };
+type Answer = (refusal: Refusal | undefined) => void;
+
+/** How a publish came from another broker. */
+export interface Arrival {
+  readonly mark: string;
+  readonly id: string | undefined;
+  /** Its User Properties less what brokers added on the way: what the limits judge. */
+  readonly headers: Headers;
+  /** As it was first published, where its trail says so. */
+  readonly qos: QoS | undefined;
+}
+
+export class Relays {
+  /** A bridge starts or ends here, so broadcasts get an id too. */
+  active: boolean;
+  readonly #name: string;
+  #recent = new Set<string>();
+  #older = new Set<string>();
+  /** Arrivals at a store, with everybody who waits for the outcome. */
+  readonly #storing = new Map<string, Answer[]>();
+
+  constructor({ brokerId, mqtt, bridges }: Configuration) {
+    this.active = bridges.length > 0;
+    // Fleets copy `broker.id`, but no two brokers can own the same session at a peer.
+    const sessions = bridges.map(({ peer, clientId }) => [peer.text, clientId]);
+    const doors = mqtt.doors.map((door) => "address" in door ? door.address.text : "");
+    this.#name = createHash("sha256").update(JSON.stringify([brokerId, doors, sessions]))
+      .digest("base64url").slice(0, NAME_LENGTH);
+  }
+
+  /** The User Properties with which `message` leaves for another broker, after `given`. */
+  labels(message: Message, given: Headers): Headers {
+    const trail = trailOf(message.bridge);
+    const longer = trail === "" ? this.#name : `${trail},${this.#name}`.slice(-LONGEST_TRAIL);
+    const via = [VIA_HEADER, `${digest(message)};${message.qos};${longer}`] as const;
+    const named = message.messageId === "" || given.some(isId) || message.headers.some(isId);
+    return named ? [...given, via] : [[ID_HEADER, message.messageId], ...given, via];
+  }
+
+  /** Whether a message with this mark has left this broker before. */
+  returned(mark: string): boolean {
+    return trailOf(mark).includes(this.#name);
+  }
+
+  /** What a bridge of this broker brought leaves over none of them. */
+  mayLeave({ bridge: mark }: Message): boolean {
+    return mark === "" || (mark.startsWith("@") && !this.returned(mark));
+  }
+
+  /** Has `store` keep an arrival, unless it is here already; `answer` hears the outcome either way. */
+  once(content: Content, { id, mark }: Arrival, answer: Answer, store: (answer: Answer) => void) {
+    if (this.returned(mark)) return answer(undefined);
+    if (id === undefined) return store(answer);
+    const key = keyOf(content, id);
+    if (this.#recent.has(key) || this.#older.has(key)) return answer(undefined);
+    const waiting = this.#storing.get(key) ?? [];
+    if (waiting.push(answer) > 1) return;
+    this.#storing.set(key, waiting);
+    store((refusal) => {
+      this.#storing.delete(key);
+      if (refusal === undefined) this.#remember(key);
+      for (const each of waiting) each(refusal);
+    });
+  }
+
+  /** A record that arrived before the start. */
+  recall(message: Message): void {
+    const { bridge: mark, messageId } = message;
+    if (mark !== "" && messageId.length <= LONGEST_ID) this.#remember(keyOf(message, messageId));
+  }
+
+  #remember(key: string): void {
+    if (this.#recent.add(key).size < REMEMBERED) return;
+    [this.#older, this.#recent] = [this.#recent, new Set()];
+  }
+}
+
+/** Joined into a string of its own: one made with + would keep alive what the id was cut from. */
+function keyOf(content: Content, id: string): string {
+  return [digest(content), id].join(" ");
+}
+
+/** `bridge`: the one that brought it. Without one it is a client's publish, unless it has a trail. */
+export function arrivalOf(published: Published, bridge = ""): Arrival | undefined {
+  const { userProperties } = published.properties;
+  const written = userProperties?.find(([name]) => name === VIA_HEADER);
+  const via = written && VIA.exec(written[1]);
+  const sealed = via && via[1] === digest(published) ? via : undefined;
+  if (sealed === undefined && bridge === "") return undefined;
+  const { headers, messageId } = publishedHeaders(userProperties);
+  const ids = userProperties?.filter(isId) ?? [];
+  const plain = ids.length === 1 && ids[0][1].length <= LONGEST_ID;
+  return {
+    mark: sealed ? `${bridge}@${sealed[3]}` : bridge,
+    id: plain ? messageId : undefined,
+    headers: plain ? headers : [...ids, ...headers],
+    qos: sealed && Number(sealed[2]) as QoS,
+  };
+}
+
+export function greets(userProperties: Headers = []): boolean {
+  const [name, value] = BRIDGE_GREETING;
+  return userProperties.some((each) => each[0] === name && each[1] === value);
+}
+
+/** Tells messages apart that share an id; not made to withstand anybody. */
+export function digest({ topic, payload }: Content): string {
+  let hash = crc32c(payload);
+  for (let at = 0; at < topic.length; at++) {
+    hash = Math.imul(hash ^ topic.charCodeAt(at), 0x01000193);
+  }
+  return (hash >>> 0).toString(36);
+}
+
+function isId([name]: Headers[number]): boolean {
+  return name === ID_HEADER;
+}
+
+function trailOf(mark: string): string {
+  const at = mark.indexOf("@");
+  return at < 0 ? "" : mark.slice(at + 1);
+}
