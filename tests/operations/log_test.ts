@@ -86,29 +86,6 @@ Deno.test("05 12.2 a delivery at QoS 0 that is shed is said at debug, with its c
   assert.deepEqual([shed[0].level, shed[0].fields.client], ["debug", "deaf"]);
 });
 
-Deno.test("05 12.2 a publish over its rate is said at debug and refused by name", async () => {
-  await using ops = await OperationsHouse.open({ limits: "publish_rate: 1" });
-  const { house } = ops;
-  using eager = await house.client({ clientId: "eager" });
-  const codes: number[] = [];
-  for (let packetId = 1; packetId <= 5; packetId++) {
-    await eager.publish({ topic: "a", qos: 1, packetId });
-    codes.push((await eager.expect("puback")).reasonCode);
-  }
-  const refused = codes.filter((code) => code === 0x97).length;
-  assert.ok(refused > 0, `${codes}`);
-  const said = house.lines("refused a publish over its client's rate");
-  assert.deepEqual([said[0].level, said[0].fields.client], ["debug", "eager"]);
-  assert.ok(
-    house.log.lines.every(({ level, fields }) => level === "debug" || fields.topic !== "a"),
-  );
-  const metrics = await ops.scrape();
-  assert.equal(
-    metrics.get("saguin_publish_refused_total", { reason: "publish rate exceeded" }),
-    refused,
-  );
-});
-
 const JOBS = [
   "jobs: {type: queue, filter: q/#, visibility_timeout: 10s, retry: {max_attempts: 2}}",
   "state: {type: latest, filter: s/#}",

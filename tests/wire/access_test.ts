@@ -1,5 +1,6 @@
 /** Passwords and permissions as clients of the executable meet them. */
 import assert from "node:assert/strict";
+import { encodePublish, join } from "../support/mqtt_bytes.ts";
 import { BrokerProcess, temporaryPlace } from "../support/broker_process.ts";
 import { acl, configuration, EVERYTHING, Guarded, write } from "../support/guarded.ts";
 import { ask } from "../support/http.ts";
@@ -146,8 +147,9 @@ Deno.test("02b 7.4 figures of a user stand in place of the broker's", async () =
       "users:\n  slow: {roles: [r], limits: {publish_rate: 1}}\n  dev: {roles: [r]}\n",
   });
   using slow = await guarded.client("slow");
-  await guarded.publish(slow, "a", "1");
-  await guarded.publish(slow, "a", "2", 0x97);
+  await slow.send(join(...Array(2).fill(encodePublish({ topic: "a" }))));
+  await guarded.publish(slow, "a", "2");
+  await guarded.broker.line(/read more slowly.* user=slow limit=publish_rate value=1/);
   using dev = await guarded.client("dev");
   for (let i = 0; i < 5; i++) await guarded.publish(dev, "a", "1");
 });

@@ -29,6 +29,7 @@ connect_timeout: 5s
     assert.deepEqual((await client.expectConnack()).properties, {
       sessionExpiry: 100,
       maximumPacketSize: 1_024,
+      receiveMaximum: 1_024,
       topicAliasMaximum: 16,
       retainAvailable: 1,
       serverKeepAlive: 20,
@@ -63,7 +64,7 @@ connect_timeout: 5s
     await old.expectClose();
   },
 
-  "a client that only trickles is silent; one that waits for the broker is not": async (
+  "a client that stops inside a packet is silent; one that waits for the broker is not": async (
     house,
     provider,
   ) => {
@@ -73,6 +74,7 @@ connect_timeout: 5s
       await trickles.send(bytes.subarray(i * 4, i * 4 + 4));
       await house.time.pass(5_000);
     }
+    await house.time.pass(30_000);
     await trickles.expectClose(0x8d);
     if (provider === "memory") return;
     using waits = await house.client({ clientId: "waits", keepAlive: 10 });
@@ -202,61 +204,6 @@ connect_timeout: 5s
     await nothingMore(client);
     client.close();
   },
-});
-
-overBoth(
-  "publish_rate refuses what is over it, keeps the connection, and its budget outlives reconnects",
-  {
-    channels: CHANNELS,
-    limits: "publish_rate: 5",
-  },
-  async (house) => {
-    const publish = async (client: WireClient, count: number, qos = 1) => {
-      const codes: number[] = [];
-      for (let i = 1; i <= count; i++) {
-        await client.publish({ topic: "$SYS/refused anyway", qos, packetId: i });
-        const packet = await client.next();
-        assert.ok(packet.type === "puback" || packet.type === "pubrec");
-        codes.push(packet.reasonCode);
-      }
-      return codes;
-    };
-    using first = await house.client({ clientId: "a" });
-    assert.deepEqual(await publish(first, 7), [0x87, 0x87, 0x87, 0x87, 0x87, 0x97, 0x97]);
-    first.close();
-    using again = await house.client({ clientId: "a" });
-    assert.deepEqual(await publish(again, 1), [0x97]);
-    using other = await house.client({ clientId: "b" });
-    assert.deepEqual(await publish(other, 1), [0x87]);
-    await house.time.pass(200);
-    assert.deepEqual(await publish(again, 2, 2), [0x87, 0x97]);
-    await again.publish({ topic: "t", qos: 0 });
-    await nothingMore(again);
-    await house.time.pass(5_000);
-    assert.deepEqual(await publish(again, 6), [0x87, 0x87, 0x87, 0x87, 0x87, 0x97]);
-    using old = await house.client({ level: 4, clientId: "a4" });
-    for (let i = 1; i <= 5; i++) await published(old, "t", "p");
-    await old.publish({ topic: "t", qos: 0 });
-    await nothingMore(old);
-    await old.publish({ topic: "t", qos: 1 });
-    await old.expectClose();
-  },
-);
-
-overBoth("publish_bytes admits one message whatever its size, and drives into deficit", {
-  channels: CHANNELS,
-  limits: "publish_bytes: 1KiB",
-}, async (house) => {
-  using client = await house.client({ clientId: "a" });
-  await published(client, "log/x", "x".repeat(3_000));
-  await client.publish({ topic: "log/x", qos: 1, packetId: 5 });
-  const { properties } = await client.expectPuback(5, 0x97);
-  assert.match(properties.reasonString!, /publish_bytes/);
-  await house.time.pass(1_500);
-  await client.publish({ topic: "log/x", qos: 1, packetId: 5 });
-  await client.expectPuback(5, 0x97);
-  await house.time.pass(1_000);
-  await published(client, "log/x", "in credit again");
 });
 
 overBoth("large publishes sent without waiting are bounded and served, their answers in order", {

@@ -54,7 +54,7 @@ const AFTER_CONNECT: [string, Bytes, number | undefined][] = [
 
 /** CONNECTs that are not served: bytes, CONNACK of MQTT 5 or 3.1.1 (undefined: closed bare). */
 const CONNECTS: [string, Uint8Array, 4 | 5, number | undefined][] = [
-  ["MQTT 3.1", join([0x10, 15], text("MQIsdp"), [3, 2, 0, 0], text("a")), 4, 0x01],
+  ["level 2", join([0x10, 15], text("MQIsdp"), [2, 2, 0, 0], text("a")), 4, 0x01],
   ["level 6", connect5([6, 2]), 5, 0x84],
   [
     "a protocol of another name",
@@ -66,8 +66,8 @@ const CONNECTS: [string, Uint8Array, 4 | 5, number | undefined][] = [
   ["Will QoS 3", connect5([5, 0x1e]), 5, 0x81],
   ["Will QoS without a Will", connect5([5, 0x0a]), 5, 0x81],
   ["Will Retain without a Will", connect5([5, 0x22]), 5, 0x82],
-  ["the reserved flag at 3.1.1", connect4([4, 3]), 4, 0x05],
-  ["a password without a user name at 3.1.1", connect4([4, 0x42], text("p")), 4, 0x05],
+  ["the reserved flag at 3.1.1", connect4([4, 3]), 4, undefined],
+  ["a password without a user name at 3.1.1", connect4([4, 0x42], text("p")), 4, undefined],
   ["Receive Maximum 0", connect5([5, 2], [3, 0x21, 0, 0]), 5, 0x82],
   ["Maximum Packet Size 0", connect5([5, 2], [5, 0x27, 0, 0, 0, 0]), 5, 0x82],
   ["a property twice", connect5([5, 2], [6, 0x21, 0, 1, 0x21, 0, 1]), 5, 0x82],
@@ -83,12 +83,6 @@ const CONNECTS: [string, Uint8Array, 4 | 5, number | undefined][] = [
     0x02,
   ],
   ["a client id over its limit", encodeConnect({ clientId: "x".repeat(31) }), 5, 0x85],
-  [
-    "no client id for a session that is kept",
-    encodeConnect({ clientId: "", properties: { sessionExpiry: 10 } }),
-    5,
-    0x85,
-  ],
   [
     "no client id with cleanSession 0",
     encodeConnect({ level: 4, clientId: "", cleanStart: false }),

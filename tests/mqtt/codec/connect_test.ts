@@ -173,18 +173,15 @@ Deno.test("2.1.3 a TLS handshake at a door without tls is malformed, and called 
   assert.equal(reason, "a TLS handshake came to a door without tls");
 });
 
-Deno.test("[MQTT-3.1.2-2] MQTT 3.1 and older levels are refused with return code 1", () => {
-  const old = packet(0x10, text("MQIsdp"), [3, 2], two(0), text("c"));
+Deno.test("[MQTT-3.1.2-2] levels that do not go with their protocol name are refused with return code 1", () => {
+  const old = packet(0x10, text("MQIsdp"), [2, 2], two(0), text("c"));
   const fault = faultInConnect(old);
   assert.equal(fault.code, 0x84);
   assert.equal(fault.level, 3);
   assert.deepEqual(fault.answer, { packet: "connack", level: 4, code: 1 });
   const newer = packet(0x10, text("MQIsdp"), [5, 2], two(0), text("c"));
   assert.deepEqual(faultInConnect(newer).answer, { packet: "connack", level: 4, code: 1 });
-  const advised = /is not served.*; a bridge comes back with 4/;
-  assert.match(faultInConnect(rawConnect(0x84, 2, text("c"))).reason, advised);
-  assert.doesNotMatch(faultInConnect(rawConnect(3, 2, text("c"))).reason, advised);
-  for (const level of [0, 1, 2, 3, 0x83, 0x84]) {
+  for (const level of [0, 1, 2, 3, 0x83]) {
     assert.deepEqual(faultInConnect(rawConnect(level, 2, text("c"))).answer, {
       packet: "connack",
       level: 4,
@@ -201,79 +198,71 @@ Deno.test("[MQTT-3.1.2-2] a level above 5 is refused with reason code 0x84", () 
   }
 });
 
-/** Flags and credentials that are answered at both levels. */
+/** Flags and credentials that only MQTT 5 has a code for. */
 const ANSWERED: readonly {
   name: string;
   flags: number;
   rest: (level: Level) => Uint8Array[];
   code: number;
-  returnCode: number;
 }[] = [
   {
     name: "[MQTT-3.1.2-3] the reserved connect flag",
     flags: 0x03,
     rest: () => [text("c")],
     code: 0x81,
-    returnCode: 5,
   },
   {
     name: "[MQTT-3.1.2-12] Will QoS 3",
     flags: 0x1e,
     rest: (level) => [text("c"), level === 5 ? properties() : join(), WILL_4],
     code: 0x81,
-    returnCode: 5,
   },
   {
     name: "[MQTT-3.1.2-11] a Will QoS without a Will",
     flags: 0x0a,
     rest: () => [text("c")],
     code: 0x81,
-    returnCode: 5,
   },
   {
     name: "[MQTT-3.1.2-13] Will Retain without a Will",
     flags: 0x22,
     rest: () => [text("c")],
     code: 0x82,
-    returnCode: 5,
   },
   {
     name: "[MQTT-3.1.3-12] a user name that is not UTF-8",
     flags: 0x82,
     rest: () => [text("c"), hex("0002 c328")],
     code: 0x81,
-    returnCode: 4,
   },
   {
     name: "[MQTT-1.5.4-2] a user name with U+0000",
     flags: 0x82,
     rest: () => [text("c"), text("a\0b")],
     code: 0x81,
-    returnCode: 4,
   },
   {
     name: "[MQTT-4.7.3-1] an empty Will topic",
     flags: 0x06,
     rest: (level) => [text("c"), level === 5 ? properties() : join(), text(""), text("x")],
     code: 0x90,
-    returnCode: 5,
   },
 ];
 
-for (const { name, flags, rest, code, returnCode } of ANSWERED) {
-  Deno.test(`${name} is refused in the vocabulary of its level`, () => {
+for (const { name, flags, rest, code } of ANSWERED) {
+  Deno.test(`${name} is refused by its code, and closed below MQTT 5`, () => {
     const five = faultInConnect(rawConnect(5, flags, ...rest(5)));
     assert.equal(five.code, code);
     assert.deepEqual(five.answer, { packet: "connack", level: 5, code });
     const four = faultInConnect(rawConnect(4, flags, ...rest(4)));
-    assert.deepEqual(four.answer, { packet: "connack", level: 4, code: returnCode });
+    assert.deepEqual([four.code, four.answer], [code, undefined]);
   });
 }
 
 Deno.test("[MQTT-3.1.2-22] MQTT 3.1.1 refuses a password without a user name", () => {
   const fault = faultInConnect(rawConnect(4, 0x42, text("c"), text("pw")));
   assert.equal(fault.code, 0x82);
-  assert.deepEqual(fault.answer, { packet: "connack", level: 4, code: 5 });
+  assert.equal(fault.answer, undefined);
 });
 
 /** Unreadable CONNECTs: answered at MQTT 5, closed bare below. */

@@ -84,8 +84,7 @@ export const VERDICT_DIFFERENCES: readonly VerdictDifference[] = [
   },
   {
     refuses: "ours",
-    says:
-      /^a packet declares \d+ bytes, more than the \d+ allowed$|^the protocol name is not MQTT$/,
+    says: /^a packet declares \d+ bytes, more than limits\.|^the protocol name is not MQTT$/,
     why:
       "mqtt-packet has no Maximum Packet Size: it waits for whatever was declared, CONNECTs included",
   },
@@ -106,8 +105,8 @@ export const VERDICT_DIFFERENCES: readonly VerdictDifference[] = [
   },
   {
     refuses: "ours",
-    says: /^protocol level \d+ is not served/,
-    why: "MQTT 3.1 and the bridge bit are refused by name here and decoded there",
+    says: /^protocol level \d+ is not served|^the Will topic holds a wildcard$/,
+    why: "mqtt-packet takes any level with either protocol name, and judges no topic",
   },
   {
     refuses: "ours",

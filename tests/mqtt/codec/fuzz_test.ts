@@ -70,7 +70,9 @@ Deno.test("10,000 spoiled streams: no error but MalformedPacket, no memory beyon
     } catch (error) {
       throw new Error(`stream ${i}: ${show()}`, { cause: error });
     }
-    assert.deepEqual(pieces, whole, `stream ${i}, whole or in pieces: ${show()}`);
+    // How much of the topic of an oversize packet is known depends on what has come.
+    const verdict = (run: Run) => ({ ...run, fault: run.fault && { ...run.fault, topic: "" } });
+    assert.deepEqual(verdict(pieces), verdict(whole), `stream ${i}, whole or in pieces: ${show()}`);
     const { fault } = whole;
     if (fault === undefined) continue;
     faults++;

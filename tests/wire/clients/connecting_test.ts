@@ -27,7 +27,7 @@ Deno.test("06 13 a bad, missing or malformed credential is 0x86 (3.1.1: 4), then
   }
 });
 
-Deno.test("02a 17 with min_protocol_version 5 a 3.1.1 CONNECT gets return code 1; 3.1 always does", async () => {
+Deno.test("02a 17 a CONNECT below min_protocol_version gets return code 1", async () => {
   const old = Uint8Array.of(
     0x10,
     15,
@@ -42,7 +42,12 @@ Deno.test("02a 17 with min_protocol_version 5 a 3.1.1 CONNECT gets return code 1
     1,
     97,
   );
-  for (const [mqtt, admitted] of [["min_protocol_version: 5", false], ["", true]] as const) {
+  for (
+    const [mqtt, admitted] of [["min_protocol_version: 5", false], [
+      "min_protocol_version: 3.1.1",
+      true,
+    ]] as const
+  ) {
     await using guarded = await Guarded.start({ mqtt });
     using four = await WireClient.open(guarded.broker.port, 4);
     await four.connect({ level: 4, clientId: "four" });

@@ -135,7 +135,7 @@ rules("03 section 9: shared groups", {
       assert.match(properties.reasonString!, /shared subscription/);
       using old = await house.client({ level: 4, clientId: "shapes4" });
       await old.subscribe({ subscriptions: [{ filter: "$share/g/x" }, { filter: "x" }] });
-      await old.expectSuback(1, [0x80, 0]);
+      await old.expectSuback(1, [0, 0]);
     },
 
   "CONNACK does not say that shared subscriptions are not available": async (house) => {
