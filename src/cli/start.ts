@@ -1,3 +1,4 @@
+import { followClockSteps } from "./clock_steps.ts";
 import type { Credentials } from "../auth/credentials.ts";
 import { Broker } from "../broker/broker.ts";
 import type { Context } from "../broker/context.ts";
@@ -38,6 +39,7 @@ export async function startBroker(
   readyFile?: string,
 ): Promise<number> {
   const clock = systemClock;
+  clock.watch();
   const startedAt = clock.monotonic();
   const lines = new LogfmtLog(
     configuration.brokerId,
@@ -140,6 +142,7 @@ export async function startBroker(
     });
     log.info("the broker is running", { version: VERSION, revision: REVISION, pid: Deno.pid });
     started = true;
+    followClockSteps([...providers.values()], timers, log);
     stop.progress = () => stopProgress(providers);
     stop.running();
     const code = await stop.requested;

@@ -1,6 +1,6 @@
 import type { Context } from "../broker/context.ts";
 import type { IngestTableConfiguration } from "../config/configuration.ts";
-import { toMilliseconds } from "../platform/clock.ts";
+import { toMilliseconds, withoutStep } from "../platform/clock.ts";
 import { errorText } from "../platform/log.ts";
 import type { Timer } from "../platform/timers.ts";
 import type { IngestStore } from "../storage/ingest.ts";
@@ -50,7 +50,7 @@ export class IngestRetention {
   }
 
   #begin(): void {
-    void this.#sweep().finally(() => this.#arm());
+    void withoutStep(this.context.clock, () => this.#sweep()).finally(() => this.#arm());
   }
 
   async #sweep(): Promise<void> {

@@ -1,3 +1,5 @@
+import { randomEra, SteppingClock } from "./stepping_clock.ts";
+
 /** A wall-clock moment: Unix nanoseconds. `0n` means "not set", never 1970. */
 export type Nanoseconds = bigint;
 
@@ -9,23 +11,43 @@ export interface Clock {
   monotonic(): number;
   /** Unix nanoseconds; may step either way. */
   wall(): Nanoseconds;
+  /** See `withoutStep`. */
+  holdStill?<T>(work: () => Promise<T>): Promise<T>;
 }
 
-let lastMs = 0;
-let lastWall: Nanoseconds = 0n;
+/**
+ * Runs work that compares stored stamps with `wall()`: it begins when the stores have followed the last step,
+ * and the next step waits for its end. Calls do not nest.
+ */
+export function withoutStep<T>(clock: Clock, work: () => Promise<T>): Promise<T> {
+  return clock.holdStill?.(work) ?? work();
+}
 
-export const systemClock: Clock = {
+export const systemClock = new SteppingClock({
   monotonic: () => performance.now(),
-  // A batch of publishes shares one BigInt.
-  wall: () => {
-    const now = Date.now();
-    if (now !== lastMs) {
-      lastMs = now;
-      lastWall = BigInt(now) * NANOSECONDS_PER_MS;
-    }
-    return lastWall;
-  },
-};
+  wall: () => Date.now(),
+  sinceBoot: () => Deno.osUptime() * 1_000,
+}, randomEra());
+
+/** A stamp as the system clock would give it after the steps since. Any other time stays as it is. */
+export function putRight(stamp: Nanoseconds): Nanoseconds {
+  return systemClock.putRight(stamp);
+}
+
+/** A clock that goes back by less than a step puts no stamp into the future. */
+const LEEWAY: Nanoseconds = 5_000n * NANOSECONDS_PER_MS;
+
+/** Only an earlier run leaves such a stamp: its clock was ahead, or this run's is behind. */
+export function isFromTheFuture(stamp: Nanoseconds, now: Nanoseconds): boolean {
+  return putRight(stamp) > putRight(now) + LEEWAY;
+}
+
+/** How long ago a stamp was made. One from the future is at least as old as this run. */
+export function ageOf(stamp: Nanoseconds, now: Nanoseconds): Nanoseconds {
+  const made = isFromTheFuture(stamp, now) ? systemClock.began ?? stamp : stamp;
+  const age = putRight(now) - putRight(made);
+  return age > 0n ? age : 0n;
+}
 
 /** Whole milliseconds of a wall moment, for headers and logs. */
 export function toMilliseconds(at: Nanoseconds): number {

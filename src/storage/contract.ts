@@ -7,6 +7,7 @@
  * neither wait nor fail, start from what is stored, and move only in the turn that handles a commit's
  * reply.
  */
+import type { ClockStep } from "../platform/stepping_clock.ts";
 import type { Nanoseconds } from "../platform/clock.ts";
 import type { AmqpRow, AmqpStore } from "./amqp.ts";
 import type { IngestRow, IngestStore } from "./ingest.ts";
@@ -434,6 +435,11 @@ export interface Provider {
     readonly kept: readonly (Omit<Hold, "message"> & { readonly channel: string })[];
     readonly abandoned: number;
   }>;
+  /**
+   * The wall clock has stepped. Once this has answered, the provider judges and keeps this run's stamps as
+   * `putRight` gives them. Whoever reads a stamp still puts it right.
+   */
+  restamp(step: ClockStep): Promise<void>;
   statistics(): ProviderStatistics;
   /** Settles what is queued, checkpoints or snapshots, releases the lock last. */
   close(): Promise<void>;

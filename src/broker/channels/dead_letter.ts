@@ -1,4 +1,11 @@
-import { fromMilliseconds, type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
+import {
+  ageOf,
+  fromMilliseconds,
+  type Nanoseconds,
+  putRight,
+  toMilliseconds,
+  withoutStep,
+} from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Job, Lease, QueueStore } from "../../storage/contract.ts";
 import type { Message, Offset } from "../../storage/record.ts";
@@ -48,7 +55,7 @@ export function deadLetter(job: Job, { queue, filter, reason, at }: Ended): Mess
 
 /** UTC with exactly three digits of a second: what the oldest parsers accept. */
 function rfc3339(at: Nanoseconds): string {
-  return new Date(toMilliseconds(at)).toISOString();
+  return new Date(toMilliseconds(putRight(at))).toISOString();
 }
 
 /** `job` as it is once this delivery has counted, where its store has not counted it. */
@@ -92,7 +99,8 @@ export class DeadLetterMoves {
   /** A job without a receipt time is never too old. */
   isOverdue({ timestamp }: Message): boolean {
     if (this.policy.jobExpiresAfterMs === undefined || timestamp === 0n) return false;
-    return timestamp < this.#cutoff(this.context.clock.wall());
+    return ageOf(timestamp, this.context.clock.wall()) >
+      fromMilliseconds(this.policy.jobExpiresAfterMs);
   }
 
   /**
@@ -161,7 +169,8 @@ export class DeadLetterMoves {
     this.#retrying = true;
     this.context.timers.after(RETRY_MS, () => {
       this.#retrying = false;
-      void this.sweep(this.context.clock.wall());
+      const { clock } = this.context;
+      void withoutStep(clock, () => this.sweep(clock.wall()));
     });
   }
 

@@ -1,4 +1,4 @@
-import { fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
+import { ageOf, fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
 import type { LatestStore, Provider } from "../../storage/contract.ts";
 import {
   type Message,
@@ -156,7 +156,7 @@ export class LatestChannel {
       ? deletionRetentionPeriodMs
       : retentionPeriodMs;
     if (periodMs === undefined || message.timestamp === 0n) return false;
-    return message.timestamp < cutoff(this.context.clock.wall(), periodMs);
+    return ageOf(message.timestamp, this.context.clock.wall()) > fromMilliseconds(periodMs);
   }
 
   /**

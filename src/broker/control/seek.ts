@@ -1,4 +1,11 @@
-import type { Nanoseconds } from "../../platform/clock.ts";
+import { firstSince } from "../channels/future_records.ts";
+import {
+  type Clock,
+  type Nanoseconds,
+  putRight,
+  toMilliseconds,
+  withoutStep,
+} from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import { type AppendStore, sessionReader, StorageFailure } from "../../storage/contract.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
@@ -14,7 +21,7 @@ import {
   reply,
   utf8,
 } from "./request.ts";
-import { parseSeekTarget, type SeekTarget } from "./seek_target.ts";
+import { parseSeekTarget } from "./seek_target.ts";
 
 /** Why a position is not moved: the words are the reply's payload. */
 interface Refused {
@@ -63,9 +70,9 @@ async function move(
   moved: (offset: Offset) => void,
 ): Promise<Refused | undefined> {
   const { context } = parts;
-  const now = context.clock.wall();
-  const target = parseSeekTarget(publish.payload, now);
-  if (target === undefined) {
+  const { clock } = context;
+  const payload = publish.payload.slice();
+  if (parseSeekTarget(payload, clock.wall()) === undefined) {
     return {
       word: "malformed",
       reason: "the payload is neither an offset, -1, a duration such as 12h, nor an RFC 3339 time",
@@ -78,7 +85,8 @@ async function move(
     };
   }
   try {
-    const place = await resolve(channel.store, target, now);
+    // A duration counts back from the time after a step that is under way.
+    const place = await withoutStep(clock, () => resolve(channel.store, payload, clock));
     if (typeof place !== "number") return place;
     // Looked at again after every wait: another connection may own the client id by now.
     if (session.link !== link || session.ended) {
@@ -101,9 +109,11 @@ async function move(
 /** Never clamps. */
 async function resolve(
   store: AppendStore,
-  target: SeekTarget,
-  now: Nanoseconds,
+  payload: Uint8Array,
+  clock: Clock,
 ): Promise<Offset | Refused> {
+  const now = clock.wall();
+  const target = parseSeekTarget(payload, now)!;
   switch (target.kind) {
     case "floor":
       return store.floor();
@@ -113,7 +123,7 @@ async function resolve(
       if (target.offset < store.floor()) return belowFloor(store);
       return target.offset > store.next() ? beyondEnd(store) : target.offset;
     case "time":
-      return await atOrAfter(store, target.time, now);
+      return await atOrAfter(store, target.time, now, clock);
   }
 }
 
@@ -122,8 +132,9 @@ async function atOrAfter(
   store: AppendStore,
   time: Nanoseconds,
   now: Nanoseconds,
+  clock: Clock,
 ): Promise<Offset | Refused> {
-  const { offset, found } = await store.firstAtOrAfter(time);
+  const { offset, found } = await firstSince(store, clock, time);
   const floor = store.floor();
   if (floor === 1) return found ? offset : store.next();
   if (floor === store.next()) return time < now ? belowFloor(store) : floor;
@@ -131,7 +142,8 @@ async function atOrAfter(
   if (offset > floor) return offset;
   const oldest = await store.readFrom(floor, 1, 1);
   if (oldest.belowFloor || oldest.records.length === 0) return belowFloor(store);
-  return time < oldest.records[0].message.timestamp ? belowFloor(store) : offset;
+  const oldestMs = toMilliseconds(putRight(oldest.records[0].message.timestamp));
+  return toMilliseconds(time) < oldestMs ? belowFloor(store) : offset;
 }
 
 function belowFloor(store: AppendStore): Refused {

@@ -205,7 +205,9 @@ export class Restoration {
       this.context.counters.sessionsRestored++;
       departures.armExpiry(session, leftMs);
       if (session.will.armed === undefined || session.will.due === 0n) continue;
-      const waitMs = Number((session.will.due - now) / NANOSECONDS_PER_MS);
+      // The clock may have gone back since the last run.
+      const dueMs = Number((session.will.due - now) / NANOSECONDS_PER_MS);
+      const waitMs = Math.min(dueMs, session.will.armed.delay * 1_000);
       if (waitMs > 0) departures.waitWill(session, waitMs);
       else await departures.fireWill(session, "start");
     }

@@ -1,5 +1,6 @@
+import { trimFuture } from "../channels/future_records.ts";
 import type { Configuration } from "../../config/configuration.ts";
-import { fromMilliseconds } from "../../platform/clock.ts";
+import { fromMilliseconds, withoutStep } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { LatestStore, Removed } from "../../storage/contract.ts";
@@ -21,6 +22,8 @@ const RETAINED_EXPIRY_SWEEP_MS = 60_000;
 
 interface AppendRetention {
   readonly channel: AppendChannel;
+  /** The records below it are those of earlier runs. */
+  readonly firstOfRun: number;
   readonly periodMs: number | undefined;
   readonly bytes: number | undefined;
 }
@@ -30,6 +33,7 @@ export class Sweeps {
   readonly #appends: AppendRetention[] = [];
   readonly #ageSweepMs: number;
   readonly #retainedPeriodMs: number | undefined;
+  readonly #startedAt: number;
   #timers: Timer[] = [];
   #stopped = false;
 
@@ -39,13 +43,14 @@ export class Sweeps {
     private readonly channels: readonly Channel[],
     private readonly retained: LatestStore,
   ) {
+    this.#startedAt = context.clock.monotonic();
     const deadlines: number[] = [];
     const byName = new Map(channels.map((channel) => [channel.name, channel]));
     for (const settings of configuration.channels) {
       const channel = byName.get(settings.name);
       if (settings.type === "append" && channel?.kind === "append") {
         const { retentionPeriodMs: periodMs, retentionBytes: bytes } = settings;
-        this.#appends.push({ channel, periodMs, bytes });
+        this.#appends.push({ channel, periodMs, bytes, firstOfRun: channel.store.next() });
         if (periodMs !== undefined) deadlines.push(periodMs);
       } else if (settings.type === "latest") {
         const { retentionPeriodMs, deletionRetentionPeriodMs } = settings;
@@ -69,9 +74,13 @@ export class Sweeps {
       size_sweep_ms: SIZE_SWEEP_MS,
       age_sweep_ms: this.#ageSweepMs,
     });
+    const { clock } = this.context;
     this.#repeat(SIZE_SWEEP_MS, () => this.sizeSweep());
-    this.#repeat(this.#ageSweepMs, () => this.ageSweep());
-    this.#repeat(RETAINED_EXPIRY_SWEEP_MS, () => this.retainedExpirySweep());
+    this.#repeat(this.#ageSweepMs, () => withoutStep(clock, () => this.ageSweep()));
+    this.#repeat(
+      RETAINED_EXPIRY_SWEEP_MS,
+      () => withoutStep(clock, () => this.retainedExpirySweep()),
+    );
   }
 
   stop(): void {
@@ -101,9 +110,14 @@ export class Sweeps {
   }
 
   async ageSweep(): Promise<void> {
-    const now = this.context.clock.wall();
-    for (const { channel, periodMs } of this.#appends) {
+    const { clock } = this.context;
+    const now = clock.wall();
+    const runMs = clock.monotonic() - this.#startedAt;
+    for (const { channel, periodMs, firstOfRun } of this.#appends) {
       if (periodMs === undefined || channel.store.floor() === channel.store.next()) continue;
+      if (channel.store.floor() < firstOfRun) {
+        await this.#sweep(channel, "age", () => trimFuture(channel.store, clock, periodMs, runMs));
+      }
       await this.#sweep(
         channel,
         "age",

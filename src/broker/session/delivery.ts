@@ -1,4 +1,10 @@
-import { type Nanoseconds, NANOSECONDS_PER_MS, toMilliseconds } from "../../platform/clock.ts";
+import {
+  ageOf,
+  type Nanoseconds,
+  NANOSECONDS_PER_MS,
+  putRight,
+  toMilliseconds,
+} from "../../platform/clock.ts";
 import { type Headers, type Message, NO_HEADERS, type StoredRecord } from "../../storage/record.ts";
 
 export const RESERVED_PREFIX = "saguin-";
@@ -11,8 +17,8 @@ export function remainingExpiry(message: Message, now: Nanoseconds): number | un
   const interval = message.properties.messageExpiry;
   if (interval === undefined) return undefined;
   if (message.timestamp === 0n) return interval;
-  const waited = Number((now - message.timestamp) / NANOSECONDS_PER_SECOND);
-  return Math.max(0, interval - Math.max(0, waited));
+  const waited = Number(ageOf(message.timestamp, now) / NANOSECONDS_PER_SECOND);
+  return Math.max(0, interval - waited);
 }
 
 /** True once the publisher's Message Expiry Interval has run out (MQTT 5 3.3.2.3.3). */
@@ -39,7 +45,7 @@ export function channelLabels(
   // A deletion of a value that is not there took no offset.
   if (record.offset > 0) labels.push(["saguin-offset", String(record.offset)]);
   if (message.timestamp !== 0n) {
-    const receivedMs = toMilliseconds(message.timestamp);
+    const receivedMs = toMilliseconds(putRight(message.timestamp));
     labels.push(["saguin-timestamp", String(receivedMs)]);
     const interval = message.properties.messageExpiry;
     if (interval !== undefined) {

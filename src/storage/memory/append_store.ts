@@ -1,4 +1,4 @@
-import type { Nanoseconds } from "../../platform/clock.ts";
+import { type Nanoseconds, putRight } from "../../platform/clock.ts";
 import {
   type AppendStore,
   type BelowFloor,
@@ -28,7 +28,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   /** What a snapshot brought; all of `#records` is above it. */
   #packed = PackedRecords.none();
   #records = new RecordList<StoredRecord>();
-  #index = new LogIndex((from, visit) => this.#walkHeads(from, visit));
+  #index = this.#newIndex();
   #bytes = 0;
   #maxBytes: number | undefined;
   #positions = new Map<string, Position>();
@@ -135,13 +135,25 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return { offset: this.nextOffset, found: false };
   }
 
+  /** The clock has stepped, and the index has the times from before. */
+  restamp(): void {
+    this.#index = this.#newIndex();
+  }
+
+  #newIndex(): LogIndex {
+    return new LogIndex((from, visit) => this.#walkHeads(from, visit));
+  }
+
   #walkHeads(...[from, visit]: Parameters<HeadWalk>): void {
     let more = true;
-    this.#packed.walkHeads(from, (offset, time, topic) => more = visit(offset, time, topic));
+    this.#packed.walkHeads(
+      from,
+      (offset, time, topic) => more = visit(offset, putRight(time), topic),
+    );
     if (!more) return;
     this.#records.walk(
       from,
-      ({ offset, message }) => visit(offset, message.timestamp, message.topic),
+      ({ offset, message }) => visit(offset, putRight(message.timestamp), message.topic),
     );
   }
 
@@ -151,7 +163,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     for (;;) {
       const timestamp = this.#firstTime();
       if (timestamp === undefined) break;
-      const tooOld = timestamp !== 0n && timestamp < before;
+      const tooOld = timestamp !== 0n && putRight(timestamp) < before;
       const tooMany = maxBytes !== undefined && this.#bytes - freed > maxBytes;
       if (!tooOld && !tooMany) break;
       freed += this.#shift();

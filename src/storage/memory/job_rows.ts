@@ -1,4 +1,4 @@
-import type { Nanoseconds } from "../../platform/clock.ts";
+import { type Nanoseconds, putRight } from "../../platform/clock.ts";
 import { type AppendStore, type Job, type JobSketch, StorageFailure } from "../contract.ts";
 import { FirstFew } from "../first_few.ts";
 import type { JobRows } from "../queue_leases.ts";
@@ -81,7 +81,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
       this.#jobs.walk(from, (job) => {
         from = job.offset + 1;
         const { timestamp } = job.message;
-        if ((timestamp !== 0n && timestamp < before) || job.attempts >= spentAttempts) {
+        if ((timestamp !== 0n && putRight(timestamp) < before) || job.attempts >= spentAttempts) {
           jobs.push(job);
         }
         return jobs.length < max && ++looked < ENTRIES_A_TURN;

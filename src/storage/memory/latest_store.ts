@@ -1,4 +1,4 @@
-import type { Nanoseconds } from "../../platform/clock.ts";
+import { type Nanoseconds, putRight } from "../../platform/clock.ts";
 import { matches } from "../../topics/filter.ts";
 import type { LatestStore, Removed, Scan, StorageFailure, TopicScan } from "../contract.ts";
 import { literalsOf } from "../index/levels.ts";
@@ -91,6 +91,11 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return this.#remove({ valuesBefore, deletionsBefore, expiredAt: 0n });
   }
 
+  /** The clock has stepped, and the summaries have the times from before. */
+  restamp(): void {
+    for (const block of this.#values.blocks(() => true)) block.summarize();
+  }
+
   removeExpired(now: Nanoseconds): Promise<Removed> {
     return this.#remove({ valuesBefore: 0n, deletionsBefore: 0n, expiredAt: now });
   }
@@ -163,7 +168,8 @@ function isDeletion(record: StoredRecord): boolean {
 }
 
 function isDue(record: StoredRecord, due: Due): boolean {
-  const { timestamp, properties } = record.message;
+  const { properties } = record.message;
+  const timestamp = putRight(record.message.timestamp);
   if (timestamp === 0n) return false;
   return timestamp < (isDeletion(record) ? due.deletionsBefore : due.valuesBefore) ||
     expiryOf(timestamp, properties.messageExpiry) <= due.expiredAt;

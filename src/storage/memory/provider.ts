@@ -298,6 +298,12 @@ export class MemoryProvider implements Provider {
     return { channels, ...this.#sessions.copy() };
   }
 
+  /** Stamps are put right where they are compared and where they are written to a snapshot. */
+  restamp(): Promise<void> {
+    for (const store of [...this.#appends.values(), ...this.#latests.values()]) store.restamp();
+    return Promise.resolve();
+  }
+
   statistics(): ProviderStatistics {
     return {
       bytes: this.#count.used,

@@ -1,3 +1,4 @@
+import { putRight } from "../../platform/clock.ts";
 import { SUMMARY_VALUES, ValueSummary } from "../index/value_summary.ts";
 import type { StoredRecord } from "../record.ts";
 
@@ -28,7 +29,12 @@ export class ValueBlock {
   }
 
   #note({ offset, message: { timestamp, payload, properties } }: StoredRecord): void {
-    this.summary.addValue(offset, timestamp, payload.byteLength === 0, properties.messageExpiry);
+    this.summary.addValue(
+      offset,
+      putRight(timestamp),
+      payload.byteLength === 0,
+      properties.messageExpiry,
+    );
   }
 }
 

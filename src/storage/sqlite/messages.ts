@@ -1,3 +1,4 @@
+import type { Restamp } from "./stamp_columns.ts";
 import type {
   FailureKind,
   GroupImage,
@@ -141,6 +142,7 @@ export type Write =
   }
   | { readonly op: "dropHolds"; readonly rows: readonly StoredHold[] }
   | { readonly op: "amqp"; readonly write: AmqpWrite }
+  | Restamp
   | { readonly op: "trimIngested"; readonly table: number; readonly before: number };
 
 export interface StoredPosition extends Position {

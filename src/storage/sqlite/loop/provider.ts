@@ -1,3 +1,6 @@
+import { Restamping } from "./restamping.ts";
+import { warnOfPlace } from "../file_place.ts";
+import type { ClockStep } from "../../../platform/stepping_clock.ts";
 import type { PublishCommit } from "../../../config/configuration.ts";
 import type { Clock, Nanoseconds } from "../../../platform/clock.ts";
 import { errorText, type Log } from "../../../platform/log.ts";
@@ -35,7 +38,7 @@ import type {
 } from "../messages.ts";
 import { ReadPool } from "./read_pool.ts";
 import { SqliteSessions } from "./sessions.ts";
-import { recoverHolds, sweepPositions } from "./start_sweeps.ts";
+import { pullBackPositions, recoverHolds, sweepPositions } from "./start_sweeps.ts";
 import { sayUnclaimed } from "../unclaimed.ts";
 import { workerName, type WorkerRole } from "../worker_name.ts";
 import { WorkerLink } from "./worker_link.ts";
@@ -88,6 +91,7 @@ interface Open {
   readonly watch: FileWatch;
   readonly logKeeper: LogKeeper;
   readonly stores: ReadonlyMap<string, AppendStore | LatestStore | QueueStore>;
+  readonly restamping: Restamping;
   readonly sessions: SqliteSessions;
   readonly amqp: SqliteAmqp | undefined;
   readonly ingest: SqliteIngest | undefined;
@@ -145,6 +149,7 @@ export class SqliteProvider implements Provider {
         reader,
       });
       this.#sayBound(opened);
+      warnOfPlace(filePath, name, this.options.log);
       sayUnclaimed(opened.unclaimed, name, this.options.log);
     } catch (error) {
       for (const worker of this.#workers) worker.terminate();
@@ -319,7 +324,13 @@ export class SqliteProvider implements Provider {
     const ingest = tables.length === 0
       ? undefined
       : new SqliteIngest(tables, writes, reads, options.clock);
-    const kept = { stores, sessions, amqp, ingest };
+    const restamping = new Restamping(
+      (write) => writes.write("maintenance", write),
+      states,
+      tables.length,
+      options.timers,
+    );
+    const kept = { stores, restamping, sessions, amqp, ingest };
     return { lock, writer, writes, reads, flusher, watch, logKeeper, ...kept };
   }
 
@@ -424,6 +435,10 @@ export class SqliteProvider implements Provider {
     return this.#errors + (open?.flusher.failures ?? 0) + (open?.reads.failures ?? 0);
   }
 
+  restamp(step: ClockStep): Promise<void> {
+    return this.#opened().restamping.run(step);
+  }
+
   statistics(): ProviderStatistics {
     const { writes, flusher, watch } = this.#opened();
     return {
@@ -446,8 +461,9 @@ export class SqliteProvider implements Provider {
 
   // --------------------------------------------------------------------------------- at the start
 
-  sweepPositions(held: (clientId: string) => boolean, now: Nanoseconds): Promise<number> {
-    return sweepPositions(this.#opened(), held, now);
+  async sweepPositions(held: (clientId: string) => boolean, now: Nanoseconds): Promise<number> {
+    await pullBackPositions(this.#opened(), this.options.log);
+    return await sweepPositions(this.#opened(), held, now);
   }
 
   recoverHolds(
@@ -474,6 +490,7 @@ export class SqliteProvider implements Provider {
     if (open === undefined) return undefined;
     const { filePath, log } = this.options;
     const closed = new StorageFailure("failed", `storage ${filePath}: is closed`);
+    await open.restamping.close();
     await open.writes.drain(closed);
     open.logKeeper.close();
     await open.reads.drain(closed);

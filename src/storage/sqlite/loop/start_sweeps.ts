@@ -1,3 +1,4 @@
+import type { Log } from "../../../platform/log.ts";
 import type { Nanoseconds } from "../../../platform/clock.ts";
 import { BROADCAST_LOG, type Hold } from "../../contract.ts";
 import { readerEnded } from "../../readers.ts";
@@ -65,6 +66,25 @@ export async function recoverHolds(
     for (let at = 0; at < gone.length; at += ROWS_PER_DROP) {
       const rows = gone.slice(at, at + ROWS_PER_DROP);
       abandoned += await writes.write<number>("maintenance", { op: "dropHolds", rows });
+    }
+  }
+}
+
+/** A file that was edited or put together may have such positions; their readers would skip what comes next. */
+export async function pullBackPositions({ stores }: Swept, log: Log): Promise<void> {
+  for (const [channel, store] of stores) {
+    if (!(store instanceof SqliteAppend) || channel === BROADCAST_LOG) continue;
+    const end = store.next();
+    for (const [reader, position] of store.positions) {
+      if (position <= end) continue;
+      log.warn("a position lies past the end of its channel; its reader goes on from the end", {
+        channel,
+        reader,
+        position,
+        end,
+      });
+      const { expiry, lastSeen } = (await store.position(reader))!;
+      await store.savePosition({ reader, offset: end, expiry, lastSeen }, "departed");
     }
   }
 }

@@ -1,3 +1,4 @@
+import { withStampsPutRight } from "./restamping.ts";
 import type { PublishCommit } from "../../../config/configuration.ts";
 import type { Timers } from "../../../platform/timers.ts";
 import { type ClosedBy, type PublishEntry, StorageFailure, type Urgency } from "../../contract.ts";
@@ -391,7 +392,7 @@ export class WriteQueue {
     yields: boolean,
     putBack: (left: readonly QueuedWrite[]) => void,
   ): void {
-    const writes = group.map((queued) => queued.write);
+    const writes = group.map((queued) => withStampsPutRight(queued.write));
     this.#ask<WriteAnswer>({ ask: "write", writes, yields }, [], (answer) => {
       if (answer === undefined) {
         for (const queued of group) queued.answered(undefined);

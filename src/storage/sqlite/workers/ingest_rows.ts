@@ -1,4 +1,5 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
+import { IngestStamps } from "./ingest_stamps.ts";
 import type { IngestTable } from "../../ingest.ts";
 import { documentOf, textDocument } from "./ingest_document.ts";
 import { quoted } from "../../../config/ingest_names.ts";
@@ -11,12 +12,14 @@ const NANOSECONDS_PER_MS = 1_000_000n;
 
 /** Every write to the ingest tables. The transaction is the caller's. */
 export class IngestRows {
+  readonly stamps: IngestStamps;
   readonly #inserts: readonly StatementSync[];
   /** The same for a document that SQLite has to take for JSON. */
   readonly #jsonInserts: readonly StatementSync[];
   readonly #trims: readonly StatementSync[];
 
   constructor(database: DatabaseSync, tables: readonly IngestTable[]) {
+    this.stamps = new IngestStamps(database, tables);
     const insert = ({ name }: IngestTable) =>
       `INSERT INTO ${quoted(name)} (_topic, _received_at, _message_id, doc) SELECT ?1, ?2, ?3, ?4`;
     this.#inserts = tables.map((table) => database.prepare(insert(table)));
@@ -34,6 +37,7 @@ export class IngestRows {
   /** Writes a row of a publish entry. */
   publish(row: Pick<Unpacker, "tag" | "topic" | "timestamp" | "messageId" | "payload">): void {
     const { tag, topic, timestamp, messageId, payload } = row;
+    this.stamps.note(timestamp);
     const receivedAt = timestamp / NANOSECONDS_PER_MS;
     const id = messageId === "" ? null : messageId;
     const { doc, text } = documentOf(payload);

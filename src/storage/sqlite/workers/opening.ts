@@ -1,4 +1,5 @@
 import { DatabaseSync } from "node:sqlite";
+import { removeIfThere } from "../../../platform/files.ts";
 import { SEGMENT_RECORDS } from "../../index/segment.ts";
 import { createPrivate, sqliteCode } from "../../lock.ts";
 import { type Message, recordSize } from "../../record.ts";
@@ -194,12 +195,4 @@ function positionsOf(database: DatabaseSync, channel: StoredChannel): [string, n
   if (channel.kind !== "append") return [];
   const select = database.prepare("SELECT reader, offset FROM positions WHERE channel = ?");
   return select.all(channel.name).map((row) => [row.reader as string, row.offset as number]);
-}
-
-function removeIfThere(path: string): void {
-  try {
-    Deno.removeSync(path);
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
-  }
 }

@@ -1,4 +1,5 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
+import { Stamps } from "./stamps.ts";
 import type { Offset } from "../../record.ts";
 import type { StoredHold, StoredPosition, Write } from "../messages.ts";
 import { storedSize } from "./opening.ts";
@@ -25,6 +26,9 @@ export function mayUseReserve(write: Write): boolean {
     case "dropPositions":
     case "dropHolds":
     case "trimIngested":
+    case "restampTable":
+    case "restampRecords":
+    case "restampIngested":
       return true;
     case "amqp":
       return amqpWriteRelieves(write.write);
@@ -51,6 +55,7 @@ export class Writes {
   #lowestRecord: StatementSync;
   #selectValue: StatementSync;
   #deleteValue: StatementSync;
+  #stamps: Stamps;
   #sessions: SessionWrites;
 
   constructor(
@@ -100,6 +105,7 @@ export class Writes {
     this.#deleteValue = database.prepare(
       "DELETE FROM latest_values WHERE channel = ? AND topic = ?",
     );
+    this.#stamps = new Stamps(database, channels);
     this.#sessions = new SessionWrites(database, channels, {
       savePosition: (...position) => this.#savePosition(...position),
       dropPosition: (channel, reader) => this.#dropPosition(channel, reader),
@@ -122,6 +128,12 @@ export class Writes {
         return this.rows.amqp!.run(write.write);
       case "trimIngested":
         return this.rows.ingest!.trim(write.table, write.before);
+      case "restampTable":
+        return this.#stamps.ofTable(write.table, write.step, write.at);
+      case "restampRecords":
+        return this.#stamps.ofRecords(write.store, write.step, write.at);
+      case "restampIngested":
+        return this.rows.ingest!.stamps.restamp(write.table, write.step, write.at);
       case "recordAttempt": {
         const { name } = this.channels.at(write.store);
         return changed(this.#updateAttempts.run(write.attempts, write.at, name, write.offset)) ===

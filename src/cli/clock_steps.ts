@@ -1,0 +1,27 @@
+import { systemClock, toMilliseconds } from "../platform/clock.ts";
+import { errorText, type Log } from "../platform/log.ts";
+import type { Timers } from "../platform/timers.ts";
+import type { Provider } from "../storage/contract.ts";
+
+/** A step is noticed when the clock is read, and an idle broker would not read it. */
+const LOOK_EVERY_MS = 1_000;
+
+/** Has the open providers put their stamps right whenever the system's time is set. */
+export function followClockSteps(providers: readonly Provider[], timers: Timers, log: Log): void {
+  systemClock.follow(async (step) => {
+    const fields = { by_ms: toMilliseconds(step.by) };
+    log.warn("the system clock was set; the times of this run move with it", fields);
+    const outcomes = await Promise.allSettled(providers.map((each) => each.restamp(step)));
+    const failed = outcomes.find((outcome) => outcome.status === "rejected");
+    if (failed === undefined) log.info("stored times follow the clock", fields);
+    else {log.error("some stored times stay as the clock was before it was set", {
+        ...fields,
+        error: errorText(failed.reason),
+      });}
+  });
+  const look = () => {
+    systemClock.wall();
+    timers.after(LOOK_EVERY_MS, look);
+  };
+  look();
+}

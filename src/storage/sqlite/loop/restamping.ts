@@ -1,0 +1,71 @@
+import { putRight } from "../../../platform/clock.ts";
+import type { ClockStep } from "../../../platform/stepping_clock.ts";
+import type { Timers } from "../../../platform/timers.ts";
+import type { Offset } from "../../record.ts";
+import type { Write } from "../messages.ts";
+import { STAMP_COLUMNS, type Stamped, type StampedTable } from "../stamp_columns.ts";
+import type { ChannelState } from "./channel_state.ts";
+
+const RETRY_MS = 1_000;
+
+/** A write may have waited through a step, or carry a stamp that a session has kept from before one. */
+export function withStampsPutRight(write: Write): Write {
+  if ("record" in write) {
+    const { awaySince, willDue } = write.record;
+    const record = { ...write.record, awaySince: putRight(awaySince), willDue: putRight(willDue) };
+    return { ...write, record };
+  }
+  if (write.op !== "savePosition") return write;
+  return { ...write, position: { ...write.position, lastSeen: putRight(write.position.lastSeen) } };
+}
+
+/** Takes a file's stamps through a step of the clock. */
+export class Restamping {
+  /** Where this run's records begin in each log. Those below are not even read. */
+  readonly #firsts: readonly (readonly [ChannelState, Offset])[];
+  #running: Promise<void> = Promise.resolve();
+  #closing = false;
+
+  constructor(
+    private readonly write: (write: Write) => Promise<number | undefined>,
+    states: readonly ChannelState[],
+    private readonly ingestTables: number,
+    private readonly timers: Timers,
+  ) {
+    this.#firsts = states.filter(({ kind }) => kind === "append").map((log) => [log, log.next]);
+  }
+
+  run(step: ClockStep): Promise<void> {
+    return this.#running = this.#run(step);
+  }
+
+  /** Lets a step that is under way come to its end; a failure is told to whoever asked for it. */
+  async close(): Promise<void> {
+    this.#closing = true;
+    await Promise.allSettled([this.#running]);
+  }
+
+  async #run(step: ClockStep): Promise<void> {
+    for (const table of Object.keys(STAMP_COLUMNS) as StampedTable[]) {
+      await this.#walk({ op: "restampTable", table }, step, 0);
+    }
+    for (const [{ index: store, next }, first] of this.#firsts) {
+      if (next > first) await this.#walk({ op: "restampRecords", store }, step, first);
+    }
+    for (let table = 0; table < this.ingestTables; table++) {
+      await this.#walk({ op: "restampIngested", table }, step, 0);
+    }
+  }
+
+  /** A piece that fails is tried again: retention would take what stayed behind for old. */
+  async #walk(what: Stamped, step: ClockStep, at: number | undefined): Promise<void> {
+    while (at !== undefined) {
+      try {
+        at = await this.write({ ...what, step, at });
+      } catch (error) {
+        if (this.#closing) throw error;
+        await new Promise<void>((resolve) => this.timers.after(RETRY_MS, resolve));
+      }
+    }
+  }
+}

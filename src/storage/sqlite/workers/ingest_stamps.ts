@@ -1,0 +1,49 @@
+import type { DatabaseSync } from "node:sqlite";
+import { quoted } from "../../../config/ingest_names.ts";
+import { type Nanoseconds, toMilliseconds } from "../../../platform/clock.ts";
+import { type ClockStep, eraOf } from "../../../platform/stepping_clock.ts";
+import type { IngestTable } from "../../ingest.ts";
+import { RESTAMP_ROWS } from "../stamp_columns.ts";
+
+/** Moves `_received_at` with a step of the clock. Milliseconds carry no era, so the rows' ids tell it. */
+export class IngestStamps {
+  /** The highest id of each table before this run, and before the first row of each era. */
+  readonly #beforeRun: readonly number[];
+  readonly #beforeEra = new Map<bigint, readonly number[]>();
+
+  constructor(
+    private readonly database: DatabaseSync,
+    private readonly tables: readonly IngestTable[],
+  ) {
+    this.#beforeRun = this.#highestIds();
+  }
+
+  /** Called before a row with this stamp is written. */
+  note(stamp: Nanoseconds): void {
+    this.#before(eraOf(stamp));
+  }
+
+  /** @return the id after which the table goes on; undefined at its end */
+  restamp(table: number, { era, from, by }: ClockStep, lowest: number): number | undefined {
+    const after = Math.max(lowest, this.#beforeRun[table]);
+    const end = this.#before(era + 1n)[table];
+    const last = Math.min(end, after + RESTAMP_ROWS);
+    this.database.prepare(
+      `UPDATE ${quoted(this.tables[table].name)} SET _received_at = _received_at + ? ` +
+        "WHERE _id > ? AND _id <= ? AND +_received_at >= ?",
+    ).run(toMilliseconds(by), after, last, toMilliseconds(from));
+    return last < end ? last : undefined;
+  }
+
+  #before(era: bigint): readonly number[] {
+    let ids = this.#beforeEra.get(era);
+    if (ids === undefined) this.#beforeEra.set(era, ids = this.#highestIds());
+    return ids;
+  }
+
+  #highestIds(): number[] {
+    return this.tables.map(({ name }) =>
+      Number(this.database.prepare(`SELECT max(_id) AS id FROM ${quoted(name)}`).get()!.id)
+    );
+  }
+}

@@ -1,0 +1,65 @@
+import type { DatabaseSync } from "node:sqlite";
+import type { ClockStep } from "../../../platform/stepping_clock.ts";
+import { SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
+import type { Offset } from "../../record.ts";
+import { RESTAMP_ROWS, STAMP_COLUMNS, type StampedTable } from "../stamp_columns.ts";
+import type { StoredChannels } from "./stored_channels.ts";
+
+/** `SteppingClock.putRight` for one step, as a statement that further conditions can be added to. */
+function update(table: string, column: string, { firstEra, era, from, by }: ClockStep): string {
+  return `UPDATE ${table} SET ${column} = ${column} - ${column} % 1000000 + ${by + era + 1n} ` +
+    `WHERE ${column} % 1000000 BETWEEN ${firstEra} AND ${era} AND ${column} >= ${from}`;
+}
+
+/** Moves stored stamps with a step of the clock, a piece at a time. The transaction is the caller's. */
+export class Stamps {
+  constructor(private readonly database: DatabaseSync, private readonly channels: StoredChannels) {}
+
+  /** @return the row after which the table goes on; undefined at its end */
+  ofTable(table: StampedTable, step: ClockStep, after: number): number | undefined {
+    const { database } = this;
+    // The tables of AMQP are missing or of an earlier version where it is not configured.
+    const has = database.prepare("SELECT 1 FROM pragma_table_info(?) WHERE name = ?");
+    const updates = STAMP_COLUMNS[table].flatMap((column) =>
+      has.get(table, column) === undefined ? [] : update(table, column, step)
+    );
+    if (updates.length === 0) return undefined;
+    // It has no rowid, and its rows are tiny.
+    if (table === "positions") {
+      for (const each of updates) database.prepare(each).run();
+      return undefined;
+    }
+    const last = database.prepare(
+      `SELECT rowid AS id FROM ${table} WHERE rowid > ? ORDER BY rowid LIMIT 1 OFFSET ${RESTAMP_ROWS}`,
+    ).get(after)?.id as number | undefined;
+    for (const each of updates) {
+      database.prepare(`${each} AND rowid > ? AND rowid <= ?`).run(
+        after,
+        last ?? Number.MAX_SAFE_INTEGER,
+      );
+    }
+    if (table === "latest_values" && last === undefined) {
+      for (const { ranges } of this.channels.all()) ranges?.forget();
+    }
+    return last;
+  }
+
+  /** @return the offset at which the channel goes on; undefined at its end */
+  ofRecords(store: number, step: ClockStep, lowest: Offset): Offset | undefined {
+    const { name, floor, next } = this.channels.at(store);
+    const from = Math.max(lowest, floor);
+    const first = segmentOf(from) * SEGMENT_RECORDS;
+    const end = first + SEGMENT_RECORDS;
+    const stretch = "channel = ?1 AND offset >= ?2 AND offset < ?3";
+    this.database.prepare(`${update("records", "timestamp", step)} AND ${stretch}`).run(
+      name,
+      from,
+      end,
+    );
+    this.database.prepare(
+      `UPDATE saguin_segments SET newest = (SELECT coalesce(max(timestamp), 0) FROM records WHERE ${stretch}) ` +
+        "WHERE channel = ?1 AND segment = ?4",
+    ).run(name, first, end, segmentOf(from));
+    return end < next ? end : undefined;
+  }
+}
