@@ -2,7 +2,7 @@ import { errorText, type Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
 import { StorageFailure, type Urgency } from "../storage/contract.ts";
 
-/** Something of a session whose acknowledgements are written late: a position, a window. */
+/** Something that acknowledgements change and that is written late: a position, a window, removals. */
 export interface Flushable {
   /** Client and place, for the log. */
   readonly label: string;
@@ -47,12 +47,13 @@ export class AckDrain {
     this.#dirty = new Set();
     const writes: Promise<void>[] = [];
     for (const flushable of dirty) {
-      if (flushable.dirty) writes.push(this.#write(flushable, urgency));
+      if (flushable.dirty) writes.push(this.write(flushable, urgency));
     }
     await Promise.all(writes);
   }
 
-  async #write(flushable: Flushable, urgency: Urgency): Promise<void> {
+  /** Writes one now. Never rejects: what is refused is tried again after the interval. */
+  async write(flushable: Flushable, urgency: Urgency): Promise<void> {
     try {
       await flushable.flush(urgency);
       if (flushable.dirty) this.add(flushable);

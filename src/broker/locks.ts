@@ -1,18 +1,17 @@
+import { Serial } from "../platform/serial.ts";
+
 /** One first-in-first-out lock per key. A key costs nothing while nobody holds it. */
 export class KeyedLocks {
-  readonly #tails = new Map<string, Promise<void>>();
+  readonly #locks = new Map<string, Serial>();
 
   /** Resolves, in order of calls, to the function that lets the next one in. */
-  async acquire(key: string): Promise<() => void> {
-    const before = this.#tails.get(key);
-    let release!: () => void;
-    const tail = new Promise<void>((resolve) => release = resolve);
-    const mine = before === undefined ? tail : before.then(() => tail);
-    this.#tails.set(key, mine);
-    if (before !== undefined) await before;
-    return () => {
-      if (this.#tails.get(key) === mine) this.#tails.delete(key);
-      release();
-    };
+  acquire(key: string): Promise<() => void> {
+    const lock = this.#locks.get(key) ?? new Serial();
+    this.#locks.set(key, lock);
+    return new Promise((acquired) => {
+      void lock.run(() => new Promise<void>((release) => acquired(release))).then(() => {
+        if (lock.idle && this.#locks.get(key) === lock) this.#locks.delete(key);
+      });
+    });
   }
 }

@@ -12,6 +12,7 @@ import type {
 } from "./contract.ts";
 import type { Message, Offset, StoredRecord } from "./record.ts";
 import { ReturnedJobs } from "./returned_jobs.ts";
+import { Serial } from "../platform/serial.ts";
 
 /**
  * The stored half of a queue: what a provider keeps, and nothing about who holds a job. Every
@@ -82,8 +83,6 @@ interface Ahead {
   readonly ended: Set<Offset>;
 }
 
-function nothing(): void {}
-
 function moving(epoch: number): Out {
   return {
     epoch,
@@ -126,7 +125,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   #maxAttempts = Infinity;
   #backoff: Backoff = { kind: "none" };
   /** The running offer pass and those behind it. */
-  #passes: Promise<unknown> = Promise.resolve();
+  readonly #passes = new Serial();
   /** Jobs of `#out` whose deletion is under way: the depth may or may not count them any more. */
   #leaving = 0;
   /** For each read under way or not used up, the jobs whose entry ended meanwhile. */
@@ -173,9 +172,11 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
 
   /** One pass at a time: the next one chooses against what this one marked. */
   offer(now: number): Promise<Offer | undefined> {
-    const pass = this.#passes.then(() => this.#offerOne(now));
-    this.#passes = pass.then(nothing, nothing);
-    return pass;
+    return this.#passes.run(async () => {
+      // What this turn gives back is available to the pass.
+      await Promise.resolve();
+      return await this.#offerOne(now);
+    });
   }
 
   async #offerOne(now: number): Promise<Offer | undefined> {

@@ -5,14 +5,13 @@ import { Tail } from "../channels/tail.ts";
 import type { Context } from "../context.ts";
 import type { Owed } from "./owed.ts";
 import { Watermark } from "./watermark.ts";
+import type { Flushable } from "../drain.ts";
 
 /** A full log is said this often at most. */
 const NO_ROOM_SAID_MS = 10_000;
 
 /** Delivered messages are removed together, at the latest when this many wait. */
 const RELEASE_BATCH = 500;
-
-const RETRY_MS = 1_000;
 
 /** Somebody a log message is owed to: a durable session, or a shared group. */
 export interface Debt {
@@ -26,12 +25,12 @@ export interface Debt {
  * The broadcast log: one record for each message that durable sessions are owed, however many they are.
  * Keeps count of who still owes what, and removes what nobody does.
  */
-export class BroadcastLog {
+export class BroadcastLog implements Flushable {
+  readonly label = "removals from the broadcast log";
   readonly tail = new Tail();
   readonly #reported: Watermark;
   readonly #owers = new Map<Offset, number>();
   #released: Offset[] = [];
-  #releaseArmed = false;
   #noRoom = { messages: 0, deliveries: 0, saidAt: -Infinity };
 
   constructor(
@@ -103,14 +102,12 @@ export class BroadcastLog {
 
   #release(offset: Offset): void {
     this.#released.push(offset);
-    if (this.#released.length >= RELEASE_BATCH) void this.flush();
-    else if (!this.#releaseArmed) {
-      this.#releaseArmed = true;
-      this.context.timers.after(this.context.ackCommitIntervalMs, () => {
-        this.#releaseArmed = false;
-        void this.flush();
-      });
-    }
+    if (this.#released.length % RELEASE_BATCH === 0) void this.flush();
+    else this.context.drain.add(this);
+  }
+
+  get dirty(): boolean {
+    return this.#released.length > 0;
   }
 
   /** Removes what nobody owes any more. A refused removal is tried again with the next one. */
@@ -126,14 +123,8 @@ export class BroadcastLog {
         messages: offsets.length,
         error: errorText(error),
       });
-      this.#released.push(...offsets);
-      if (!this.#releaseArmed) {
-        this.#releaseArmed = true;
-        this.context.timers.after(RETRY_MS, () => {
-          this.#releaseArmed = false;
-          void this.flush();
-        });
-      }
+      this.#released = offsets.concat(this.#released);
+      this.context.drain.add(this);
     }
   }
 }

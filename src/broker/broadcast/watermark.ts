@@ -1,7 +1,7 @@
 import type { Offset } from "../../storage/record.ts";
 
 /** Reports remembered while an earlier one is still to come. */
-const EARLY_REPORTS = 4_096;
+export const EARLY_REPORTS = 4_096;
 
 /**
  * Up to where a sequence was reported without a gap. Storage and report may differ in order: a publish of
@@ -18,6 +18,10 @@ export class Watermark {
   /** Everything below was reported. */
   get next(): Offset {
     return this.#next;
+  }
+
+  has(offset: Offset): boolean {
+    return offset < this.#next || this.#early.has(offset);
   }
 
   report(offset: Offset): void {

@@ -1,7 +1,5 @@
 import type { Offset } from "../../storage/record.ts";
-
-/** Changes remembered while an earlier one is still to be reported. */
-const EARLY_CHANGES = 4_096;
+import { EARLY_REPORTS, Watermark } from "../broadcast/watermark.ts";
 
 /**
  * Which changes of a `latest` channel the broker was told of. No value is sent after a newer one of its
@@ -9,17 +7,14 @@ const EARLY_CHANGES = 4_096;
  * remembered, so the usual report costs one comparison, and no view keeps a table of all topics.
  */
 export class Arrivals {
-  /** Every offset below was reported. */
-  #next: Offset;
+  readonly #reported: Watermark;
   #end: Offset;
-  /** What was reported at or above `#next`. */
-  readonly #early = new Set<Offset>();
   /** The newest early report of a topic. */
   readonly #newest = new Map<string, Offset>();
 
   /** `next`: the store's next offset, before anything is reported. */
   constructor(next: Offset) {
-    this.#next = next;
+    this.#reported = new Watermark(next);
     this.#end = next;
   }
 
@@ -30,36 +25,21 @@ export class Arrivals {
 
   /** True when `offset` was reported. */
   has(offset: Offset): boolean {
-    return offset < this.#next || this.#early.has(offset);
+    return this.#reported.has(offset);
   }
 
   /** False: a newer change of the same topic was reported before. */
   report(offset: Offset, topic: string): boolean {
     if (offset >= this.#end) this.#end = offset + 1;
-    if (offset === this.#next && this.#early.size === 0) {
-      this.#next++;
-      return true;
-    }
-    const newest = this.#newest.get(topic);
-    const superseded = newest !== undefined && newest > offset;
-    if (offset >= this.#next) {
-      this.#early.add(offset);
-      if (!superseded) this.#newest.set(topic, offset);
-      this.#advance();
+    this.#reported.report(offset);
+    const { next } = this.#reported;
+    if (next === this.#end && this.#newest.size === 0) return true;
+    const superseded = (this.#newest.get(topic) ?? 0) > offset;
+    if (next === this.#end) this.#newest.clear();
+    else if (!superseded) this.#newest.set(topic, offset);
+    if (this.#newest.size > 2 * EARLY_REPORTS) {
+      for (const [each, newest] of this.#newest) if (newest < next) this.#newest.delete(each);
     }
     return !superseded;
-  }
-
-  #advance(): void {
-    // A report that never comes must not hold back, or grow, what is remembered.
-    if (this.#early.size > EARLY_CHANGES) this.#next = Math.min(...this.#early);
-    while (this.#early.delete(this.#next)) this.#next++;
-    if (this.#early.size === 0) {
-      this.#newest.clear();
-    } else if (this.#newest.size > EARLY_CHANGES) {
-      for (const [topic, offset] of this.#newest) {
-        if (offset < this.#next) this.#newest.delete(topic);
-      }
-    }
   }
 }

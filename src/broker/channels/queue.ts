@@ -1,5 +1,4 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
-import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { Backoff, Offer, Provider, QueueStore } from "../../storage/contract.ts";
 import { type Message, type Offset, recordSize } from "../../storage/record.ts";
@@ -16,12 +15,10 @@ import {
   verdictOf,
 } from "./queue_delivery.ts";
 import { type Held, QueueWorker, type Worker, type WorkerEvents, Workers } from "./queue_worker.ts";
+import { JobOutcomes, type QueueStatistics, RETRY_MS } from "./queue_outcomes.ts";
 
 /** How long new jobs and new workers wait, so that those who come together share. Fixed. */
 const TICK_MS = 200;
-
-/** How long a queue waits after a store that failed. */
-const RETRY_MS = 1_000;
 
 export interface QueuePolicy {
   readonly visibilityTimeoutMs: number;
@@ -30,17 +27,6 @@ export interface QueuePolicy {
   readonly maxAttempts: number;
   readonly backoff: Backoff;
 }
-
-/** Plain counts since the start, rendered when somebody asks. */
-export interface QueueStatistics {
-  delivered: number;
-  acknowledged: number;
-  returned: number;
-  redelivered: number;
-}
-
-/** How a worker came to lose a job it had not resolved. */
-type Loss = "return" | "timeout" | "connection";
 
 /**
  * A `queue` channel at work: its jobs, its worker pool, who holds what under which Delivery ID.
@@ -53,16 +39,11 @@ export class QueueChannel implements WorkerEvents {
   published = 0;
   /** Publishes whose RETAIN flag was dropped. */
   retainIgnored = 0;
-  readonly statistics: QueueStatistics = {
-    delivered: 0,
-    acknowledged: 0,
-    returned: 0,
-    redelivered: 0,
-  };
+  readonly statistics: QueueStatistics;
   readonly moves: DeadLetterMoves;
   readonly #workers = new Workers();
   readonly #held = new Map<string, Held>();
-  readonly #work = new Set<Promise<void>>();
+  readonly #outcomes: JobOutcomes;
   #serving = false;
   #tick: Timer | undefined;
   /** Idle workers are served: set by the tick, until the jobs or the workers run out. */
@@ -85,6 +66,8 @@ export class QueueChannel implements WorkerEvents {
     store.setBackoff(policy.backoff);
     store.setMaxAttempts(policy.maxAttempts);
     this.moves = new DeadLetterMoves(store, deadLetters, { ...policy, filter }, context);
+    this.#outcomes = new JobOutcomes(name, store, this.moves, context, () => this.#armTick());
+    this.statistics = this.#outcomes.statistics;
   }
 
   /** Jobs that are with a worker. */
@@ -145,7 +128,7 @@ export class QueueChannel implements WorkerEvents {
     const { held } = worker;
     if (held === undefined) return;
     this.#endDelivery(held);
-    this.#track(this.#giveBack(held, "connection"));
+    this.#outcomes.track(this.#outcomes.giveBack(held, "connection"));
   }
 
   // ------------------------------------------------------------------ workers of another protocol
@@ -171,7 +154,7 @@ export class QueueChannel implements WorkerEvents {
       if (offer === undefined) return undefined;
       if (!this.moves.isOverdue(offer.message)) {
         const held = this.#hold(offer, worker, this.#newId());
-        this.#step("offered a job", held);
+        this.#outcomes.step("offered a job", held);
         return held;
       }
       if (!await this.moves.moveOffered(offer)) {
@@ -226,7 +209,7 @@ export class QueueChannel implements WorkerEvents {
       }
     } catch (error) {
       this.#rest();
-      this.#report("cannot read the jobs of a queue; it is tried again", undefined, error);
+      this.#outcomes.report("cannot read the jobs of a queue; it is tried again", undefined, error);
     } finally {
       this.#serving = false;
       this.#ticking = false;
@@ -283,7 +266,7 @@ export class QueueChannel implements WorkerEvents {
     const held = this.#hold(offer, worker, deliveryId);
     this.#workers.put(worker, "busy");
     if (worker.send(offer, deliveryId, bytes)) {
-      this.#step("offered a job", held);
+      this.#outcomes.step("offered a job", held);
       return true;
     }
     this.#held.delete(deliveryId);
@@ -339,10 +322,11 @@ export class QueueChannel implements WorkerEvents {
     if (held.offer.epoch !== entry.era || held.offer.offset !== entry.offset) return;
     held.acknowledged = true;
     this.#startClock(held);
-    this.#track(
+    this.#outcomes.track(
       this.store.lease(held.offer, this.context.clock.wall(), held.until).then(
-        () => this.#step("leased a job", held),
-        (error) => this.#report("cannot count an attempt of a job", held.offer.offset, error),
+        () => this.#outcomes.step("leased a job", held),
+        (error) =>
+          this.#outcomes.report("cannot count an attempt of a job", held.offer.offset, error),
       ),
     );
   }
@@ -350,7 +334,7 @@ export class QueueChannel implements WorkerEvents {
   #timedOut(held: Held): void {
     const { worker } = held;
     this.#endDelivery(held);
-    this.#track(this.#giveBack(held, "timeout"));
+    this.#outcomes.track(this.#outcomes.giveBack(held, "timeout"));
     this.#arrive(worker);
   }
 
@@ -380,9 +364,9 @@ export class QueueChannel implements WorkerEvents {
     const { worker } = held;
     this.#endDelivery(held);
     const done = verdict === "ack"
-      ? this.#resolve(held)
-      : this.#giveBack(held, verdict === "return" ? "return" : "connection");
-    this.#track(done);
+      ? this.#outcomes.resolve(held)
+      : this.#outcomes.giveBack(held, verdict === "return" ? "return" : "connection");
+    this.#outcomes.track(done);
     if (worker.live) {
       this.#workers.put(worker, "due");
       void this.#serve();
@@ -410,53 +394,6 @@ export class QueueChannel implements WorkerEvents {
     else this.#workers.forget(worker);
   }
 
-  async #resolve(held: Held): Promise<void> {
-    const { offset } = held.offer;
-    try {
-      if (!await this.store.resolve(held.offer)) return;
-      this.statistics.acknowledged++;
-      this.#step("a job is done", held);
-    } catch (error) {
-      this.#report("cannot resolve a job; it is offered again", offset, error);
-      await this.#giveBack(held, "return");
-    }
-  }
-
-  // ------------------------------------------------------------------------------ back to available
-
-  async #giveBack(held: Held, loss: Loss): Promise<void> {
-    const { offer } = held;
-    const spend = loss !== "connection" || held.acknowledged;
-    if (this.moves.isOverdue(offer.message)) {
-      const attempt = spend ? offer.attempt : undefined;
-      if (await this.moves.moveHeld(offer, "expired", attempt)) return;
-    }
-    const outcome = await this.#release(held, loss, spend);
-    if (outcome === "spent") {
-      await this.moves.moveHeld(offer, "attempts_exhausted", undefined);
-    } else if (outcome === "available") {
-      // A connection that ends returns what it held.
-      if (loss === "timeout") this.statistics.redelivered++;
-      else this.statistics.returned++;
-      this.#step("a job came back", held, loss);
-      this.#armTick();
-    }
-  }
-
-  async #release(held: Held, loss: Loss, spend: boolean) {
-    const { offer, offeredAt } = held;
-    const { clock } = this.context;
-    // The gap runs from when the worker last had the job.
-    const gapFrom = loss === "return" ? clock.monotonic() : offeredAt;
-    try {
-      return await this.store.release(offer, { spend, at: clock.wall(), gapFrom });
-    } catch (error) {
-      this.#report("cannot count an attempt of a job that came back", offer.offset, error);
-      const later = clock.monotonic() + RETRY_MS;
-      return await this.store.release(offer, { spend: false, at: 0n, gapFrom: later });
-    }
-  }
-
   /** Dead-letters what is too old at `now` or has no attempt left. */
   async sweep(now: Nanoseconds): Promise<void> {
     await this.moves.sweep(now);
@@ -472,35 +409,11 @@ export class QueueChannel implements WorkerEvents {
     await this.settled();
   }
 
-  /** Some answer, acknowledgement or return has no outcome yet. */
   get settling(): boolean {
-    return this.#work.size > 0;
+    return this.#outcomes.settling;
   }
 
-  /** Resolves when every answer, acknowledgement and return so far has its outcome. */
-  async settled(): Promise<void> {
-    while (this.#work.size > 0) await Promise.all(this.#work);
-  }
-
-  #track(work: Promise<void>): void {
-    const tracked: Promise<void> = work.catch((error) =>
-      this.#report("a job could not be settled", undefined, error)
-    ).then(() => {
-      this.#work.delete(tracked);
-    });
-    this.#work.add(tracked);
-  }
-
-  /** One line a step of a job, for who asks for as much. */
-  #step(msg: string, { offer, worker }: Held, why?: Loss): void {
-    const { log } = this.context;
-    if (!log.enabled("debug")) return;
-    const { offset, attempt } = offer;
-    log.debug(msg, { queue: this.name, offset, attempt, worker: worker.holder, why });
-  }
-
-  #report(msg: string, offset: Offset | undefined, error: unknown): void {
-    this.context.counters.storageErrors.add(this.name);
-    this.context.log.error(msg, { queue: this.name, offset, error: errorText(error) });
+  settled(): Promise<void> {
+    return this.#outcomes.settled();
   }
 }

@@ -5,6 +5,7 @@ import {
   recordSize,
   type StoredRecord,
 } from "../../storage/record.ts";
+import { Fifo } from "../../platform/fifo.ts";
 
 /** Records and bytes a channel keeps in hand for consumers that are nearly caught up. */
 const TAIL_RECORDS = 256;
@@ -15,9 +16,8 @@ const TAIL_BYTES = 1024 * 1024;
  * read a disk. Empty while nobody consumes: a channel without readers pays nothing.
  */
 export class Tail {
-  #records: StoredRecord[] = [];
-  #sizes: number[] = [];
-  #head = 0;
+  readonly #records = new Fifo<StoredRecord>();
+  readonly #sizes = new Fifo<number>();
   #bytes = 0;
 
   /**
@@ -26,37 +26,27 @@ export class Tail {
    */
   push(offset: Offset, message: Message): StoredRecord {
     const record = { offset, message: ownedMessage(message) };
-    if (this.#head < this.#records.length && record.offset !== this.#end) this.clear();
+    if (offset - 1 !== this.#records.last()?.offset) this.clear();
     const size = recordSize(record.message);
     this.#records.push(record);
     this.#sizes.push(size);
     this.#bytes += size;
-    while (this.#records.length - this.#head > TAIL_RECORDS || this.#bytes > TAIL_BYTES) {
-      this.#bytes -= this.#sizes[this.#head++];
-    }
-    if (this.#head > TAIL_RECORDS) {
-      this.#records = this.#records.slice(this.#head);
-      this.#sizes = this.#sizes.slice(this.#head);
-      this.#head = 0;
+    while (this.#records.length > TAIL_RECORDS || this.#bytes > TAIL_BYTES) {
+      this.#records.shift();
+      this.#bytes -= this.#sizes.shift()!;
     }
     return record;
   }
 
-  get #end(): Offset {
-    return this.#records[this.#records.length - 1].offset + 1;
-  }
-
   /** The record at `offset` if it is in hand. */
   at(offset: Offset): StoredRecord | undefined {
-    if (this.#head === this.#records.length) return undefined;
-    const index = this.#head + offset - this.#records[this.#head].offset;
-    return index < this.#head ? undefined : this.#records[index];
+    const place = offset - (this.#records.peek()?.offset ?? Infinity);
+    return place < 0 ? undefined : this.#records.at(place);
   }
 
   clear(): void {
-    this.#records = [];
-    this.#sizes = [];
-    this.#head = 0;
+    this.#records.clear();
+    this.#sizes.clear();
     this.#bytes = 0;
   }
 }

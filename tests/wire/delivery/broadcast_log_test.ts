@@ -29,9 +29,9 @@ overBoth(
     const twice = await client.expectPublish("t/x", "twice");
     await published(writer, "t/x", "acknowledged, not written");
     const acknowledged = await client.expectPublish("t/x", "acknowledged, not written");
-    await client.puback(acknowledged.packetId);
     await client.pubrec(twice.packetId);
     await client.expectPubrel(twice.packetId);
+    await client.puback(acknowledged.packetId);
     await using killed = await house.killed();
     const { client: again, present } = await durable(killed, "a");
     assert.equal(present, true);

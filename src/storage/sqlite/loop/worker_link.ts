@@ -1,22 +1,20 @@
 import type { Say } from "../messages.ts";
 
-/** Answered handlers kept at the front of the list before it is moved up. */
-const COMPACT_AT = 64;
+import { Fifo } from "../../../platform/fifo.ts";
 
 /**
  * The event loop's end of one worker: requests go out in order, each answer goes to the handler of the
  * oldest request not answered. When the worker dies every handler still waiting hears of it.
  */
 export class WorkerLink<Request> {
-  #waiting: ((answer: unknown, death: Error | undefined) => void)[] = [];
-  #head = 0;
+  readonly #waiting = new Fifo<(answer: unknown, death: Error | undefined) => void>();
   #death: Error | undefined;
 
   /** @param died called once, after the waiting handlers were, when the worker ended by itself */
   constructor(private readonly worker: Worker, died: (cause: Error) => void, say?: Say) {
     worker.onmessage = ({ data }) => {
       if (data.said !== undefined) say?.(data.said, data.fields);
-      else this.#take()?.(data, undefined);
+      else this.#waiting.shift()?.(data, undefined);
     };
     worker.onmessageerror = () => this.#die(new Error("a message could not be read"), died);
     worker.onerror = (event) => {
@@ -28,7 +26,7 @@ export class WorkerLink<Request> {
 
   /** Requests sent and not answered. */
   get outstanding(): number {
-    return this.#waiting.length - this.#head;
+    return this.#waiting.length;
   }
 
   /** `answered` runs in the turn of the answer; with `death` set the answer never comes. */
@@ -53,23 +51,10 @@ export class WorkerLink<Request> {
     this.worker.terminate();
   }
 
-  #take(): ((answer: unknown, death: Error | undefined) => void) | undefined {
-    const handler = this.#waiting[this.#head];
-    if (handler === undefined) return undefined;
-    this.#head++;
-    if (this.#head === this.#waiting.length || this.#head >= COMPACT_AT) {
-      this.#waiting.splice(0, this.#head);
-      this.#head = 0;
-    }
-    return handler;
-  }
-
   #die(cause: Error, died: (cause: Error) => void): void {
     if (this.#death !== undefined) return;
     this.#death = cause;
-    for (let handler = this.#take(); handler !== undefined; handler = this.#take()) {
-      handler(undefined, cause);
-    }
+    while (this.#waiting.length > 0) this.#waiting.shift()!(undefined, cause);
     died(cause);
   }
 }

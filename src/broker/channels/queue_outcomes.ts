@@ -1,0 +1,117 @@
+import { errorText } from "../../platform/log.ts";
+import type { QueueStore } from "../../storage/contract.ts";
+import type { Offset } from "../../storage/record.ts";
+import type { Context } from "../context.ts";
+import type { DeadLetterMoves } from "./dead_letter.ts";
+import type { Held } from "./queue_worker.ts";
+
+/** How long a queue waits after a store that failed. */
+export const RETRY_MS = 1_000;
+
+/** Plain counts since the start, rendered when somebody asks. */
+export interface QueueStatistics {
+  delivered: number;
+  acknowledged: number;
+  returned: number;
+  redelivered: number;
+}
+
+/** How a worker came to lose a job it had not resolved. */
+type Loss = "return" | "timeout" | "connection";
+
+/** Stores what became of jobs that workers have no more: done, available again, or a dead letter. */
+export class JobOutcomes {
+  readonly statistics: QueueStatistics = {
+    delivered: 0,
+    acknowledged: 0,
+    returned: 0,
+    redelivered: 0,
+  };
+  readonly #work = new Set<Promise<void>>();
+
+  /** `available` hears of a job that can be offered again. */
+  constructor(
+    private readonly name: string,
+    private readonly store: QueueStore,
+    private readonly moves: DeadLetterMoves,
+    private readonly context: Context,
+    private readonly available: () => void,
+  ) {}
+
+  async resolve(held: Held): Promise<void> {
+    const { offset } = held.offer;
+    try {
+      if (!await this.store.resolve(held.offer)) return;
+      this.statistics.acknowledged++;
+      this.step("a job is done", held);
+    } catch (error) {
+      this.report("cannot resolve a job; it is offered again", offset, error);
+      await this.giveBack(held, "return");
+    }
+  }
+
+  async giveBack(held: Held, loss: Loss): Promise<void> {
+    const { offer } = held;
+    const spend = loss !== "connection" || held.acknowledged;
+    if (this.moves.isOverdue(offer.message)) {
+      const attempt = spend ? offer.attempt : undefined;
+      if (await this.moves.moveHeld(offer, "expired", attempt)) return;
+    }
+    const outcome = await this.#release(held, loss, spend);
+    if (outcome === "spent") {
+      await this.moves.moveHeld(offer, "attempts_exhausted", undefined);
+    } else if (outcome === "available") {
+      // A connection that ends returns what it held.
+      if (loss === "timeout") this.statistics.redelivered++;
+      else this.statistics.returned++;
+      this.step("a job came back", held, loss);
+      this.available();
+    }
+  }
+
+  async #release(held: Held, loss: Loss, spend: boolean) {
+    const { offer, offeredAt } = held;
+    const { clock } = this.context;
+    // The gap runs from when the worker last had the job.
+    const gapFrom = loss === "return" ? clock.monotonic() : offeredAt;
+    try {
+      return await this.store.release(offer, { spend, at: clock.wall(), gapFrom });
+    } catch (error) {
+      this.report("cannot count an attempt of a job that came back", offer.offset, error);
+      const later = clock.monotonic() + RETRY_MS;
+      return await this.store.release(offer, { spend: false, at: 0n, gapFrom: later });
+    }
+  }
+
+  /** Some answer, acknowledgement or return has no outcome yet. */
+  get settling(): boolean {
+    return this.#work.size > 0;
+  }
+
+  /** Resolves when every answer, acknowledgement and return so far has its outcome. */
+  async settled(): Promise<void> {
+    while (this.#work.size > 0) await Promise.all(this.#work);
+  }
+
+  track(work: Promise<void>): void {
+    const tracked: Promise<void> = work.catch((error) =>
+      this.report("a job could not be settled", undefined, error)
+    ).then(() => {
+      this.#work.delete(tracked);
+    });
+    this.#work.add(tracked);
+  }
+
+  /** One line a step of a job, for who asks for as much. */
+  step(msg: string, { offer, worker }: Held, why?: Loss): void {
+    const { log } = this.context;
+    if (!log.enabled("debug")) return;
+    const { offset, attempt } = offer;
+    log.debug(msg, { queue: this.name, offset, attempt, worker: worker.holder, why });
+  }
+
+  report(msg: string, offset: Offset | undefined, error: unknown): void {
+    this.context.counters.storageErrors.add(this.name);
+    this.context.log.error(msg, { queue: this.name, offset, error: errorText(error) });
+  }
+}
