@@ -1,7 +1,7 @@
 import { errorText } from "../../platform/log.ts";
 import type { AppendStore, SessionStore } from "../../storage/contract.ts";
 import { type Message, type Offset, recordSize } from "../../storage/record.ts";
-import { Tail } from "../channels/tail.ts";
+import { Tail } from "../tail.ts";
 import type { Context } from "../context.ts";
 import type { Owed } from "./owed.ts";
 import { Watermark } from "./watermark.ts";

@@ -13,7 +13,7 @@ import { FEW_READERS, SENT_AT_ONCE } from "../publishing/reach.ts";
 import type { Grant, Session } from "../session/session.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import { AppendConsumer } from "./append_consumer.ts";
-import { Tail } from "./tail.ts";
+import { Tail } from "../tail.ts";
 
 /** Hears of a new record; without one, of records that it has to look for with its cursor. */
 export type Watcher = (record: StoredRecord | undefined) => void;

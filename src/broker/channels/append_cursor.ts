@@ -1,7 +1,7 @@
 import { type AppendStore, type BelowFloor, StorageFailure } from "../../storage/contract.ts";
 import { matchesAny } from "../../storage/index/selector.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
-import type { Tail } from "./tail.ts";
+import type { Tail } from "../tail.ts";
 
 /** One read of a reader that is behind: records and bytes. */
 const READ_RECORDS = 256;

@@ -21,7 +21,7 @@ import {
   Pass,
   type PassFilter,
   type PassKind,
-} from "./latest_pass.ts";
+} from "../latest_pass.ts";
 import { TopicsOnWire } from "./topics_on_wire.ts";
 import { WaitingValues } from "./waiting_values.ts";
 import { QUANTUM, type Source } from "../session/outbox.ts";

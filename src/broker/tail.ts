@@ -4,8 +4,8 @@ import {
   ownedMessage,
   recordSize,
   type StoredRecord,
-} from "../../storage/record.ts";
-import { Fifo } from "../../platform/fifo.ts";
+} from "../storage/record.ts";
+import { Fifo } from "../platform/fifo.ts";
 
 /** Records and bytes a channel keeps in hand for consumers that are nearly caught up. */
 const TAIL_RECORDS = 256;
