@@ -2,24 +2,29 @@ import type { Context } from "../broker/context.ts";
 import type { AmqpConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { ConnectionContext } from "./connection/context.ts";
-import { Crossing, type CrossingSurroundings } from "./crossing.ts";
-import { Declarations } from "./declarations.ts";
+import type { AccessControl } from "../auth/acl/access.ts";
+import type { Publisher } from "../broker/publishing/publish.ts";
+import { FromMqtt } from "./crossing/from_mqtt.ts";
+import { ResponseTopics } from "./crossing/response_topics.ts";
+import { ToMqtt } from "./crossing/to_mqtt.ts";
+import { applyRights } from "./revocation.ts";
 import type { Access } from "./connection/login.ts";
-import { Publishing } from "./publishing.ts";
+import { Publishing } from "./publishing/publishing.ts";
 import { JobQueue } from "./queues/job_queue.ts";
 import { recover } from "./recovery.ts";
 import { VirtualHost } from "./virtual_host.ts";
 import type { Channel } from "../broker/channels/channel.ts";
 
 /** What AMQP needs of the broker core. */
-export interface BrokerParts extends Pick<CrossingSurroundings, "publisher" | "access"> {
+export interface BrokerParts {
+  readonly publisher: Publisher;
+  readonly access: AccessControl;
   readonly channels: readonly Channel[];
 }
 
 /** Everything of AMQP but its doors: made once, before the first door serves. */
 export class Amqp {
   readonly host: VirtualHost;
-  readonly declarations: Declarations;
   readonly publishing: Publishing;
 
   private constructor(
@@ -28,22 +33,20 @@ export class Amqp {
     provider: Provider,
     broker: BrokerParts,
   ) {
-    const { vhost: name, maxReady, maxReadyBytes, maxObjects } = configuration;
-    const { ackCommitIntervalMs, timers, log, ids } = context;
-    this.host = new VirtualHost(
-      { name, maxReady, maxReadyBytes, maxObjects, ackCommitIntervalMs },
-      { provider, timers, log, ids },
-    );
-    this.declarations = new Declarations(this.host);
+    const { drain, timers, log, ids, clock, limits } = context;
     const { publisher, access, channels } = broker;
+    const host = this.host = new VirtualHost(
+      { ...configuration, name: configuration.vhost },
+      { provider, drain, timers, log, ids, clock, access, routes: publisher.destinations.routes },
+    );
+    const responses = new ResponseTopics();
     for (const channel of channels) {
       if (channel.kind !== "queue") continue;
-      this.host.jobQueues.set(channel.name, new JobQueue(channel, this.host, access));
+      host.jobQueues.set(channel.name, new JobQueue(channel, host, responses));
     }
-    const surroundings = { publisher, access, limits: context.limits };
-    const crossing = new Crossing(this.host, surroundings, configuration.crossing);
-    this.publishing = new Publishing(this.host, crossing);
-    if (configuration.crossing) publisher.copying.push(crossing);
+    this.publishing = new Publishing(host, new ToMqtt(host, responses, publisher, limits));
+    if (configuration.crossing) publisher.copying.push(new FromMqtt(host, responses));
+    access.onReplaced(() => applyRights(host));
   }
 
   /**
@@ -56,11 +59,10 @@ export class Amqp {
     broker: BrokerParts,
   ): Promise<Amqp> {
     const amqp = new Amqp(configuration, context, provider, broker);
-    const { queues, messages, dropped, orphans } = await recover(amqp.host);
+    const { queues, messages, orphans } = await recover(amqp.host);
     context.log.info("AMQP recovered what is stored", {
       queues,
       messages,
-      dropped: dropped > 0 ? dropped : undefined,
       orphans: orphans > 0 ? orphans : undefined,
       storage: provider.name,
     });
@@ -73,10 +75,9 @@ export class Amqp {
 
   /** What the connections of a door are given. */
   connectionContext(listener: string, access: Access): ConnectionContext {
-    const { configuration, context, host, declarations, publishing } = this;
+    const { configuration, context, host, publishing } = this;
     return {
       host,
-      declarations,
       publishing,
       access,
       clock: context.clock,
@@ -87,7 +88,7 @@ export class Amqp {
         heartbeat: configuration.heartbeatMs === undefined ? 0 : configuration.heartbeatMs / 1_000,
       },
       handshakeTimeoutMs: configuration.handshakeTimeoutMs,
-      maxMessageBytes: context.limits.maxMessageSize,
+      maxMessageBytes: configuration.maxMessageSize,
       maxUnacked: configuration.maxUnacked,
       publishBatch: configuration.publishBatch,
       outboundHighWater: configuration.outboundHighWater,

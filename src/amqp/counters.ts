@@ -2,7 +2,10 @@ import { LabelledCounter } from "../broker/counters.ts";
 import type { ReplyCode } from "./reply.ts";
 
 /** Why a message that the other protocol could have had did not cross. */
-export type SkipCause = "reserved_topic" | "key_too_long" | "no_topic" | "refused";
+export type SkipCause = "reserved_topic" | "key_too_long" | "no_topic" | "too_large" | "refused";
+
+/** Why a message left its queue unacknowledged, as `x-death` spells it. */
+export type DeathReason = "rejected" | "expired" | "maxlen" | "delivery_limit";
 
 /** Plain counters of the AMQP door, rendered when somebody asks. */
 export class AmqpCounters {
@@ -13,6 +16,12 @@ export class AmqpCounters {
   returned = 0;
   /** What the bound of queues has cost that were not stored and are gone. */
   droppedByGone = 0;
+  /** Copies that a full queue refused. */
+  queueFull = 0;
+  deadLettersDropped = 0;
+  /** Properties and headers that the other protocol could not carry. */
+  propertiesLeftOut = 0;
+  readonly died = new LabelledCounter<DeathReason>();
   readonly refused = new LabelledCounter<ReplyCode>();
   readonly skippedToMqtt = new LabelledCounter<SkipCause>();
   readonly skippedFromMqtt = new LabelledCounter<SkipCause>();

@@ -15,3 +15,7 @@ export interface AmqpMessage {
 export function bodyBytes(message: AmqpMessage): number {
   return message.content.length - message.propertyBytes;
 }
+
+export function bodyOf(message: AmqpMessage): Uint8Array {
+  return message.content.subarray(message.propertyBytes);
+}

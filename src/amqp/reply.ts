@@ -1,3 +1,5 @@
+import type { StorageFailure } from "../storage/contract.ts";
+
 /**
  * Reply codes of AMQP 0-9-1 (1.2 of the standard's XML), and where each is raised: an exception ends a
  * channel or the whole connection. Three of the standard's codes are not raised by this broker (311,
@@ -62,11 +64,20 @@ export function refuse(code: ReplyCode, detail: string): Refusal {
   return { code, detail };
 }
 
-/** RabbitMQ's pseudo queue, which a client consumes from before it names it in reply-to. */
-export const NO_DIRECT_REPLY = refuse(
-  Reply.NotImplemented,
-  "direct reply-to is not supported; declare an exclusive queue and reply to that",
-);
+export type ObjectKind = "queue" | "exchange";
+
+/** How RabbitMQ names an object in a reply, which some clients read. */
+export function placeOf(kind: ObjectKind, name: string, vhost: string): string {
+  return `${kind} '${name}' in vhost '${vhost}'`;
+}
+
+export function notFound(kind: ObjectKind, name: string, vhost: string): Refusal {
+  return refuse(Reply.NotFound, `no ${placeOf(kind, name, vhost)}`);
+}
+
+export function storageRefusal({ kind, message }: StorageFailure): Refusal {
+  return refuse(kind === "full" ? Reply.ResourceError : Reply.InternalError, message);
+}
 
 export function isRefusal(outcome: unknown): outcome is Refusal {
   return typeof outcome === "object" && outcome !== null && "code" in outcome &&

@@ -1,35 +1,47 @@
+import type { AckDrain } from "../broker/drain.ts";
+import { Serial } from "../platform/serial.ts";
+import type { AccessControl } from "../auth/acl/access.ts";
+import type { Routes } from "../broker/routes.ts";
+import type { Clock } from "../platform/clock.ts";
 import type { Ids } from "../platform/ids.ts";
 import { errorText, type Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
-import type { AmqpChange, AmqpStore } from "../storage/amqp.ts";
+import type { AmqpStore } from "../storage/amqp.ts";
 import type { Provider } from "../storage/contract.ts";
 import { Alarm } from "./alarm.ts";
 import { AmqpCounters } from "./counters.ts";
-import { type Binding, Exchange } from "./exchanges/exchange.ts";
+import {
+  type Binding,
+  CROSSING_EXCHANGE,
+  type Destination,
+  Exchange,
+} from "./exchanges/exchange.ts";
+import { Permissions, REPLY_PREFIX } from "./permissions.ts";
+import { DeadLetters } from "./publishing/dead_letters.ts";
 import { AmqpQueue, type QueueHost, type QueueOptions } from "./queues/queue.ts";
 import { Removals } from "./queues/removals.ts";
-import { Residence } from "./queues/residence.ts";
 import type { Source } from "./queues/source.ts";
 import { EMPTY_TABLE } from "./wire/table.ts";
 
-export const DEFAULT_EXCHANGE = "";
-export const CROSSING_EXCHANGE = "amq.topic";
+/** Random bytes in the address of direct replies. Knowing it is the permission to send there. */
+const REPLY_TOKEN_BYTES = 16;
 
 /** Pre-declared, durable, not stored; the default exchange is none of them. */
 const PREDECLARED = [
   ["amq.direct", "direct"],
   ["amq.fanout", "fanout"],
   [CROSSING_EXCHANGE, "topic"],
+  ["amq.headers", "headers"],
+  ["amq.match", "headers"],
 ] as const;
 
 export interface HostSettings {
   /** `broker.amqp.vhost`. */
   readonly name: string;
   readonly maxReady: number;
-  readonly maxReadyBytes: number;
+  readonly maxReadyBytes: number | undefined;
+  readonly crossing: boolean;
   readonly maxObjects: number;
-  /** `broker.session.ack_commit_interval`. */
-  readonly ackCommitIntervalMs: number;
 }
 
 export interface HostSurroundings {
@@ -37,6 +49,10 @@ export interface HostSurroundings {
   readonly timers: Timers;
   readonly log: Log;
   readonly ids: Ids;
+  readonly clock: Clock;
+  readonly access: AccessControl;
+  readonly routes: Routes;
+  readonly drain: AckDrain;
 }
 
 /** What the memory has forgotten and the store has to: run in order, in the turn of object changes. */
@@ -44,56 +60,54 @@ export type StoredPart = () => Promise<void>;
 
 /**
  * The one virtual host: its exchanges, queues and bindings, as they are in memory. What may be declared
- * and how it is answered is `declarations.ts`; how a message gets in is `publishing.ts`.
+ * and how it is answered is `declaring/`; how a message gets in is `publishing/`.
  */
 export class VirtualHost implements QueueHost {
   readonly name: string;
-  readonly maxReady: number;
-  readonly maxReadyBytes: number;
+  readonly clock: Clock;
+  readonly permissions: Permissions;
+  readonly deadLetters: DeadLetters = new DeadLetters(this);
   readonly provider: Provider;
   readonly store: AmqpStore;
   readonly timers: Timers;
   readonly log: Log;
   readonly ids: Ids;
   readonly removals: Removals;
-  readonly residence = new Residence();
+  readonly residence = { bytes: 0 };
   readonly alarm: Alarm;
   readonly counters = new AmqpCounters();
-  readonly exchanges = new Map<string, Exchange<AmqpQueue>>();
+  readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, AmqpQueue>();
   /** `queue` channels of the broker under their names; they take the place of an AMQP queue. */
   readonly jobQueues = new Map<string, Source>();
-  /** What a queue is bound to. */
-  readonly #bound = new Map<AmqpQueue, Set<Exchange<AmqpQueue>>>();
+  /** The queues of direct replies, which can be sent to and nothing else. */
+  readonly #replies = new Map<string, AmqpQueue>();
+  /** The bindings that lead to a queue or an exchange. */
+  readonly #bound = new Map<Destination, Set<Binding>>();
   /** The exclusive queues of each connection. */
   readonly #owned = new Map<object, Set<AmqpQueue>>();
   #bindingCount = 0;
   #seq = 0;
   #queueId = 0;
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #changes = new Serial();
   #due = new Set<{ pump(): void }>();
 
   constructor(readonly settings: HostSettings, surroundings: HostSurroundings) {
     this.name = settings.name;
-    this.maxReady = settings.maxReady;
-    this.maxReadyBytes = settings.maxReadyBytes;
+    this.clock = surroundings.clock;
+    this.permissions = new Permissions(this, surroundings.access, surroundings.routes);
     this.provider = surroundings.provider;
     this.store = surroundings.provider.amqp();
     this.timers = surroundings.timers;
     this.log = surroundings.log;
     this.ids = surroundings.ids;
     this.alarm = new Alarm(this.store, this.timers, this.log);
-    this.removals = new Removals(
-      this.store,
-      settings.ackCommitIntervalMs,
-      this.timers,
-      this.log,
-      () => this.alarm.roomMade(),
-    );
+    this.removals = new Removals(this.store, surroundings.drain, () => this.alarm.roomMade());
     for (const [name, type] of PREDECLARED) {
+      const flags = { durable: true, autoDelete: false, internal: false };
       this.exchanges.set(
         name,
-        new Exchange(name, { type, durable: true, autoDelete: false, args: EMPTY_TABLE }),
+        new Exchange(name, { ...flags, type, args: EMPTY_TABLE, declaredBy: null }),
       );
     }
   }
@@ -106,6 +120,15 @@ export class VirtualHost implements QueueHost {
   /** What is read from under this name. */
   source(name: string): Source | undefined {
     return this.jobQueues.get(name) ?? this.queues.get(name);
+  }
+
+  /** The queue that the default exchange has under this key. */
+  addressed(key: string): AmqpQueue | undefined {
+    return this.queues.get(key) ?? this.#replies.get(key);
+  }
+
+  *bindings(): Iterable<Binding> {
+    for (const exchange of this.exchanges.values()) yield* exchange.bindings();
   }
 
   /** The position of the next message in whatever queue. */
@@ -140,18 +163,12 @@ export class VirtualHost implements QueueHost {
    * needs no waiting runs at once when nobody waits.
    */
   inTurn<T>(change: () => T | Promise<T>): Promise<T> {
-    const turn = this.#turn.then(change);
-    this.#turn = turn.then(nothing, nothing);
-    return turn;
+    return this.#changes.run(change);
   }
 
   /** Resolves when every change so far has ended. */
   changed(): Promise<unknown> {
-    return this.#turn;
-  }
-
-  change(change: AmqpChange): Promise<void> {
-    return this.store.change(change);
+    return this.#changes.ended();
   }
 
   // ------------------------------------------------------------------------------------------ objects
@@ -168,39 +185,52 @@ export class VirtualHost implements QueueHost {
     return queue;
   }
 
-  addBinding(binding: Binding<AmqpQueue>): void {
-    const { exchange, queue } = binding;
+  /** A queue for the direct replies of one channel. It goes with its consumer. */
+  addReplyQueue(): AmqpQueue {
+    const name = REPLY_PREFIX + this.ids.token(REPLY_TOKEN_BYTES);
+    const options = { id: 0, durable: false, autoDelete: true, owner: undefined, declaredBy: null };
+    const queue = new AmqpQueue(name, { ...options, args: EMPTY_TABLE }, this);
+    this.#replies.set(name, queue);
+    return queue;
+  }
+
+  addBinding(binding: Binding): void {
+    const { exchange, destination } = binding;
     exchange.bind(binding);
     this.#bindingCount++;
-    let bound = this.#bound.get(queue);
-    if (bound === undefined) this.#bound.set(queue, bound = new Set());
-    bound.add(exchange);
+    this.#bound.set(destination, (this.#bound.get(destination) ?? new Set<Binding>()).add(binding));
   }
 
-  /** Removes a binding, and with it an auto-delete exchange that has no other. */
-  removeBinding(binding: Binding<AmqpQueue>, stored: StoredPart[]): void {
-    const { exchange, queue } = binding;
-    exchange.unbind(binding);
-    this.#bindingCount--;
-    for (const _ of exchange.bindingsOf(queue)) return this.#maybeUnused(exchange, stored);
-    const bound = this.#bound.get(queue);
-    bound?.delete(exchange);
-    if (bound?.size === 0) this.#bound.delete(queue);
-    this.#maybeUnused(exchange, stored);
+  /** Removes bindings, and with them every auto-delete exchange that is left as the source of none. */
+  removeBindings(first: Iterable<Binding>, stored: StoredPart[]): void {
+    // The set grows while it is walked: a chain of exchanges may be too long for recursion.
+    const bindings = new Set(first);
+    for (const binding of bindings) {
+      const { exchange, destination } = binding;
+      exchange.unbind(binding);
+      this.#bindingCount--;
+      const bound = this.#bound.get(destination)!;
+      if (bound.delete(binding) && bound.size === 0) this.#bound.delete(destination);
+      if (!exchange.autoDelete || exchange.bindingCount > 0 || exchange.deleted) continue;
+      for (const next of this.#forgetExchange(exchange, stored)) bindings.add(next);
+    }
   }
 
-  #maybeUnused(exchange: Exchange<AmqpQueue>, stored: StoredPart[]): void {
-    if (!exchange.autoDelete || exchange.bindingCount > 0 || exchange.deleted) return;
-    this.removeExchange(exchange, stored);
+  removeExchange(exchange: Exchange, stored: StoredPart[]): void {
+    this.removeBindings(this.#forgetExchange(exchange, stored), stored);
   }
 
-  removeExchange(exchange: Exchange<AmqpQueue>, stored: StoredPart[]): void {
-    exchange.deleted = true;
-    this.exchanges.delete(exchange.name);
-    for (const binding of [...exchange.bindings()]) this.removeBinding(binding, stored);
-    if (!exchange.durable) return;
+  /** Answers the bindings from it and to it. */
+  #forgetExchange(exchange: Exchange, stored: StoredPart[]): Binding[] {
     const { name } = exchange;
-    stored.push(() => this.change({ change: "delete-exchange", name }));
+    exchange.deleted = true;
+    this.exchanges.delete(name);
+    stored.push(async () => {
+      // A declare that waited for its turn ahead of this may have stored another of that name.
+      if (!exchange.durable || this.exchanges.get(name)?.durable) return;
+      await this.store.change({ change: "delete-exchange", name });
+    });
+    return [...exchange.bindings(), ...this.#bound.get(exchange) ?? []];
   }
 
   /** Removes a queue with its bindings and messages; answers how many were ready. */
@@ -209,21 +239,23 @@ export class VirtualHost implements QueueHost {
     this.queues.delete(queue.name);
     if (queue.owner !== undefined) this.#owned.get(queue.owner)?.delete(queue);
     const count = queue.delete();
-    for (const exchange of [...this.#bound.get(queue) ?? []]) {
-      for (const binding of [...exchange.bindingsOf(queue)]) this.removeBinding(binding, stored);
-    }
-    if (queue.stored) stored.push(() => this.#deleteStored(queue.id));
+    this.removeBindings(this.#bound.get(queue) ?? [], stored);
+    if (queue.stored) stored.push(() => this.#deleteStored(queue));
     else this.counters.droppedByGone += queue.dropped;
     return count;
   }
 
   /** A long queue goes in many transactions, so that publishes go between. */
-  async #deleteStored(id: number): Promise<void> {
+  async #deleteStored(queue: AmqpQueue): Promise<void> {
+    const { id } = queue;
+    // What died before the queue went still needs its row.
+    await this.deadLetters.of(queue);
     while (await this.store.clear(id));
-    await this.change({ change: "delete-queue", id });
+    await this.store.change({ change: "delete-queue", id });
   }
 
   unused(queue: AmqpQueue): void {
+    if (this.#replies.delete(queue.name)) return void queue.delete();
     const stored: StoredPart[] = [];
     this.removeQueue(queue, stored);
     this.runLater(stored);
@@ -249,15 +281,13 @@ export class VirtualHost implements QueueHost {
   }
 
   /**
-   * Resolves once the first `mark` removals are stored, and whatever was settled in queue channels;
-   * undefined when all is. @throws StorageFailure
+   * Resolves once the first `mark` removals are stored, with the dead letters that clients caused and
+   * whatever was settled in queue channels; undefined when all is. @throws StorageFailure
    */
-  settledUpTo(mark: number): Promise<void> | undefined {
-    let waits = this.removals.gone(mark);
-    for (const { settling } of this.jobQueues.values()) {
-      if (settling !== undefined) waits = waits === undefined ? settling : both(waits, settling);
-    }
-    return waits;
+  settledUpTo(mark: number): Promise<unknown> | undefined {
+    const waits = [this.removals.gone(mark), ...this.deadLetters.caused()];
+    for (const { settling } of this.jobQueues.values()) waits.push(settling);
+    return waits.some((wait) => wait !== undefined) ? Promise.all(waits) : undefined;
   }
 
   /** Resolves once everything settled by now is stored. @throws StorageFailure */
@@ -269,13 +299,9 @@ export class VirtualHost implements QueueHost {
   async stop(): Promise<void> {
     this.alarm.stop();
     await this.changed();
+    await Promise.all(this.deadLetters.caused());
+    await this.deadLetters.stop();
+    for (const queue of this.queues.values()) queue.stop();
     await this.everythingSettled();
   }
-}
-
-function nothing(): void {}
-
-async function both(one: Promise<void>, other: Promise<void>): Promise<void> {
-  await one;
-  await other;
 }

@@ -46,7 +46,7 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
       "queue_dropped_total",
       "counter",
       "cause",
-      "Messages an AMQP queue has lost.",
+      "Messages that the length limit of an AMQP queue has pushed out.",
       [["bound", (queue) => queue.dropped]],
       () => counters.droppedByGone,
     ),
@@ -67,6 +67,37 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
         addSorted(new Map([...counters.refused.entries()].map(([code, n]) => [`${code}`, n])), add);
       },
     },
+    figure(
+      "queue_full_total",
+      "counter",
+      "Messages that a full AMQP queue refused.",
+      () => counters.queueFull,
+    ),
+    {
+      name: "saguin_amqp_died_total",
+      type: "counter",
+      labels: ["reason"],
+      help: "Messages that left an AMQP queue unacknowledged, as dead letters or for good.",
+      samples: (_scrape, add) => addSorted(new Map(counters.died.entries()), add),
+    },
+    figure(
+      "dead_letters_waiting",
+      "gauge",
+      "Dead letters that have not reached a queue yet.",
+      () => host.queues.values().reduce((sum, { dying }) => sum + dying.count, 0),
+    ),
+    figure(
+      "dead_letters_dropped_total",
+      "counter",
+      "Dead letters that no queue took.",
+      () => counters.deadLettersDropped,
+    ),
+    single(
+      "saguin_crossing_properties_left_out_total",
+      "counter",
+      "Properties and headers that the other protocol could not carry.",
+      () => counters.propertiesLeftOut,
+    ),
     {
       name: "saguin_crossing_skipped_total",
       type: "counter",

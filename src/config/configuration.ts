@@ -138,7 +138,9 @@ export interface AmqpConfiguration {
   readonly heartbeatMs: number | undefined;
   readonly handshakeTimeoutMs: number;
   readonly maxReady: number;
-  readonly maxReadyBytes: number;
+  readonly maxReadyBytes: number | undefined;
+  /** No more than its provider holds. */
+  readonly maxMessageSize: number;
   readonly maxUnacked: number;
   readonly maxObjects: number;
   readonly publishBatch: number;

@@ -116,6 +116,9 @@ function resolveDoor({ kind, name, block }: Door, mqtt: Block): MqttDoor {
 function resolveAmqp(broker: Block): AmqpConfiguration | undefined {
   const amqp = broker.blocks.get("amqp");
   if (amqp === undefined) return undefined;
+  const provider = broker.block("storage").list("providers").find(({ name }) =>
+    name === amqp.text("storage")
+  );
   const mqtt = broker.block("mqtt");
   const doors = doorsOf(amqp.blocks.get("listen")).map((door) => resolveDoor(door, mqtt));
   return {
@@ -127,7 +130,11 @@ function resolveAmqp(broker: Block): AmqpConfiguration | undefined {
     heartbeatMs: amqp.number("heartbeat"),
     handshakeTimeoutMs: number(amqp, "handshake_timeout"),
     maxReady: number(amqp, "max_ready"),
-    maxReadyBytes: number(amqp, "max_ready_bytes"),
+    maxReadyBytes: amqp.number("max_ready_bytes"),
+    maxMessageSize: Math.min(
+      number(amqp, "max_message_size"),
+      provider?.number("max_bytes") ?? Infinity,
+    ),
     maxUnacked: number(amqp, "max_unacked"),
     maxObjects: number(amqp, "max_objects"),
     publishBatch: number(amqp, "publish_batch"),

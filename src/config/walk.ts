@@ -390,6 +390,7 @@ class Walker {
         (near) => block.value(near),
         (full) => this.root.at(full)?.value,
         block.name,
+        (full) => this.root.at(full)?.written ? this.root.at(full)!.text : undefined,
       );
       if (text !== undefined) this.#fillIn(block, name, key, path, text);
     }

@@ -1,34 +1,32 @@
 /**
- * What the AMQP door asks of the provider that keeps its durable half:
- * exchanges, queues, bindings, and the copies of persistent messages in durable queues. They are tables
- * of their own in the provider's file, outside the eleven; only a sqlite provider has them.
+ * What the AMQP door asks of the provider that keeps its durable half: exchanges, queues, bindings, and
+ * the copies of persistent messages in durable queues. A provider keeps rows and decides nothing: order,
+ * expiry and routing belong to the door. A memory provider has none of this.
  */
-import type { Urgency } from "./contract/urgency.ts";
+import type { Nanoseconds } from "../platform/clock.ts";
 
-/** A message in one durable queue: a publish row like the others, so one transaction with them. */
-export interface AmqpCopyRow {
-  readonly kind: "amqp-copy";
-  readonly store: AmqpStore;
+/** A message in one durable queue. */
+export interface AmqpCopy extends StoredAmqpMessage {
   /** The queue's number. A queue that is gone by then takes nothing, and the rest is kept. */
   readonly queue: number;
-  /** Position in the database: ascending in order of routing, never reused. */
-  readonly seq: number;
-  readonly exchange: string;
-  readonly routingKey: string;
-  /** Property flags and list, then the body; opaque. */
-  readonly content: Uint8Array;
-  /** Where the body begins in `content`. */
-  readonly propertyBytes: number;
+  /** 0 to 255, as it counts in this queue. */
+  readonly priority: number;
+  /** How long it lives from `enqueuedAt` on; undefined for ever. */
+  readonly ttlMs: number | undefined;
+  /** `0n` for a message that lives for ever. */
+  readonly enqueuedAt: Nanoseconds;
+}
+
+/** A copy as a row of a publish, and so in one transaction with the others. */
+export interface AmqpCopyRow extends AmqpCopy {
+  readonly kind: "amqp-copy";
   /** Stays 0. */
   offset: number;
 }
 
-/** The oldest message of a full queue goes, with the publish that pushes it out, and is counted. */
-export interface AmqpDropRow {
+/** A message goes together with a publish: both are parts of one `tx.commit`. */
+export interface AmqpDropRow extends AmqpPosition {
   readonly kind: "amqp-drop";
-  readonly store: AmqpStore;
-  readonly queue: number;
-  readonly seq: number;
   /** Stays 0. */
   offset: number;
 }
@@ -39,8 +37,11 @@ export interface StoredExchange {
   readonly name: string;
   readonly type: string;
   readonly autoDelete: boolean;
+  readonly internal: boolean;
   /** An encoded field table, as are all `args`. */
   readonly args: Uint8Array;
+  /** The login; null in rows of the first version of the tables, here and below. */
+  readonly declaredBy: string | null;
 }
 
 export interface StoredAmqpQueue {
@@ -48,15 +49,19 @@ export interface StoredAmqpQueue {
   readonly name: string;
   readonly autoDelete: boolean;
   readonly args: Uint8Array;
+  readonly declaredBy: string | null;
   /** Messages its bound has cost since it was declared. */
   readonly dropped: number;
 }
 
+/** Identified by everything but `boundBy`. */
 export interface StoredBinding {
   readonly exchange: string;
-  readonly queue: number;
+  /** The number of a queue, or the name of an exchange. */
+  readonly destination: number | string;
   readonly routingKey: string;
   readonly args: Uint8Array;
+  readonly boundBy: string | null;
 }
 
 export interface StoredAmqpObjects {
@@ -69,9 +74,12 @@ export interface StoredAmqpObjects {
   readonly orphans: number;
 }
 
-/** Messages as recovery sees them: three numbers each, queue, position, bytes of the body. */
+/**
+ * Messages as recovery sees them, seven numbers each: queue, position, bytes of the body, priority,
+ * `ttlMs` or -1, `enqueuedAt` in milliseconds, deliveries that came back.
+ */
 export type StoredMessageIndex = Float64Array;
-export const INDEX_NUMBERS = 3;
+export const INDEX_NUMBERS = 7;
 
 export interface AmqpPosition {
   readonly queue: number;
@@ -79,32 +87,44 @@ export interface AmqpPosition {
 }
 
 export interface StoredAmqpMessage {
+  /** Its position: ascending in order of routing, never reused. */
   readonly seq: number;
   readonly exchange: string;
   readonly routingKey: string;
+  /** Property flags and list, then the body; opaque. */
   readonly content: Uint8Array;
+  /** Where the body begins in `content`. */
   readonly propertyBytes: number;
 }
 
 /** A change of what was declared; each is a transaction before its reply. */
 export type AmqpChange =
   | { readonly change: "declare-exchange"; readonly exchange: StoredExchange }
-  /** Its bindings go with it. */
+  /** The bindings from it and to it go with it. */
   | { readonly change: "delete-exchange"; readonly name: string }
   /** A row of that name with another number is left over from a delete that failed, and goes. */
   | { readonly change: "declare-queue"; readonly queue: Omit<StoredAmqpQueue, "dropped"> }
   /** Its bindings and what is left of its messages go with it. */
   | { readonly change: "delete-queue"; readonly id: number }
+  /** A binding that is there takes the new `boundBy`. */
   | { readonly change: "bind"; readonly binding: StoredBinding }
   | { readonly change: "unbind"; readonly binding: StoredBinding };
 
-/** Messages that are settled: `queues[i]` and `seqs[i]` name one. */
-export interface AmqpRemoval {
+/** What became of stored messages, all of it or nothing. A message that is gone already is no failure. */
+export interface AmqpSettlement {
+  /** `queues[i]` and `seqs[i]` name a message, and `fates[i]` says what happens to it. */
   readonly queues: readonly number[];
   readonly seqs: readonly number[];
-  /** True: they count as dropped by the bound of their queue. */
-  readonly dropped: boolean;
+  readonly fates: readonly Fate[];
+  /** The dead letters that they became. Written last, since the removals make room for them. */
+  readonly copies: readonly AmqpCopy[];
 }
+
+/** `REMOVED`, `DROPPED`, or above 0: it stays, and this many of its deliveries have come back. */
+export type Fate = number;
+export const REMOVED: Fate = 0;
+/** Removed, and counted in `dropped` of its queue. */
+export const DROPPED: Fate = -1;
 
 /** Most messages of one removal: what one write may cost the others of its transaction. */
 export const MESSAGES_PER_REMOVAL = 1000;
@@ -116,17 +136,12 @@ export interface AmqpStore {
   /** Stored messages behind `after`, ascending by queue and then by position, at most `max`. */
   index(after: AmqpPosition, max: number): Promise<StoredMessageIndex>;
   change(change: AmqpChange): Promise<void>;
-  /** Deletes up to `MESSAGES_PER_REMOVAL` messages; may use the reserve. */
-  remove(removal: AmqpRemoval, urgency: Urgency): Promise<void>;
+  /** Settles up to `MESSAGES_PER_REMOVAL` messages; may use the reserve. `awaited`: a reply waits. */
+  settle(settlement: AmqpSettlement, awaited: boolean): Promise<void>;
   /** Deletes up to `MESSAGES_PER_REMOVAL` messages of a queue that is gone. True: there may be more. */
   clear(queue: number): Promise<boolean>;
-  /** Messages of a queue from position `from` on: at most `max` and about `maxBytes`, at least one. */
-  read(
-    queue: number,
-    from: number,
-    max: number,
-    maxBytes: number,
-  ): Promise<readonly StoredAmqpMessage[]>;
+  /** Those of these messages of a queue that are there, in any order. */
+  read(queue: number, seqs: readonly number[]): Promise<readonly StoredAmqpMessage[]>;
   /** Writes and deletes `bytes` bytes without the reserve: resolves when publishes can be stored again. */
   probe(bytes: number): Promise<void>;
 }

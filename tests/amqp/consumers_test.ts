@@ -71,12 +71,12 @@ Deno.test("A48 of two that ask at once while their acknowledgements are stored o
   await clients[0].declare("work", { durable: true });
   await fill(clients[0], "work", 2, true);
   const store = house.provider.amqp();
-  const remove = store.remove.bind(store);
+  const settle = store.settle.bind(store);
   let go!: () => void;
   const gate = new Promise<void>((resolve) => go = resolve);
-  store.remove = async (...asked) => {
+  store.settle = async (...asked) => {
     await gate;
-    return await remove(...asked);
+    return await settle(...asked);
   };
   for (const client of clients) {
     const { delivery } = await client.call(amqp.get(1, "work"), "get-ok");
@@ -363,32 +363,12 @@ Deno.test("A22 what this broker lacks closes its channel and no other", async ()
   await using house = await AmqpHouse.open();
   using client = await house.client({ channels: 2 });
   await client.declare("q");
-  const ttl = amqp.publish(1, "", "q", "m", { properties: { expiration: "1000" } });
-  const direct = amqp.publish(1, "", "q", "m", {
-    properties: { replyTo: "amq.rabbitmq.reply-to" },
-  });
   const cases: [Uint8Array, RegExp][] = [
     [amqp.publish(1, "", "q", "m", { immediate: true }), /immediate/],
-    [ttl, /expiration/],
-    [direct, /direct reply-to/],
-    [amqp.consume(1, "amq.rabbitmq.reply-to"), /direct reply-to/],
+    [amqp.consume(1, "q", { args: { "x-stream-offset": "first" } }), /streams/],
+    [amqp.queueDeclare(1, "s", { args: { "x-queue-type": "stream" } }), /stream/],
     [amqp.qos(1, 1, false, 1_000), /prefetch-size/],
     [amqp.flow(1, false), /channel\.flow/],
-    [amqp.method(1, 90, 10), /transactions/],
-    [
-      amqp.method(
-        1,
-        40,
-        30,
-        amqp.u16(0),
-        amqp.short("a"),
-        amqp.short("b"),
-        amqp.short(""),
-        [0],
-        amqp.table(),
-      ),
-      /exchange-to-exchange/,
-    ],
   ];
   for (const [bytes, says] of cases) {
     await client.send(bytes);

@@ -324,7 +324,8 @@ Deno.test("B3 the ACL is asked for the AMQP login: a crossing it denies is 403, 
   await using house = await AmqpHouse.open();
   const findings = new Findings();
   const file = new TextEncoder().encode(
-    "roles:\n  r:\n    - {topic: allowed/#, allow: [write]}\nusers:\n  anna: [r]\n",
+    "roles:\n  r:\n    - {topic: allowed/#, allow: [write]}\n" +
+      "    - {topic: '#', allow: [read]}\nusers:\n  anna: [r]\n",
   );
   const { configuration, broker } = house.house;
   const document = readAcl(file, "acl.yaml", configuration, findings);

@@ -69,18 +69,6 @@ function declareWith(...table: number[]): Uint8Array {
 }
 
 const recoverAsync = amqp.method(1, 60, 100, [0]);
-const exchangeBind = (methodId: number) =>
-  amqp.method(
-    1,
-    40,
-    methodId,
-    amqp.u16(0),
-    amqp.short("a"),
-    amqp.short("b"),
-    amqp.short(""),
-    [0],
-    amqp.table(),
-  );
 
 const CASES: readonly Case[] = [
   refused("a new queue amq.*", [50, 10], amqp.queueDeclare(1, "amq.mine")),
@@ -106,7 +94,7 @@ const CASES: readonly Case[] = [
   notFound(
     "an exchange this broker lacks",
     [40, 10],
-    amqp.exchangeDeclare(1, "amq.headers", "headers", { passive: true }),
+    amqp.exchangeDeclare(1, "amq.rabbitmq.trace", "topic", { passive: true }),
   ),
   notFound("binding no queue", [50, 20], amqp.queueBind(1, "none", "amq.topic", "k")),
   notFound("binding to no exchange", [50, 20], amqp.queueBind(1, "free", "none", "k")),
@@ -131,7 +119,11 @@ const CASES: readonly Case[] = [
   locked("another exclusive flag", [50, 10], amqp.queueDeclare(1, "free", { exclusive: true })),
   precondition("queue: durable", [50, 10], amqp.queueDeclare(1, "free", { durable: true })),
   precondition("queue: auto-delete", [50, 10], amqp.queueDeclare(1, "free", { autoDelete: true })),
-  precondition("queue: arguments", [50, 10], amqp.queueDeclare(1, "free", { args: { a: 1 } })),
+  precondition(
+    "queue: arguments",
+    [50, 10],
+    amqp.queueDeclare(1, "free", { args: { "x-expires": 1 } }),
+  ),
   precondition("exchange: type", [40, 10], amqp.exchangeDeclare(1, "x", "fanout")),
   precondition(
     "exchange: durable",
@@ -146,7 +138,7 @@ const CASES: readonly Case[] = [
   precondition(
     "exchange: arguments",
     [40, 10],
-    amqp.exchangeDeclare(1, "x", "direct", { args: { a: 1 } }),
+    amqp.exchangeDeclare(1, "x", "direct", { args: { "alternate-exchange": "y" } }),
   ),
   precondition("exchange if-unused", [40, 20], amqp.exchangeDelete(1, "x", { ifUnused: true })),
   precondition("queue if-unused", [50, 40], amqp.queueDelete(1, "held", { ifUnused: true })),
@@ -165,49 +157,37 @@ const CASES: readonly Case[] = [
     PUBLISH,
     amqp.join(amqp.publishMethod(1, "", "free"), amqp.contentHeader(1, 2 ** 40)),
   ),
-  missing("headers exchange", [40, 10], amqp.exchangeDeclare(1, "h", "headers")),
   missing("an exchange type nobody knows", [40, 10], amqp.exchangeDeclare(1, "h", "x-delayed")),
-  missing(
-    "internal exchange",
-    [40, 10],
-    amqp.exchangeDeclare(1, "h", "direct", { internal: true }),
-  ),
-  missing(
-    "alternate-exchange",
-    [40, 10],
-    amqp.exchangeDeclare(1, "h", "direct", { args: { "alternate-exchange": "x" } }),
-  ),
-  missing("exchange.bind", [40, 30], exchangeBind(30)),
-  missing("exchange.unbind", [40, 40], exchangeBind(40)),
-  missing("tx.select", [90, 10], amqp.method(1, 90, 10)),
-  missing("tx.commit", [90, 20], amqp.method(1, 90, 20)),
-  missing("tx.rollback", [90, 30], amqp.method(1, 90, 30)),
+  notFound("exchange.bind", [40, 30], amqp.exchangeBind(1, "a", "b")),
+  precondition("tx.select", [90, 10], amqp.method(1, 90, 10), amqp.confirmSelect(1, true)),
+  precondition("tx.commit", [90, 20], amqp.method(1, 90, 20)),
+  precondition("tx.rollback", [90, 30], amqp.method(1, 90, 30)),
   missing("immediate", PUBLISH, amqp.publish(1, "", "free", "b", { immediate: true })),
   missing("prefetch-size", [60, 10], amqp.qos(1, 1, false, 4_096)),
   missing("flow off", [20, 20], amqp.flow(1, false)),
   missing("recover without requeue", [60, 110], amqp.recover(1, false)),
   missing("recover-async without requeue", [60, 100], recoverAsync),
-  missing(
+  precondition(
     "a queue's x-max-length",
     [50, 10],
-    amqp.queueDeclare(1, "l", { args: { "x-max-length": 1 } }),
+    amqp.queueDeclare(1, "l", { args: { "x-max-length": -1 } }),
   ),
-  missing(
+  precondition(
     "a quorum queue",
     [50, 10],
     amqp.queueDeclare(1, "l", { args: { "x-queue-type": "quorum" } }),
   ),
-  missing(
+  precondition(
     "a consumer's x-priority",
     [60, 20],
-    amqp.consume(1, "free", { args: { "x-priority": 1 } }),
+    amqp.consume(1, "free", { args: { "x-priority": "1" } }),
   ),
-  missing(
+  precondition(
     "expiration",
     PUBLISH,
-    amqp.publish(1, "", "free", "b", { properties: { expiration: "10" } }),
+    amqp.publish(1, "", "free", "b", { properties: { expiration: "1.5" } }),
   ),
-  missing(
+  precondition(
     "direct reply-to",
     PUBLISH,
     amqp.publish(1, "", "free", "b", { properties: { replyTo: "amq.rabbitmq.reply-to" } }),
@@ -291,11 +271,6 @@ const CASES: readonly Case[] = [
     [60, 20],
     amqp.consume(1, "free", { tag: "c" }),
     amqp.consume(1, "free", { tag: "c", noWait: true }),
-  ),
-  connectionCase(540)(
-    "connection.update-secret",
-    [10, 70],
-    amqp.method(0, 10, 70, amqp.long("new"), amqp.short("why")),
   ),
 ];
 

@@ -99,51 +99,60 @@ Deno.test("A32 twenty # words against a key of sixty words take well under a mil
   assert.ok(found >= 100);
 });
 
-Deno.test("A31 a queue gets one copy whatever number of bindings match, by type", () => {
-  const expected: Record<ExchangeType, string[]> = {
-    direct: ["one"],
-    fanout: ["one", "two"],
-    topic: ["one", "two"],
-  };
-  for (const type of ["direct", "fanout", "topic"] as const) {
-    const options = { type, durable: false, autoDelete: false, args: EMPTY_TABLE };
-    const exchange = new Exchange<string>("x", options);
-    const bind = (queue: string, routingKey: string) =>
-      exchange.bind({ exchange, queue, routingKey, args: EMPTY_TABLE, stored: false });
-    bind("one", "a.b");
-    bind("one", "#");
-    bind("one", "*.b");
-    bind("two", "a.#");
-    bind("three", "nothing");
-    const queues = [...exchange.route("a.b")].sort();
-    assert.deepEqual(queues.filter((queue) => queue !== "three"), expected[type]);
-    assert.equal(queues.includes("three"), type === "fanout");
+Deno.test("A31 a queue gets one copy whatever number of bindings match, by type", async () => {
+  await using house = await AmqpHouse.open();
+  using client = await house.client();
+  const bindings = { one: ["a.b", "#", "*.b"], two: ["a.#"], three: ["nothing"] };
+  for (const queue of Object.keys(bindings)) await client.declare(queue);
+  for (const type of ["direct", "fanout", "topic"]) {
+    for (const [queue, keys] of Object.entries(bindings)) {
+      for (const key of keys) {
+        await client.call(amqp.queueBind(1, queue, `amq.${type}`, key), "bind-ok");
+      }
+    }
+    await client.send(amqp.publish(1, `amq.${type}`, "a.b", type));
   }
+  assert.deepEqual(await client.drain("one"), ["direct", "fanout", "topic"]);
+  assert.deepEqual(await client.drain("two"), ["fanout", "topic"]);
+  assert.deepEqual(await client.drain("three"), ["fanout"]);
 });
 
 Deno.test("A31 what an exchange remembers of its keys is bounded by the queues they lead to", () => {
   const made = (type: ExchangeType) => {
-    const options = { type, durable: false, autoDelete: false, args: EMPTY_TABLE };
-    const exchange = new Exchange<number>("x", options);
-    for (let queue = 0; queue < 2_000; queue++) {
-      exchange.bind({ exchange, queue, routingKey: "#", args: EMPTY_TABLE, stored: false });
+    const flags = { durable: false, autoDelete: false, internal: false };
+    const options = { ...flags, type, args: EMPTY_TABLE, declaredBy: null };
+    const exchange = new Exchange("x", options);
+    const binding = {
+      exchange,
+      routingKey: "#",
+      args: EMPTY_TABLE,
+      boundBy: null,
+      suspended: false,
+    };
+    for (let i = 0; i < 2_000; i++) {
+      exchange.bind({ ...binding, destination: new Exchange(`${i}`, options) });
     }
     return exchange;
   };
   const fanout = made("fanout");
-  assert.equal(fanout.route("a"), fanout.route("b"), "every key is the same");
+  assert.equal(fanout.byKey("a"), fanout.byKey("b"), "every key is the same");
   const topic = made("topic");
-  const first = topic.route("key");
-  assert.equal(topic.route("key"), first, "remembered");
-  for (let i = 0; i < 20; i++) assert.equal(topic.route(`other.${i}`).length, 2_000);
-  assert.notEqual(topic.route("key"), first, "and forgotten");
-  assert.deepEqual(topic.route("key"), first);
+  const first = topic.byKey("key");
+  assert.equal(topic.byKey("key"), first, "remembered");
+  for (let i = 0; i < 20; i++) assert.equal(topic.byKey(`other.${i}`).length, 2_000);
+  assert.notEqual(topic.byKey("key"), first, "and forgotten");
+  assert.deepEqual(topic.byKey("key"), first);
 });
 
 Deno.test("A26 the pre-declared exchanges are there; others beginning amq. are not", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
-  for (const [name, type] of [["direct", "direct"], ["fanout", "fanout"], ["topic", "topic"]]) {
+  for (
+    const [name, type] of [["direct", "direct"], ["fanout", "fanout"], ["topic", "topic"], [
+      "headers",
+      "headers",
+    ], ["match", "headers"]]
+  ) {
     await client.call(
       amqp.exchangeDeclare(1, `amq.${name}`, type, { durable: true }),
       "exchange.declare-ok",
@@ -153,7 +162,7 @@ Deno.test("A26 the pre-declared exchanges are there; others beginning amq. are n
       "exchange.declare-ok",
     );
   }
-  for (const name of ["amq.headers", "amq.match"]) {
+  for (const name of ["amq.rabbitmq.trace", "amq.other"]) {
     await client.send(amqp.exchangeDeclare(1, name, "", { passive: true }));
     await client.expectChannelClose(404);
     await client.openChannel(1);
@@ -204,8 +213,11 @@ Deno.test("A28 declaring again has to say the same", async () => {
       /arg 'durable'.*'true'.*'false'/,
     ],
     [declare("direct", { autoDelete: true, args: { a: 1, b: "c" } }), /arg 'auto_delete'/],
-    [declare("direct", { args: { a: 2, b: "c" } }), /arg 'a'.*received '2' but current is '1'/],
-    [declare("direct"), /arg 'a'/],
+    [declare("direct", { internal: true }), /arg 'internal'/],
+    [
+      declare("direct", { args: { "alternate-exchange": "y" } }),
+      /received 'y' but current is none/,
+    ],
   ];
   for (const [bytes, says] of others) {
     await client.send(bytes);
@@ -214,20 +226,15 @@ Deno.test("A28 declaring again has to say the same", async () => {
   }
 });
 
-Deno.test("A22 exchange types, internal and alternate exchanges are refused by name", async () => {
+Deno.test("A22 the exchange types of plugins are refused by name", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   const cases: [Uint8Array, RegExp][] = [
     [
-      amqp.exchangeDeclare(1, "x", "headers"),
-      /'headers' is not supported; .*direct, fanout, topic/,
+      amqp.exchangeDeclare(1, "x", "x-random"),
+      /'x-random' is not supported; .*direct, fanout, topic/,
     ],
     [amqp.exchangeDeclare(1, "x", "x-delayed-message"), /x-delayed-message/],
-    [amqp.exchangeDeclare(1, "x", "direct", { internal: true }), /internal exchanges/],
-    [
-      amqp.exchangeDeclare(1, "x", "direct", { args: { "alternate-exchange": "y" } }),
-      /alternate-exchange/,
-    ],
   ];
   for (const [bytes, says] of cases) {
     await client.send(bytes);

@@ -64,7 +64,7 @@ Deno.test("a queue channel is there as a durable queue of its name, and can be n
     [406, amqp.queueDeclare(1, "jobs")],
     [406, amqp.queueDeclare(1, "jobs", { durable: true, exclusive: true })],
     [406, amqp.queueDeclare(1, "jobs", { durable: true, autoDelete: true })],
-    [406, amqp.queueDeclare(1, "jobs", { durable: true, args: { a: 1 } })],
+    [406, amqp.queueDeclare(1, "jobs", { durable: true, args: { "x-max-length": 1 } })],
     [403, amqp.queueDelete(1, "jobs")],
     [403, amqp.queuePurge(1, "jobs")],
     [403, amqp.queueBind(1, "jobs", "amq.topic", "#")],
@@ -152,19 +152,23 @@ Deno.test("MQTT workers and AMQP consumers compete, and no job has two holders",
   await until("all resolved", () => depth(house) === 0);
 });
 
-Deno.test("requeue gives a job back as if it had never been out; without requeue the attempt counts", async () => {
-  await using house = await AmqpHouse.open({ channels: JOBS });
+Deno.test("nack and reject count an attempt, with requeue too; recover counts none", async () => {
+  await using house = await AmqpHouse.open({
+    channels: JOBS.replace("3}", "3, backoff: linear, backoff_base: 5s}"),
+  });
   await put(house, 1);
   using client = await house.client();
   for (let i = 0; i < 5; i++) {
     const job = await client.get("jobs");
     assert.equal(job.redelivered, false, "no attempt was counted");
-    await client.send(amqp.nack(1, job.delivery, { requeue: true }));
+    await client.call(amqp.recover(1, true), "recover-ok");
   }
   for (let attempt = 1; attempt <= 3; attempt++) {
     const job = await client.get("jobs");
     assert.equal(job.redelivered, attempt > 1);
-    await client.send(amqp.reject(1, job.delivery, false));
+    await client.send(
+      attempt === 1 ? amqp.nack(1, job.delivery) : amqp.reject(1, job.delivery, attempt === 3),
+    );
     assert.equal(
       (await client.get("jobs")).name,
       "get-empty",

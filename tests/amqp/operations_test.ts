@@ -45,7 +45,6 @@ Deno.test("C5, C6 the start says what it found and how it acknowledges; metrics 
       acknowledge: "synced",
       broker: [
         "amqp:",
-        "  max_ready: 2",
         "  listen:",
         "    tcp:",
         `      address: 127.0.0.1:${port}`,
@@ -59,7 +58,7 @@ Deno.test("C5, C6 the start says what it found and how it acknowledges; metrics 
   await broker.line(/AMQP recovered what is stored.* queues=0 messages=0/);
   await broker.line(new RegExp(`listening for AMQP.*address=127.0.0.1:${port} acknowledge=synced`));
   using client = await AmqpClient.connected(port);
-  await client.declare("q", { durable: true });
+  await client.declare("q", { durable: true, args: { "x-max-length": 2 } });
   await client.call(amqp.confirmSelect(1), "select-ok");
   await client.send(
     ...["a", "b", "c"].map((body) =>
@@ -79,7 +78,7 @@ Deno.test("C5, C6 the start says what it found and how it acknowledges; metrics 
   await mqtt.expectPuback(1);
   using other = await AmqpClient.connected(port);
   for (const [name, exclusive] of [["gone", true], ["passing", false]] as const) {
-    await other.declare(name, { exclusive });
+    await other.declare(name, { exclusive, args: { "x-max-length": 2 } });
     await other.send(...["a", "b", "c"].map((body) => amqp.publish(1, "", name, body)));
   }
   await other.call(amqp.queueDelete(1, "gone"), "queue.delete-ok");
@@ -103,6 +102,11 @@ Deno.test("C5, C6 the start says what it found and how it acknowledges; metrics 
     "saguin_amqp_confirmed_total 5",
     "saguin_amqp_returned_total 1",
     'saguin_amqp_refused_total{code="404"} 1',
+    "saguin_amqp_queue_full_total 0",
+    'saguin_amqp_died_total{reason="maxlen"} 3',
+    "saguin_amqp_dead_letters_waiting 0",
+    "saguin_amqp_dead_letters_dropped_total 0",
+    "saguin_crossing_properties_left_out_total 0",
     'saguin_crossing_skipped_total{direction="amqp_to_mqtt",cause="no_topic"} 1',
     'saguin_crossing_skipped_total{direction="mqtt_to_amqp",cause="reserved_topic"} 1',
   ]);
@@ -127,6 +131,7 @@ Deno.test("C5, C6 the start says what it found and how it acknowledges; metrics 
     scraped.map(([name, { type, samples }]) => [name, type, ...Object.keys(samples[0].labels)]),
     AMQP_CATALOGUE,
   );
+  await other.close();
   await broker.kill();
   await broker.startAgain();
   await broker.line(/AMQP recovered what is stored.* queues=1 messages=2/);

@@ -183,8 +183,10 @@ Deno.test("T4 without confirms a persistent publish that fails ends the connecti
 });
 
 Deno.test("A42 what a failed publish would have pushed out is still there", async () => {
-  await using house = await AmqpHouse.open({ amqp: "max_ready: 2" });
-  using client = await confirming(house);
+  await using house = await AmqpHouse.open();
+  using client = await house.client();
+  await client.declare("q", { durable: true, args: { "x-max-length": 2 } });
+  await client.call(amqp.confirmSelect(1), "select-ok");
   await client.send(
     amqp.publish(1, "", "q", "a", PERSISTENT),
     amqp.publish(1, "", "q", "b", PERSISTENT),
@@ -324,13 +326,16 @@ Deno.test("A7 a body of exactly max_message_size is taken, one byte more is 406 
     amqp.frame(3, 1, new Uint8Array(4_000)),
   );
   const closed = await client.expectChannelClose(406);
-  assert.match(closed.text, /message size 102401 is larger than limits.max_message_size/);
+  assert.match(
+    closed.text,
+    /message size 102401 is larger than the 102400 bytes.*max_message_size/,
+  );
   await client.openChannel(1);
   assert.equal((await client.get("q")).name, "get-empty");
 });
 
 Deno.test("what is declared and never sent takes no memory; what is sent is bounded", async () => {
-  await using house = await AmqpHouse.open();
+  await using house = await AmqpHouse.open({ amqp: "max_message_size: 1MiB" });
   using client = await house.client({ channels: 0 });
   const channels = Array.from({ length: 500 }, (_, i) => i + 1);
   const size = 1_000_000;
@@ -445,7 +450,7 @@ Deno.test("A20 content errors wait for their turn too: an ack sent before them c
   await client.send(
     amqp.publish(1, "", "q", "result", PERSISTENT),
     amqp.ack(1, delivery),
-    amqp.publish(1, "", "q", "x", { properties: { expiration: "5" } }),
+    amqp.publish(1, "", "q", "x", { immediate: true }),
   );
   await until("one to wait for its store", () => gate.waiting === 1);
   gate.open();

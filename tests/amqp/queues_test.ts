@@ -5,6 +5,8 @@ import { seeded } from "../support/random.ts";
 import * as amqp from "./support/amqp_bytes.ts";
 import { text } from "./support/client.ts";
 import { AmqpHouse } from "./support/house.ts";
+import { QueueEntry } from "../../src/amqp/queues/entry.ts";
+import type { Source } from "../../src/amqp/queues/source.ts";
 
 Deno.test("A34 a name we make begins amq.gen- and is never the same", async () => {
   await using house = await AmqpHouse.open();
@@ -63,7 +65,7 @@ Deno.test("A35, A36 declaring again: counts, and what has to be the same", async
   const cases: [amqp.QueueDeclare, RegExp][] = [
     [{}, /arg 'durable' for queue 'q' in vhost '\/': received 'false' but current is 'true'/],
     [{ durable: true, autoDelete: true }, /arg 'auto_delete'/],
-    [{ durable: true, args: { colour: "red" } }, /arg 'colour'.*received 'red'/],
+    [{ durable: true, args: { "x-expires": 5 } }, /arg 'x-expires'.*received '5'/],
   ];
   for (const [options, says] of cases) {
     await client.send(amqp.queueDeclare(1, "q", options));
@@ -75,31 +77,6 @@ Deno.test("A35, A36 declaring again: counts, and what has to be the same", async
     (await client.expectChannelClose(404)).text,
     "NOT_FOUND - no queue 'nothing' in vhost '/'",
   );
-});
-
-Deno.test("A22 every x- argument but x-queue-type classic is refused by name", async () => {
-  await using house = await AmqpHouse.open();
-  using client = await house.client();
-  const refused: Record<string, amqp.Plain>[] = [
-    { "x-message-ttl": 1000 },
-    { "x-max-length": 5 },
-    { "x-dead-letter-exchange": "dlx" },
-    { "x-queue-type": "quorum" },
-    { "x-queue-type": "stream" },
-    { "x-max-priority": 3 },
-    { "x-expires": 1 },
-  ];
-  for (const args of refused) {
-    await client.send(amqp.queueDeclare(1, "q", { args }));
-    const closed = await client.expectChannelClose(540);
-    assert.ok(closed.text.includes(Object.keys(args)[0]), closed.text);
-    await client.openChannel(1);
-  }
-  await client.declare("q");
-  await client.send(amqp.consume(1, "q", { args: { "x-priority": 1 } }));
-  assert.match((await client.expectChannelClose(540)).text, /x-priority/);
-  await client.openChannel(1);
-  await client.call(amqp.consume(1, "q", { args: { colour: "red" } }), "consume-ok");
 });
 
 Deno.test("A23 no-wait gives no answer, an exception all the same", async () => {
@@ -242,27 +219,32 @@ Deno.test("A41 a consumer hears that its queue is gone, if it said it wants to",
   assert.equal((await client.call(amqp.cancel(1, "never"), "cancel-ok")).tag, "never");
 });
 
-Deno.test("A42 beyond max_ready the oldest go, are counted, and their rows go in one transaction", async () => {
+Deno.test("A42 at max_ready a publish is refused aloud, and nothing that was confirmed goes", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_ready: 3" });
-  using client = await house.client();
+  using client = await house.client({ channels: 2 });
   await client.declare("q", { durable: true });
   await client.call(amqp.confirmSelect(1), "select-ok");
-  for (let i = 1; i <= 5; i++) {
-    const before = house.provider.statistics().commits;
-    await client.send(amqp.publish(1, "", "q", `m${i}`, { properties: amqp.PERSISTENT }));
-    await client.expect("ack");
-    assert.equal(house.provider.statistics().commits, before + 1);
-  }
+  const publish = (channel: number, body: string) =>
+    amqp.publish(channel, "", "q", body, { properties: amqp.PERSISTENT });
+  for (let i = 1; i <= 5; i++) await client.call(publish(1, `m${i}`), i <= 3 ? "ack" : "nack");
+  await client.send(publish(2, "without confirms"));
+  assert.match(
+    (await client.expectChannelClose(406, 2)).text,
+    /'q' is full, by broker.amqp.max_ready/,
+  );
+  assert.equal(
+    house.house.lines("an AMQP queue is full and refuses messages")[0].fields.queue,
+    "q",
+  );
   assert.equal(house.rows("SELECT count(*) AS n FROM amqp_msg")[0].n, 3);
-  assert.equal(house.rows("SELECT dropped FROM amqp_queue")[0].dropped, 2);
-  assert.equal(house.amqp.host.queues.get("q")!.dropped, 2);
-  assert.deepEqual(await client.drain("q"), ["m3", "m4", "m5"]);
+  assert.deepEqual(await client.drain("q"), ["m1", "m2", "m3"]);
+  await client.call(publish(1, "room again"), "ack");
 });
 
-Deno.test("A42 a burst above the bound keeps its newest, in memory and on disk", async () => {
-  await using house = await AmqpHouse.open({ amqp: "max_ready: 4" });
+Deno.test("A42 a burst above x-max-length keeps its newest, in memory and on disk", async () => {
+  await using house = await AmqpHouse.open();
   using client = await house.client();
-  await client.declare("q", { durable: true });
+  await client.declare("q", { durable: true, args: { "x-max-length": 4 } });
   await client.call(amqp.confirmSelect(1), "select-ok");
   const burst = Array.from(
     { length: 30 },
@@ -284,15 +266,15 @@ Deno.test("A42 max_ready_bytes: a message alone above it stays", async () => {
   await client.declare("q");
   const body = (letter: string, size: number) => amqp.publish(1, "", "q", letter.repeat(size));
   await client.send(body("a", 400), body("b", 400), body("c", 400));
-  assert.deepEqual((await client.drain("q")).map((each) => each[0]), ["b", "c"]);
+  assert.deepEqual((await client.drain("q")).map((each) => each[0]), ["a", "b"]);
   await client.send(body("d", 5_000));
   await client.send(body("e", 10));
-  assert.deepEqual((await client.drain("q")).map((each) => each[0]), ["e"]);
+  assert.deepEqual((await client.drain("q")).map((each) => each[0]), ["d"]);
   await client.send(body("f", 5_000));
   assert.deepEqual((await client.drain("q")).map((each) => each.length), [5_000]);
 });
 
-Deno.test("A42 requeue drops nothing, the next publish trims", async () => {
+Deno.test("A42 requeue drops nothing, the next publish is refused", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_ready: 2" });
   using client = await house.client();
   await client.declare("q");
@@ -302,7 +284,7 @@ Deno.test("A42 requeue drops nothing, the next publish trims", async () => {
   await client.send(amqp.nack(1, b.delivery, { multiple: true }));
   assert.equal((await client.declare("q")).messages, 4);
   await client.send(amqp.publish(1, "", "q", "e"));
-  assert.deepEqual(await client.drain("q"), ["d", "e"]);
+  assert.deepEqual(await client.drain("q"), ["a", "b", "c", "d"]);
   assert.equal(text(a), "a");
 });
 
@@ -341,39 +323,52 @@ Deno.test("T8 one queue declared by many connections at once is one queue and on
   for (const client of clients) client.cut();
 });
 
-Deno.test("A55 ready entries keep their order whatever comes back and whatever comes new", () => {
+Deno.test("A55 ready entries keep their order whatever comes back, comes new or expires", () => {
   const random = seeded("ready entries");
-  for (let round = 0; round < 200; round++) {
-    const ready = new ReadyEntries<{ seq: number; bytes: number }>();
-    let model: number[] = [];
-    const out: number[] = [];
+  const seqs = (entries: Iterable<QueueEntry>) => [...entries].map(({ seq }) => seq);
+  for (let round = 0; round < 100; round++) {
+    const ready = new ReadyEntries();
+    const model: QueueEntry[] = [];
+    const out: QueueEntry[] = [];
     let next = 0;
-    for (let step = 0; step < 200; step++) {
-      switch (random.below(4)) {
-        case 0:
-        case 1:
-          ready.push({ seq: ++next, bytes: next });
-          model.push(next);
-          break;
-        case 2: {
-          const entry = ready.shift();
-          assert.equal(entry?.seq, model.shift());
-          if (entry !== undefined) out.push(entry.seq);
-          break;
-        }
-        default: {
-          const back = out.filter(() => random.chance(0.3)).sort((a, b) => a - b);
-          for (const seq of back) out.splice(out.indexOf(seq), 1);
-          ready.merge(back.map((seq) => ({ seq, bytes: seq })));
-          model = [...model, ...back].sort((a, b) => a - b);
-        }
-      }
-      assert.equal(ready.count, model.length);
-      assert.equal(ready.bytes, model.reduce((sum, seq) => sum + seq, 0));
-      const walked: number[] = [];
-      ready.walk(({ seq }) => walked.push(seq) < 5);
-      assert.deepEqual(walked, model.slice(0, 5));
+    const push = () => {
+      const entry = new QueueEntry(
+        {} as Source,
+        ++next,
+        next,
+        false,
+        random.below(1 + round % 3) * 2,
+      );
+      entry.state = "ready";
+      ready.push(entry);
+      model.push(entry);
+    };
+    const expire = () => {
+      const [entry] = model.splice(random.below(model.length), 1);
+      entry.state = "gone";
+      ready.strike(entry);
+    };
+    // Enough to have the places of what expired given back.
+    if (round < 3) {
+      while (model.length < 3_000) push();
+      while (model.length > 50) expire();
     }
-    assert.deepEqual(ready.clear().map(({ seq }) => seq), model);
+    for (let step = 0; step < 200; step++) {
+      const move = step === 0 ? 0 : random.below(20);
+      if (move < 10) push();
+      else if (move < 16) {
+        assert.equal(ready.shift(), model[0]);
+        out.push(...model.splice(0, 1));
+      } else if (move < 18) {
+        const back = out.splice(random.below(out.length + 1));
+        ready.merge(back);
+        model.push(...back);
+      } else if (model.length > 0) expire();
+      model.sort((a, b) => b.priority - a.priority || a.seq - b.seq);
+      assert.equal(ready.count, model.length);
+      assert.equal(ready.bytes, model.reduce((sum, { bytes }) => sum + bytes, 0));
+      assert.equal(seqs(ready).join(), seqs(model).join());
+    }
+    assert.deepEqual(seqs(ready.clear()), seqs(model));
   }
 });

@@ -112,7 +112,7 @@ Deno.test("A58 redelivered is true after a restart even for what was never deliv
   assert.equal((await other.get("q")).redelivered, true);
 });
 
-Deno.test("A42 a smaller bound trims at the start, newest kept, and on disk too", async () => {
+Deno.test("A42 a smaller bound costs nothing that is stored", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true });
@@ -123,11 +123,12 @@ Deno.test("A42 a smaller bound trims at the start, newest kept, and on disk too"
   house.configure({ amqp: "max_ready: 4" });
   await house.restart();
   const [line] = house.house.lines("AMQP recovered what is stored").slice(-1);
-  assert.deepEqual([line.fields.messages, line.fields.dropped], [4, 6]);
-  assert.equal(house.rows("SELECT count(*) AS n FROM amqp_msg")[0].n, 4);
-  assert.equal(house.rows("SELECT dropped FROM amqp_queue")[0].dropped, 6);
+  assert.deepEqual([line.fields.messages, line.fields.dropped], [10, undefined]);
   using other = await house.client();
-  assert.deepEqual((await all(other, "q")).map(text), ["m6", "m7", "m8", "m9"]);
+  assert.deepEqual(
+    (await all(other, "q")).map(text),
+    Array.from({ length: 10 }, (_, i) => `m${i}`),
+  );
 });
 
 Deno.test("T8 positions go on where they were", async () => {

@@ -92,6 +92,11 @@ export const AMQP_CATALOGUE: readonly Metric[] = [
   ["saguin_amqp_confirmed_total", "counter"],
   ["saguin_amqp_returned_total", "counter"],
   ["saguin_amqp_refused_total", "counter", "code"],
+  ["saguin_amqp_queue_full_total", "counter"],
+  ["saguin_amqp_died_total", "counter", "reason"],
+  ["saguin_amqp_dead_letters_waiting", "gauge"],
+  ["saguin_amqp_dead_letters_dropped_total", "counter"],
+  ["saguin_crossing_properties_left_out_total", "counter"],
   ["saguin_crossing_skipped_total", "counter", "direction", "cause"],
 ];
 

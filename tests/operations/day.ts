@@ -174,7 +174,7 @@ async function traffic(port: number, where: Where, half: number): Promise<void> 
 /** A queue that is full, a message nobody has a queue for, one that cannot cross, and a refusal. */
 async function amqpTraffic(port: number): Promise<AmqpClient> {
   const client = await AmqpClient.connected(port);
-  await client.declare("welds", { durable: true });
+  await client.declare("welds", { durable: true, args: { "x-max-length": 2 } });
   await client.declare(`${MARK}-replies`, { exclusive: true });
   await client.call(amqp.confirmSelect(1), "select-ok");
   const stored = { properties: amqp.PERSISTENT };
@@ -199,7 +199,7 @@ export async function aDay(): Promise<Day> {
   const port = freePort();
   const amqpPort = freePort();
   const doors = `operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}}\n` +
-    `amqp: {max_ready: 2, listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}`;
+    `amqp: {listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}`;
   const broker = await BrokerProcess.start((place: Place) =>
     configurationText(place, {
       channels: CHANNELS,

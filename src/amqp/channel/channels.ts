@@ -1,4 +1,5 @@
-import { Channel, type ChannelLink } from "./channel.ts";
+import { Channel } from "./channel.ts";
+import type { ChannelLink } from "./link.ts";
 import { Reply } from "../reply.ts";
 import { WireFault } from "../wire/fault.ts";
 
@@ -10,8 +11,14 @@ export class Channels {
 
   constructor(private readonly link: ChannelLink) {}
 
+  get size(): number {
+    return this.#open.size;
+  }
+
   /** @throws WireFault 504 when it is open already, 530 above `channel_max` */
   open(number: number): void {
+    // A client that opens it again after two closes crossed will send no close-ok any more.
+    if (this.#open.get(number)?.answered) this.closed(number);
     if (this.#open.has(number)) {
       throw new WireFault(Reply.ChannelError, `channel ${number} is open already`);
     }
@@ -37,10 +44,8 @@ export class Channels {
   }
 
   /** The number of a channel is free again. */
-  closed(channel: Channel): void {
-    if (this.#open.get(channel.number) !== channel) return;
-    this.#open.delete(channel.number);
-    this.link.host.counters.channels--;
+  closed(number: number): void {
+    if (this.#open.delete(number)) this.link.host.counters.channels--;
   }
 
   /** Resolves when everything that was read whole on any channel is done. */
@@ -57,9 +62,10 @@ export class Channels {
     for (const channel of this.#open.values()) channel.deliveries.wakeAll();
   }
 
-  /** The connection ends: what is out on any channel goes back. */
+  /** The connection ends: what is out on any channel goes back, and its exclusive queues go. */
   end(): void {
     for (const channel of this.#open.values()) channel.end();
+    this.link.host.removeQueuesOf(this.link);
   }
 
   /** The connection is gone, its channels with it. */

@@ -1,5 +1,5 @@
 import type { AmqpMessage } from "../message.ts";
-import { NO_DIRECT_REPLY, type Refusal, refuse, Reply } from "../reply.ts";
+import { type Refusal, refuse, Reply } from "../reply.ts";
 import { WireFault } from "../wire/fault.ts";
 import type { MethodOf } from "../wire/methods.ts";
 import { type PropertyNotes, readProperties } from "../wire/properties.ts";
@@ -14,7 +14,7 @@ const TRUSTED_BYTES = 16 * 1024;
 export interface Content {
   readonly publish: MethodOf<"basic.publish">;
   readonly message: AmqpMessage;
-  readonly persistent: boolean;
+  readonly notes: PropertyNotes;
 }
 
 /** Memory of unfinished contents, all channels of a connection together. */
@@ -64,8 +64,13 @@ export class IncomingContent {
     const size = reader.longlong();
     const start = reader.at;
     const notes = readProperties(reader);
-    const refusal = this.#refusal(size, notes);
-    if (refusal !== undefined) return refusal;
+    if (size > this.maxBytes) {
+      return refuse(
+        Reply.PreconditionFailed,
+        `message size ${size} is larger than the ${this.maxBytes} bytes that ` +
+          "broker.amqp.max_message_size and the storage provider allow",
+      );
+    }
     this.#size = size;
     this.#propertyBytes = reader.end - start;
     this.#notes = notes;
@@ -73,22 +78,6 @@ export class IncomingContent {
     this.#allocate(Math.min(total, Math.max(this.#propertyBytes, TRUSTED_BYTES)));
     this.#fill(reader.bytes, start, reader.end);
     return size === 0 ? this.#finish() : undefined;
-  }
-
-  #refusal(size: number, notes: PropertyNotes): Refusal | undefined {
-    if (size > this.maxBytes) {
-      return refuse(
-        Reply.PreconditionFailed,
-        `message size ${size} is larger than limits.max_message_size (${this.maxBytes})`,
-      );
-    }
-    if (notes.expiration) {
-      return refuse(
-        Reply.NotImplemented,
-        "the expiration property is not supported; messages do not expire",
-      );
-    }
-    return notes.directReply ? NO_DIRECT_REPLY : undefined;
   }
 
   /** A body frame's payload. @throws WireFault */
@@ -131,11 +120,11 @@ export class IncomingContent {
   #finish(): Content {
     const publish = this.#publish!;
     const { exchange, routingKey } = publish;
-    const { persistent } = this.#notes!;
+    const notes = this.#notes!;
     const content = this.#content;
     const propertyBytes = this.#propertyBytes;
     this.drop();
-    return { publish, message: { exchange, routingKey, content, propertyBytes }, persistent };
+    return { publish, message: { exchange, routingKey, content, propertyBytes }, notes };
   }
 
   /** Forgets what there is of an unfinished content. */

@@ -1,6 +1,8 @@
 import type { AmqpMessage } from "../message.ts";
 import type { QueueItem, Source, Taker } from "../queues/source.ts";
 import { type Refusal, refuse, Reply } from "../reply.ts";
+import { withHeader } from "../wire/headers.ts";
+import { integerField } from "../wire/table.ts";
 
 /** Consumers of one connection, all of its channels together: more than any pool of workers has. */
 export const MOST_CONSUMERS = 10_000;
@@ -25,7 +27,12 @@ export interface DeliveryLink {
   cancelled(consumerTag: string): void;
 }
 
+/** ack; nack or reject with requeue, and without; going back without a word of the client. */
+export type Verdict = "ack" | "retry" | "discard" | "return";
+
 interface Unacked {
+  /** A transaction has a verdict on it that is not committed. */
+  promised: boolean;
   readonly item: QueueItem;
   /** Undefined for a basic.get. */
   readonly consumer: Consumer | undefined;
@@ -41,6 +48,7 @@ export class Consumer implements Taker {
     readonly source: Source,
     readonly noAck: boolean,
     readonly exclusive: boolean,
+    readonly priority: number,
     /** Most unacknowledged deliveries of its own; 0 for no limit. */
     readonly limit: number,
     private readonly deliveries: Deliveries,
@@ -54,6 +62,12 @@ export class Consumer implements Taker {
     const { deliveries, limit } = this;
     if (deliveries.congested) return false;
     return this.noAck || (limit === 0 || this.unacked < limit) && deliveries.consumersHaveRoom;
+  }
+
+  get room(): number {
+    if (!this.hasCapacity) return 0;
+    if (this.noAck) return Infinity;
+    return Math.min((this.limit || Infinity) - this.unacked, this.deliveries.room);
   }
 
   deliver(item: QueueItem): void {
@@ -76,6 +90,7 @@ export class Deliveries {
   /** basic.qos: of consumers made from now on, and of all consumers together. */
   #consumerLimit = 0;
   #sharedLimit = 0;
+  #ended = false;
 
   constructor(private readonly link: DeliveryLink, private readonly maxUnacked: number) {}
 
@@ -92,8 +107,9 @@ export class Deliveries {
       (this.#sharedLimit === 0 || this.#consumed < this.#sharedLimit);
   }
 
-  get unackedCount(): number {
-    return this.#unacked.size;
+  get room(): number {
+    const shared = (this.#sharedLimit || Infinity) - this.#consumed;
+    return Math.min(this.maxUnacked - this.#unacked.size, shared);
   }
 
   // ---------------------------------------------------------------------------------------- consumers
@@ -112,8 +128,22 @@ export class Deliveries {
   }
 
   /** The caller joins it to its source once consume-ok is written. */
-  consume(tag: string, source: Source, noAck: boolean, exclusive: boolean): Consumer {
-    const consumer = new Consumer(tag, source, noAck, exclusive, this.#consumerLimit, this);
+  consume(
+    tag: string,
+    source: Source,
+    noAck: boolean,
+    exclusive: boolean,
+    priority: number,
+  ): Consumer {
+    const consumer = new Consumer(
+      tag,
+      source,
+      noAck,
+      exclusive,
+      priority,
+      this.#consumerLimit,
+      this,
+    );
     this.#consumers.set(tag, consumer);
     this.link.consumers.count++;
     return consumer;
@@ -158,11 +188,11 @@ export class Deliveries {
   deliver(consumer: Consumer, item: QueueItem): void {
     const tag = ++this.#tag;
     if (!consumer.noAck) {
-      this.#unacked.set(tag, { item, consumer });
+      this.#unacked.set(tag, { item, consumer, promised: false });
       consumer.unacked++;
       this.#consumed++;
     }
-    this.link.deliver(consumer.tag, tag, item.redelivered, item.message!);
+    this.link.deliver(consumer.tag, tag, item.redelivered, asDelivered(item));
     if (consumer.noAck) this.#settleUnasked(item);
   }
 
@@ -184,59 +214,43 @@ export class Deliveries {
   /** The tag of a message for a basic.get; `written` writes it. */
   got(item: QueueItem, noAck: boolean, written: (deliveryTag: number) => void): void {
     const tag = ++this.#tag;
-    if (!noAck) this.#unacked.set(tag, { item, consumer: undefined });
+    if (!noAck) this.#unacked.set(tag, { item, consumer: undefined, promised: false });
     written(tag);
     if (noAck) this.#settleUnasked(item);
   }
 
   // ----------------------------------------------------------------------------------------- settling
 
-  acknowledge(tag: number, multiple: boolean): Refusal | undefined {
-    const wasFull = !this.consumersHaveRoom;
-    if (!multiple) {
-      const unacked = this.#unacked.get(tag);
-      if (unacked === undefined) return unknownTag(tag);
-      this.#release(tag, unacked);
-      unacked.item.source.acknowledged(unacked.item);
-    } else {
-      const tags = this.#upTo(tag);
-      if (tags === undefined) return unknownTag(tag);
-      for (const each of tags) {
-        const unacked = this.#unacked.get(each)!;
-        this.#release(each, unacked);
-        unacked.item.source.acknowledged(unacked.item);
-      }
+  /** The deliveries that an ack or a nack means: one, all up to one, or with 0 all of them. */
+  meant(tag: number, multiple: boolean): number[] | Refusal {
+    if (!(multiple && tag === 0) && this.#unacked.get(tag)?.promised !== false) {
+      return refuse(Reply.PreconditionFailed, `unknown delivery tag ${tag}`);
     }
-    if (wasFull) this.wakeAll();
-    return undefined;
+    return multiple ? this.#upTo(tag || Infinity) : [tag];
   }
 
-  /** nack and reject. */
-  refuse(tag: number, multiple: boolean, requeue: boolean): Refusal | undefined {
-    const tags = multiple ? this.#upTo(tag) : this.#unacked.has(tag) ? [tag] : undefined;
-    if (tags === undefined) return unknownTag(tag);
-    const wasFull = !this.consumersHaveRoom;
-    this.#giveBack(tags, requeue);
-    if (wasFull) this.wakeAll();
-    return undefined;
+  #upTo(last: number): number[] {
+    const tags: number[] = [];
+    for (const [tag, { promised }] of this.#unacked) {
+      if (tag > last) break;
+      if (!promised) tags.push(tag);
+    }
+    return tags;
+  }
+
+  item(tag: number): QueueItem {
+    return this.#unacked.get(tag)!.item;
+  }
+
+  /** Sets deliveries aside for a commit, or takes that back. */
+  promise(tags: readonly number[], promised: boolean): void {
+    for (const tag of tags) this.#unacked.get(tag)!.promised = promised;
+    if (this.#ended) this.recover();
   }
 
   /** Everything unacknowledged goes back. */
   recover(): void {
-    const wasFull = !this.consumersHaveRoom;
-    this.#giveBack([...this.#unacked.keys()], true);
-    if (wasFull) this.wakeAll();
-  }
-
-  /** The outstanding tags up to `tag`, all of them for 0; undefined when `tag` is none of them. */
-  #upTo(tag: number): number[] | undefined {
-    if (tag !== 0 && !this.#unacked.has(tag)) return undefined;
-    const tags: number[] = [];
-    for (const each of this.#unacked.keys()) {
-      if (tag !== 0 && each > tag) break;
-      tags.push(each);
-    }
-    return tags;
+    this.settle(this.#upTo(Infinity), "return");
   }
 
   #release(tag: number, { consumer }: Unacked): void {
@@ -247,32 +261,36 @@ export class Deliveries {
     if (consumer.active) consumer.source.wake();
   }
 
-  #giveBack(tags: readonly number[], requeue: boolean): void {
-    const bySource = new Map<Source, QueueItem[]>();
+  settle(tags: readonly number[], verdict: Verdict): void {
+    const wasFull = !this.consumersHaveRoom;
+    let back: QueueItem[] | undefined;
     for (const tag of tags) {
       const unacked = this.#unacked.get(tag)!;
       const { item } = unacked;
       this.#release(tag, unacked);
-      if (!requeue) {
-        item.source.discarded(item);
-        continue;
-      }
-      const items = bySource.get(item.source);
-      if (items === undefined) bySource.set(item.source, [item]);
-      else items.push(item);
+      if (verdict === "ack") item.source.acknowledged(item);
+      else if (verdict === "discard") item.source.discarded(item);
+      else (back ??= []).push(item);
     }
-    for (const [source, items] of bySource) source.requeue(items);
+    if (wasFull) this.wakeAll();
+    if (back === undefined) return;
+    for (const [source, items] of Map.groupBy(back, (item) => item.source)) {
+      source.requeue(items, verdict === "retry");
+    }
   }
 
   /** The channel ends, in whatever way: consumers leave, what is out goes back. */
   end(): void {
     const consumers = [...this.#consumers.values()];
     for (const consumer of consumers) this.#gone(consumer);
-    this.#giveBack([...this.#unacked.keys()], true);
+    this.#ended = true;
+    this.recover();
     for (const consumer of consumers) consumer.source.leave(consumer);
   }
 }
 
-function unknownTag(tag: number): Refusal {
-  return refuse(Reply.PreconditionFailed, `unknown delivery tag ${tag}`);
+/** The message of an item with what its queue says about this delivery. */
+export function asDelivered({ message, deliveryCount }: QueueItem): AmqpMessage {
+  if (deliveryCount === undefined) return message!;
+  return withHeader(message!, "x-delivery-count", integerField(deliveryCount));
 }

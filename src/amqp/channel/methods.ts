@@ -1,11 +1,24 @@
-import type { Channel } from "./channel.ts";
-import { unsupportedArgument } from "../declarations.ts";
+import { bind, type BindRequest, unbind } from "../declaring/bindings.ts";
+import { invalidArg } from "../declaring/common.ts";
+import { declareExchange, deleteExchange } from "../declaring/exchanges.ts";
+import { declareQueue, deleteQueue, purgeQueue, sourceFor } from "../declaring/queues.ts";
 import type { QueueItem, Source } from "../queues/source.ts";
-import { isRefusal, type Refusal, refuse, Reply } from "../reply.ts";
+import { isRefusal, placeOf, type Refusal, refuse, Reply } from "../reply.ts";
 import type { Method, MethodName, MethodOf } from "../wire/methods.ts";
+import { DIRECT_REPLY } from "../wire/properties.ts";
+import { integerOf } from "../wire/table.ts";
+import { asDelivered } from "./deliveries.ts";
+import type { OpenChannel } from "./link.ts";
+import type { Publishes } from "./publishes.ts";
 
 /** Random bytes of a consumer tag we make. */
 const GENERATED_TAG_BYTES = 16;
+
+type Plain =
+  | `exchange.${"declare" | "delete"}`
+  | `${"exchange" | "queue"}.${"bind" | "unbind"}`
+  | `tx.${"select" | "commit" | "rollback"}`
+  | "confirm.select";
 
 /**
  * Methods of a channel other than basic.publish, each in its turn. A reply leaves only after what the
@@ -15,17 +28,16 @@ export class ChannelMethods {
   /** The queue an empty name means. */
   #lastQueue = "";
 
-  constructor(private readonly channel: Channel) {}
+  constructor(private readonly channel: OpenChannel, private readonly publishes: Publishes) {}
 
   run(method: Method): void | Promise<void> {
     const { channel } = this;
+    const { link } = channel;
     switch (method.method) {
       case "basic.ack":
-        return this.acknowledge(method);
       case "basic.nack":
-        return this.#refuse(method.method, method.deliveryTag, method.multiple, method.requeue);
       case "basic.reject":
-        return this.#refuse(method.method, method.deliveryTag, false, method.requeue);
+        return this.settle(method);
       case "basic.get":
         return this.#get(method);
       case "basic.consume":
@@ -44,10 +56,7 @@ export class ChannelMethods {
       case "basic.recover-async":
         return this.#recover(method);
       case "confirm.select":
-        return this.#reply(method, () => {
-          channel.selectConfirms();
-          if (!method.noWait) channel.write("confirm.select-ok", {});
-        });
+        return this.#ok(method, this.publishes.selectConfirms());
       case "channel.flow":
         return this.#flow(method);
       case "channel.close":
@@ -55,22 +64,29 @@ export class ChannelMethods {
       case "channel.open":
         return this.#fail(method, refuse(Reply.ChannelError, "the channel is open already"));
       case "exchange.declare":
+        return this.#ok(method, declareExchange(link.host, method, link));
       case "exchange.delete":
+        return this.#ok(method, deleteExchange(link.host, method, link));
       case "queue.bind":
-      case "queue.unbind":
-        return this.#declaration(method);
+      case "queue.unbind": {
+        const request = this.#bindRequest(method);
+        const change = method.method === "queue.bind" ? bind : unbind;
+        return this.#ok(method, isRefusal(request) ? request : change(link.host, request, link));
+      }
       case "queue.declare":
         return this.#declareQueue(method);
       case "queue.purge":
       case "queue.delete":
         return this.#counted(method);
       case "exchange.bind":
+        return this.#ok(method, bind(link.host, { ...method, kind: "exchange" }, link));
       case "exchange.unbind":
-        return this.#unsupported(method, "exchange-to-exchange bindings", "queue.bind");
+        return this.#ok(method, unbind(link.host, { ...method, kind: "exchange" }, link));
       case "tx.select":
+        return this.#ok(method, this.publishes.selectTransactions());
       case "tx.commit":
       case "tx.rollback":
-        return this.#unsupported(method, "transactions", "publisher confirms (confirm.select)");
+        return this.#ok(method, this.#endTransaction(method.method === "tx.commit"));
       default:
         return this.#fail(
           method,
@@ -83,13 +99,18 @@ export class ChannelMethods {
     this.channel.fail(refusal, method);
   }
 
-  #unsupported(method: { method: MethodName }, feature: string, instead: string): void {
-    const detail = `${method.method}: ${feature} are not supported; supported: ${instead}`;
-    this.#fail(method, refuse(Reply.NotImplemented, detail));
+  /** Answers a method whose reply says nothing but that it was done. */
+  #ok(
+    method: { method: Plain; noWait?: boolean },
+    outcome: Promise<Refusal | undefined> | Refusal | undefined,
+  ): Promise<void> {
+    return this.#answer(method, Promise.resolve(outcome), () => {
+      if (!method.noWait) this.channel.write(`${method.method}-ok`, {});
+    });
   }
 
   /** Writes a reply, or the exception in its place, once what was settled before is stored. */
-  #reply(method: { method: MethodName }, write: () => void): void | Promise<void> {
+  #reply(method: { method: MethodName }, write: () => void | Promise<void>): void | Promise<void> {
     const settled = this.channel.settledStored;
     if (settled === undefined) return this.#write(write);
     return settled.then(() => this.#write(write), (error) =>
@@ -99,8 +120,8 @@ export class ChannelMethods {
       ));
   }
 
-  #write(write: () => void): void {
-    if (this.channel.link.open) write();
+  #write(write: () => void | Promise<void>): void | Promise<void> {
+    if (this.channel.link.open) return write();
   }
 
   async #answer<T>(
@@ -122,18 +143,20 @@ export class ChannelMethods {
 
   // ----------------------------------------------------------------------------------------- settling
 
-  acknowledge({ method, deliveryTag, multiple }: MethodOf<"basic.ack">): void {
+  settle(method: MethodOf<"basic.ack" | "basic.nack" | "basic.reject">): void {
     const { channel } = this;
-    const refusal = channel.deliveries.acknowledge(deliveryTag, multiple);
+    const multiple = method.method !== "basic.reject" && method.multiple;
+    const tags = channel.deliveries.meant(method.deliveryTag, multiple);
+    if (!Array.isArray(tags)) return this.#fail(method, tags);
+    const verdict = method.method === "basic.ack" ? "ack" : method.requeue ? "retry" : "discard";
+    (this.publishes.transaction ?? channel.deliveries).settle(tags, verdict);
     channel.settledSome();
-    if (refusal !== undefined) channel.fail(refusal, method);
   }
 
-  #refuse(method: MethodName, tag: number, multiple: boolean, requeue: boolean): void {
-    const { channel } = this;
-    const refusal = channel.deliveries.refuse(tag, multiple, requeue);
-    channel.settledSome();
-    if (refusal !== undefined) channel.fail(refusal, method);
+  #endTransaction(commits: boolean): Promise<Refusal | undefined> | Refusal | undefined {
+    const { transaction } = this.publishes;
+    if (!transaction) return refuse(Reply.PreconditionFailed, "channel is not transactional");
+    return commits ? this.publishes.commit(transaction) : void transaction.end(false);
   }
 
   #recover(
@@ -150,6 +173,7 @@ export class ChannelMethods {
       );
     }
     channel.deliveries.recover();
+    channel.settledSome();
     if (method.method === "basic.recover-async") return;
     return this.#reply(method, () => channel.write("basic.recover-ok", {}));
   }
@@ -159,38 +183,50 @@ export class ChannelMethods {
   #source(queue: string): Source | Refusal {
     const name = this.#queueName(queue);
     if (isRefusal(name)) return name;
-    const { declarations, user } = this.channel.link;
-    const source = declarations.source(name, this.channel.link);
-    return isRefusal(source) ? source : source.refusal(user) ?? source;
+    return sourceFor(this.channel.link.host, name, this.channel.link);
   }
 
+  /** Decided in the turn of the reply, so that nobody comes between the checks and the consumer. */
   #consume(method: MethodOf<"basic.consume">): void | Promise<void> {
-    const { channel } = this;
-    const { noAck, exclusive, noWait } = method;
-    const { deliveries } = channel;
-    const source = this.#source(method.queue);
-    if (isRefusal(source)) return this.#fail(method, source);
-    if (exclusive && source.shared !== undefined) return this.#fail(method, source.shared);
-    const unsupported = unsupportedArgument(method.method, method.arguments);
-    if (unsupported !== undefined) return this.#fail(method, unsupported);
-    const consumerTag = method.consumerTag === ""
-      ? `amq.ctag-${channel.link.host.ids.token(GENERATED_TAG_BYTES)}`
-      : method.consumerTag;
-    if (deliveries.consumer(consumerTag) !== undefined) {
-      const detail = `the consumer tag '${consumerTag}' is in use on this channel`;
-      return this.#fail(method, refuse(Reply.NotAllowed, detail));
-    }
-    const refusal = this.#exclusion(source, exclusive) ?? deliveries.consumeRefusal;
-    if (refusal !== undefined) return this.#fail(method, refusal);
-    const consumer = deliveries.consume(consumerTag, source, noAck, exclusive);
     return this.#reply(method, () => {
-      // Whoever else asked while this waited for what was settled before may have been first.
-      const late = this.#exclusion(source, exclusive);
-      if (late !== undefined) return this.#fail(method, late);
-      if (!noWait) channel.write("basic.consume-ok", { consumerTag });
-      if (source.deleted) deliveries.sourceGone(consumer);
-      else if (consumer.active) source.join(consumer);
+      const refusal = this.channel.canDeliver ? this.#addConsumer(method) : undefined;
+      if (refusal !== undefined) this.#fail(method, refusal);
     });
+  }
+
+  #addConsumer(method: MethodOf<"basic.consume">): Refusal | undefined {
+    const { deliveries, link: { host } } = this.channel;
+    const { queue, noAck, exclusive, arguments: args } = method;
+    const consumerTag = method.consumerTag || `amq.ctag-${host.ids.token(GENERATED_TAG_BYTES)}`;
+    if (deliveries.consumer(consumerTag) !== undefined) {
+      return refuse(
+        Reply.NotAllowed,
+        `the consumer tag '${consumerTag}' is in use on this channel`,
+      );
+    }
+    if (args.has("x-stream-offset")) {
+      return refuse(Reply.NotImplemented, "x-stream-offset: streams are not supported");
+    }
+    const priority = args.has("x-priority") ? integerOf(args.get("x-priority")) : 0;
+    if (priority === undefined) {
+      return invalidArg(placeOf("queue", queue, host.name), "x-priority", "not an integer");
+    }
+    const source = deliveries.consumeRefusal ??
+      (queue === DIRECT_REPLY ? this.#replyQueue(noAck) : this.#source(queue));
+    if (isRefusal(source)) return source;
+    const refusal = (exclusive ? source.shared : undefined) ?? this.#exclusion(source, exclusive);
+    if (refusal !== undefined) return refusal;
+    if (!method.noWait) this.channel.write("basic.consume-ok", { consumerTag });
+    source.join(deliveries.consume(consumerTag, source, noAck, exclusive, priority));
+    return undefined;
+  }
+
+  #replyQueue(noAck: boolean): Source | Refusal {
+    if (!noAck) return refuse(Reply.PreconditionFailed, "reply consumer cannot acknowledge");
+    if (this.publishes.replyAddress !== undefined) {
+      return refuse(Reply.PreconditionFailed, "reply consumer already set");
+    }
+    return this.publishes.replyQueue = this.channel.link.host.addReplyQueue();
   }
 
   /** Why a consumer of it would not be alone, or leave another alone. */
@@ -209,6 +245,10 @@ export class ChannelMethods {
     // Who asks for more than it reads waits, as its consumers would.
     const room = outbound.untilRoom();
     if (room !== undefined) return room.then(() => this.#get(method));
+    return this.#reply(method, () => this.#take(method));
+  }
+
+  #take(method: MethodOf<"basic.get">): void | Promise<void> {
     const source = this.#source(method.queue);
     if (isRefusal(source)) return this.#fail(method, source);
     const refusal = this.channel.deliveries.getRefusal(method.noAck);
@@ -218,31 +258,19 @@ export class ChannelMethods {
     return this.#got(method, source, item);
   }
 
-  #got(
-    method: MethodOf<"basic.get">,
-    source: Source,
-    item: QueueItem | undefined,
-  ): void | Promise<void> {
+  #got(method: MethodOf<"basic.get">, source: Source, item: QueueItem | undefined): void {
     const { channel } = this;
-    if (item === undefined) {
-      return this.#reply(method, () => channel.write("basic.get-empty", {}));
-    }
-    const settled = channel.settledStored;
-    if (settled === undefined) return this.#deliverGot(method, source, item);
-    return settled.then(() => this.#deliverGot(method, source, item), (error) => {
-      source.requeue([item]);
-      const detail = `settled messages could not be stored: ${error.message}`;
-      this.#fail(method, refuse(Reply.InternalError, detail));
-    });
-  }
-
-  #deliverGot(method: MethodOf<"basic.get">, source: Source, item: QueueItem): void {
-    const { channel } = this;
-    const { message, redelivered } = item;
-    if (!channel.canDeliver || message === undefined) return source.requeue([item]);
+    if (!channel.canDeliver) return item && source.requeue([item]);
+    if (item === undefined) return channel.write("basic.get-empty", {});
     channel.deliveries.got(item, method.noAck, (tag) => {
       const { outbound } = channel.link;
-      outbound.frames.getOk(channel.number, tag, redelivered, source.messageCount, message);
+      outbound.frames.getOk(
+        channel.number,
+        tag,
+        item.redelivered,
+        source.messageCount,
+        asDelivered(item),
+      );
       outbound.schedule();
     });
   }
@@ -272,46 +300,11 @@ export class ChannelMethods {
 
   // ---------------------------------------------------------------------------------------- declaring
 
-  #declaration(
-    method:
-      | MethodOf<"exchange.declare">
-      | MethodOf<"exchange.delete">
-      | MethodOf<"queue.bind">
-      | MethodOf<"queue.unbind">,
-  ): Promise<void> | void {
-    const { channel } = this;
-    const { declarations } = channel.link;
-    switch (method.method) {
-      case "exchange.declare":
-        return this.#answer(method, declarations.declareExchange(method), () => {
-          if (!method.noWait) channel.write("exchange.declare-ok", {});
-        });
-      case "exchange.delete":
-        return this.#answer(method, declarations.deleteExchange(method), () => {
-          if (!method.noWait) channel.write("exchange.delete-ok", {});
-        });
-      case "queue.bind": {
-        const request = this.#bindRequest(method);
-        if (isRefusal(request)) return this.#fail(method, request);
-        return this.#answer(method, declarations.bind(request, channel.link), () => {
-          if (!method.noWait) channel.write("queue.bind-ok", {});
-        });
-      }
-      case "queue.unbind": {
-        const request = this.#bindRequest(method);
-        if (isRefusal(request)) return this.#fail(method, request);
-        return this.#answer(method, declarations.unbind(request, channel.link), () => {
-          channel.write("queue.unbind-ok", {});
-        });
-      }
-    }
-  }
-
-  #bindRequest(method: MethodOf<"queue.bind"> | MethodOf<"queue.unbind">) {
+  #bindRequest(method: MethodOf<"queue.bind"> | MethodOf<"queue.unbind">): BindRequest | Refusal {
     const queue = this.#queueName(method.queue);
     if (isRefusal(queue)) return queue;
     const routingKey = method.queue === "" && method.routingKey === "" ? queue : method.routingKey;
-    return { queue, exchange: method.exchange, routingKey, arguments: method.arguments };
+    return { ...method, source: method.exchange, kind: "queue", destination: queue, routingKey };
   }
 
   async #declareQueue(method: MethodOf<"queue.declare">): Promise<void> {
@@ -320,7 +313,7 @@ export class ChannelMethods {
     const named = method.passive && method.queue === "" ? this.#queueName("") : method.queue;
     if (isRefusal(named)) return this.#fail(method, named);
     const request = named === method.queue ? method : { ...method, queue: named };
-    await this.#answer(method, link.declarations.declareQueue(request, link), (declared) => {
+    await this.#answer(method, declareQueue(link.host, request, link), (declared) => {
       const { name, messageCount, consumerCount } = declared;
       this.#lastQueue = name;
       if (method.noWait) return;
@@ -332,11 +325,11 @@ export class ChannelMethods {
 
   #counted(method: MethodOf<"queue.purge"> | MethodOf<"queue.delete">): Promise<void> | void {
     const { channel } = this;
-    const { declarations } = channel.link;
+    const { host } = channel.link;
     const queue = this.#queueName(method.queue);
     if (isRefusal(queue)) return this.#fail(method, queue);
     if (method.method === "queue.purge") {
-      const purged = declarations.purge(queue, channel.link).then((outcome) => {
+      const purged = purgeQueue(host, queue, channel.link).then((outcome) => {
         channel.settledSome();
         return outcome;
       });
@@ -344,7 +337,7 @@ export class ChannelMethods {
         if (!method.noWait) channel.write("queue.purge-ok", { messageCount });
       });
     }
-    const deleted = declarations.deleteQueue({ ...method, queue }, channel.link);
+    const deleted = deleteQueue(host, { ...method, queue }, channel.link);
     return this.#answer(method, deleted, (messageCount) => {
       if (!method.noWait) channel.write("queue.delete-ok", { messageCount });
     });

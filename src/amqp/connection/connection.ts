@@ -1,17 +1,17 @@
 import type { ByteLink } from "../../doors/byte_link.ts";
-import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
 import { BlockedPublisher } from "./blocked_publisher.ts";
-import type { Channel, ChannelLink } from "../channel/channel.ts";
+import type { Channel } from "../channel/channel.ts";
+import type { ChannelLink } from "../channel/link.ts";
+import { type Closable, Closing } from "./closing.ts";
 import { Channels } from "../channel/channels.ts";
 import type { PartialBytes } from "../channel/content.ts";
 import type { ConnectionContext } from "./context.ts";
-import type { Declarations } from "../declarations.ts";
 import { Heartbeats } from "./heartbeats.ts";
 import { Handshake, type HandshakeEvents } from "./handshake.ts";
 import { Inbound, type Reading } from "./inbound.ts";
 import { Intake } from "./intake.ts";
-import type { Publishing } from "../publishing.ts";
+import type { Publishing } from "../publishing/publishing.ts";
 import { type Refusal, refuse, Reply, replyText } from "../reply.ts";
 import { Outbound } from "./outbound.ts";
 import type { TuneOffer } from "./tuning.ts";
@@ -27,15 +27,9 @@ import {
 } from "../wire/methods.ts";
 import { Reader } from "../wire/reader.ts";
 
-/** Unfinished contents of one connection: several of the largest at once, or many small ones. */
-const LARGEST_CONTENTS_AT_ONCE = 4;
+/** Unfinished contents of one connection: two of the largest at once, or many small ones. */
+const LARGEST_CONTENTS_AT_ONCE = 2;
 const LEAST_PARTIAL_BYTES = 16 * 1024 * 1024;
-
-/** How long a peer has for its close-ok. */
-const CLOSE_OK_MS = 5_000;
-
-/** `closing` sent our close or is about to, `ended` is over. */
-type State = "handshake" | "running" | "closing" | "ended";
 
 /** What a pause waits for; the frame that met it is done first when it is over. */
 interface Held {
@@ -45,27 +39,26 @@ interface Held {
 }
 
 /**
- * One AMQP connection: whose frame is whose business, what keeps it from being read, and how it ends.
+ * One AMQP connection: whose frame is whose business, and what keeps it from being read.
  * What publishes wait for does not stop the reading, up to a bound; what stops it is an alarm, a full
  * provider, a peer that does not read, and the socket itself.
  */
-export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
+export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Closable {
   readonly host: VirtualHost;
-  readonly declarations: Declarations;
   readonly publishing: Publishing;
   readonly partial: PartialBytes;
   readonly consumers = { count: 0 };
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;
   readonly address: string;
-  #state: State = "handshake";
+  readonly #closing: Closing;
   readonly #handshake: Handshake;
   #handshakeTimer: Timer | undefined;
   #tuned: TuneOffer;
   readonly outbound: Outbound;
   readonly #inbound: Inbound;
   readonly #reader = new Reader();
-  readonly #channels: Channels;
+  readonly channels: Channels;
   readonly #intake: Intake;
   /** The method that an exception of the frame at hand names. */
   #offender: MethodName | undefined;
@@ -75,9 +68,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
   readonly #blocked: BlockedPublisher;
   /** It is not read because it does not read. */
   #waitsForRoom = false;
-  #closeTimer: Timer | undefined;
   #heartbeats: Heartbeats | undefined;
-  #closeSent = false;
   /** It got as far as open-ok. */
   #opened = false;
   #closed!: () => void;
@@ -86,12 +77,11 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
 
   constructor(
     private readonly context: ConnectionContext,
-    private readonly link: ByteLink,
+    link: ByteLink,
     arrival: { readonly address: string; readonly proved?: string },
   ) {
     const { host, clock, access, offer } = context;
     this.host = host;
-    this.declarations = context.declarations;
     this.publishing = context.publishing;
     this.maxMessageBytes = context.maxMessageBytes;
     this.maxUnacked = context.maxUnacked;
@@ -105,14 +95,15 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
       clock,
       context.outboundHighWater,
       {
-        room: () => this.#channels.wake(),
+        room: () => this.channels.wake(),
         // Nothing is read meanwhile: what the peer takes is the life it shows.
         taken: () => this.#waitsForRoom && this.#heartbeats?.heard(),
         failed: () => this.cut(),
       },
     );
+    this.#closing = new Closing(this, link);
     this.#inbound = new Inbound(link, this);
-    this.#channels = new Channels(this);
+    this.channels = new Channels(this);
     this.#blocked = new BlockedPublisher(
       host.alarm,
       (reason) => {
@@ -145,10 +136,11 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
   }
 
   get ended(): boolean {
-    return this.#state === "ended";
+    return this.#closing.state === "ended";
   }
 
   heard(): void {
+    this.#closing.heard();
     this.#heartbeats?.heard();
   }
 
@@ -188,17 +180,17 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
   wrongProtocol(): void {
     this.#log("refused a peer that does not speak AMQP 0-9-1", "info");
     this.outbound.frames.protocolHeader();
-    this.#end();
+    this.#closing.end();
   }
 
   frame(type: number, channel: number, bytes: Uint8Array, start: number, end: number): boolean {
     const reader = this.#reader;
     reader.begin(bytes, start, end);
-    if (this.#state === "closing") {
-      if (type === FrameType.Method && channel === 0) this.#whileClosing(reader);
+    if (this.ended) return false;
+    if (!this.#running) {
+      if (type === FrameType.Method && channel === 0) this.#closing.method(reader);
       return !this.ended;
     }
-    if (this.ended) return false;
     this.#offender = undefined;
     try {
       this.#frame(type, channel, reader);
@@ -214,7 +206,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
   }
 
   closeOk(): void {
-    this.#end();
+    this.#closing.end();
   }
 
   #frame(type: number, channel: number, reader: Reader): void {
@@ -230,9 +222,9 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
         throw new WireFault(Reply.FrameError, "a heartbeat with a payload");
       }
     } else {
-      if (this.#state !== "running") this.#handshake.outOfOrder("content");
+      if (!this.#opened) this.#handshake.outOfOrder("content");
       if (channel === 0) throw new WireFault(Reply.UnexpectedFrame, "content on channel 0");
-      const to = this.#channels.get(channel, "content");
+      const to = this.channels.get(channel, "content");
       if (to.takesContent) this.#offender = "basic.publish";
       if (type === FrameType.Header) to.header(reader);
       else to.body(reader.bytes, reader.at, reader.end);
@@ -240,7 +232,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
   }
 
   get #running(): boolean {
-    return this.#state !== "closing" && this.#state !== "ended";
+    return this.#closing.state === "open";
   }
 
   #invalid(detail: string): never {
@@ -251,17 +243,17 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
     if (method.method.startsWith("connection.")) {
       this.#invalid(`${method.method} on channel ${number}`);
     }
-    if (this.#state !== "running") this.#handshake.outOfOrder(method.method);
-    if (method.method === "channel.open") return this.#channels.open(number);
-    const channel = this.#channels.get(number, method.method);
+    if (!this.#opened) this.#handshake.outOfOrder(method.method);
+    if (method.method === "channel.open") return this.channels.open(number);
+    const channel = this.channels.get(number, method.method);
     if (method.method === "basic.publish" && this.host.alarm.reason !== undefined) {
       // Read up to here and no further until publishes are taken again.
       this.#held = { channel, method, bytes };
     } else channel.method(method, bytes);
   }
 
-  channelClosed(channel: Channel): void {
-    this.#channels.closed(channel);
+  channelClosed(number: number): void {
+    this.channels.closed(number);
   }
 
   // ---------------------------------------------------------------------------------------- channel 0
@@ -269,16 +261,15 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
   #onConnectionMethod(method: Method): void {
     const { method: name } = method;
     if (name === "connection.close") {
-      return this.#isBusy(this.#closedByClient());
+      return this.#isBusy(this.#closing.byClient());
     }
     if (!name.startsWith("connection.")) {
       throw new WireFault(Reply.ChannelError, `${name} on channel 0`);
     }
     if (formOf(name).from === "server") this.#invalid(`${name} is not a method of clients`);
-    if (name === "connection.update-secret") {
-      return this.raise(refuse(Reply.NotImplemented, `${name} is not supported`), name);
-    }
-    if (this.#state === "handshake") this.#isBusy(this.#handshake.method(method));
+    if (!this.#opened) this.#isBusy(this.#handshake.method(method));
+    // It renews a token that would expire, and no login here does.
+    else if (name === "connection.update-secret") this.write("connection.update-secret-ok", {});
     else throw new WireFault(Reply.ChannelError, `${name} on an open connection`);
   }
 
@@ -290,7 +281,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
   // ---------------------------------------------------------------------------------------- handshake
 
   get over(): boolean {
-    return this.#state !== "handshake";
+    return this.#opened || !this.#running;
   }
 
   refusedLogin(user: string, why: string): void {
@@ -300,7 +291,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
 
   tuned(tuned: TuneOffer): void {
     this.#tuned = tuned;
-    this.#channels.most = tuned.channelMax;
+    this.channels.most = tuned.channelMax;
     this.#inbound.maximumPayload = tuned.frameMax;
     this.outbound.frames.frameMax = tuned.frameMax;
   }
@@ -308,7 +299,6 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
   opened(): void {
     this.#handshakeTimer?.cancel();
     this.#handshakeTimer = undefined;
-    this.#state = "running";
     this.#opened = true;
     const { heartbeat } = this.#tuned;
     if (heartbeat > 0) {
@@ -334,56 +324,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
 
   // ------------------------------------------------------------------------------------------ closing
 
-  /** What arrives once our close was sent: nothing but the end. */
-  #whileClosing(reader: Reader): void {
-    let method: Method;
-    try {
-      method = readMethod(reader);
-    } catch (error) {
-      if (!(error instanceof WireFault)) throw error;
-      return;
-    }
-    if (method.method === "connection.close") {
-      this.write("connection.close-ok", {});
-      this.#end();
-    } else if (method.method === "connection.close-ok") this.#end();
-  }
-
-  /** Commits what was published and settled, then answers. */
-  async #closedByClient(): Promise<void> {
-    await this.#settleAll();
-    if (this.ended) return;
-    try {
-      await this.host.everythingSettled();
-    } catch (error) {
-      // A close-ok would say that they are gone.
-      this.host.log.warn("closed an AMQP connection whose settled messages could not be stored", {
-        user: this.user,
-        error: errorText(error),
-      });
-      return this.cut();
-    }
-    await this.host.changed();
-    if (this.ended) return;
-    this.write("connection.close-ok", {});
-    this.#end();
-  }
-
-  /** Ends every channel and waits until what was read whole is done. */
-  async #settleAll(): Promise<void> {
-    await this.#channels.finished();
-    this.#endChannels();
-  }
-
-  #endChannels(): void {
-    this.#channels.end();
-    this.host.removeQueuesOf(this);
-  }
-
-  /**
-   * An exception of the connection: nothing more is read, what was published is settled and
-   * confirmed, then connection.close leaves.
-   */
+  /** An exception of the connection. */
   raise(refusal: Refusal, method: MethodName | undefined): void {
     if (!this.#running) return;
     const text = replyText(refusal);
@@ -395,30 +336,15 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
       code: refusal.code,
       reason: text,
     });
-    void this.#close(refusal, text, method);
+    void this.#closing.byException(refusal, method);
   }
 
-  async #close(refusal: Refusal, text: string, method: MethodName | undefined): Promise<void> {
-    this.#state = "closing";
+  stopWaiting(): void {
     this.#handshakeTimer?.cancel();
+    this.#heartbeats?.stop();
     this.#blocked.leave();
     this.#held = undefined;
     this.#intake.wake();
-    this.#closeTimer = this.host.timers.after(CLOSE_OK_MS, () => this.cut());
-    await this.#channels.finished();
-    if (this.ended) return;
-    this.#channels.flushConfirms();
-    this.#endChannels();
-    this.#closeSent = true;
-    const { classId, methodId } = method === undefined
-      ? { classId: 0, methodId: 0 }
-      : formOf(method);
-    this.write("connection.close", {
-      replyCode: refusal.code,
-      replyText: text,
-      classId,
-      methodId,
-    });
   }
 
   internalError(error: unknown): void {
@@ -432,40 +358,21 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
 
   /** The broker stops: the client is told, and has a moment to answer. */
   stop(): void {
-    if (this.#state === "running") {
-      this.raise(refuse(Reply.ConnectionForced, "the broker is stopping"), undefined);
-    } else if (this.#state !== "closing") this.cut();
-  }
-
-  /** Flushes what is written, then closes the socket. */
-  #end(): void {
-    if (this.ended) return;
-    this.#state = "ended";
-    this.#intake.wake();
-    const deadline = this.host.timers.after(CLOSE_OK_MS, () => this.link.close());
-    void this.outbound.flushed().then(() => {
-      deadline.cancel();
-      this.link.close();
-    });
+    if (this.#closing.state === "lingering") this.#closing.end();
+    else if (!this.over) this.cut();
+    else this.raise(refuse(Reply.ConnectionForced, "the broker is stopping"), undefined);
   }
 
   /** Closes at once, without a word. */
   cut(): void {
-    this.#state = "ended";
-    this.#intake.wake();
-    this.outbound.stop();
-    this.link.close();
+    this.#closing.cut();
   }
 
   /** The reading is over. */
   #finish(): void {
-    if (!this.ended) this.#end();
-    this.#handshakeTimer?.cancel();
-    this.#closeTimer?.cancel();
-    this.#heartbeats?.stop();
-    this.#blocked.leave();
-    this.#endChannels();
-    this.#channels.clear();
+    this.#closing.end();
+    this.channels.end();
+    this.channels.clear();
     this.outbound.giveBackUnwritten();
     this.host.counters.connections--;
     if (this.#opened) this.#log("an AMQP client disconnected", "info");
@@ -483,16 +390,20 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents {
 
   // ------------------------------------------------------------------------------- what channels need
 
+  get claimedUser(): string {
+    return this.user || this.#handshake.givenUser;
+  }
+
   get cancelNotify(): boolean {
     return this.#handshake.capabilities.consumerCancelNotify;
   }
 
   get open(): boolean {
-    return this.#state !== "ended" && !this.#closeSent;
+    return this.#running || this.#closing.state === "closing";
   }
 
   get congested(): boolean {
-    return this.#state !== "running" || this.outbound.congested;
+    return !this.#running || this.outbound.congested;
   }
 
   write<N extends MethodName>(name: N, args: Arguments<N>): void {

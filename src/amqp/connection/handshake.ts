@@ -6,7 +6,7 @@ import {
   capabilitiesOf,
   clientName,
   credentialsOf,
-  MECHANISM,
+  MECHANISMS,
   NO_CAPABILITIES,
 } from "./login.ts";
 import { isRefusal, type Refusal, refuse, Reply } from "../reply.ts";
@@ -52,6 +52,8 @@ export interface HandshakeOptions {
 export class Handshake {
   #state: "header" | "starting" | "login" | "tuning" | "opening" = "header";
   user = "";
+  /** The name it gave, whether or not the door checks it. */
+  givenUser = "";
   /** What the client calls itself. */
   name = "";
   capabilities: Capabilities = NO_CAPABILITIES;
@@ -68,7 +70,7 @@ export class Handshake {
       versionMajor: 0,
       versionMinor: 9,
       serverProperties: serverProperties(VERSION),
-      mechanisms: encodeText(MECHANISM),
+      mechanisms: encodeText(MECHANISMS.join(" ")),
       locales: encodeText("en_US"),
     });
   }
@@ -101,6 +103,7 @@ export class Handshake {
     if (events.over) return;
     if (outcome.admitted) {
       this.user = outcome.user;
+      this.givenUser = credentials.user;
       this.#state = "tuning";
       const { channelMax, frameMax, heartbeat } = options.offer;
       return events.write("connection.tune", { channelMax, frameMax, heartbeat });

@@ -1,10 +1,12 @@
 import { type Refusal, refuse, Reply } from "../reply.ts";
 import type { MethodOf } from "../wire/methods.ts";
-import type { FieldTable } from "../wire/table.ts";
+import { readerOf } from "../wire/reader.ts";
+import { WireFault } from "../wire/fault.ts";
+import { type FieldTable, type FieldValue, readValue, textOf } from "../wire/table.ts";
 import { decodeText } from "../wire/text.ts";
 
-/** The one SASL mechanism. */
-export const MECHANISM = "PLAIN";
+/** The SASL mechanisms. */
+export const MECHANISMS = ["PLAIN", "AMQPLAIN"];
 
 export interface Credentials {
   readonly user: string;
@@ -28,10 +30,11 @@ export interface Access {
 export function credentialsOf(
   { mechanism, response }: MethodOf<"connection.start-ok">,
 ): Credentials | Refusal {
-  if (mechanism !== MECHANISM) {
+  if (mechanism === "AMQPLAIN") return tableCredentials(response);
+  if (mechanism !== "PLAIN") {
     return refuse(
       Reply.CommandInvalid,
-      `the mechanism '${mechanism}' is not supported; supported: ${MECHANISM}`,
+      `the mechanism '${mechanism}' is not supported; supported: ${MECHANISMS.join(", ")}`,
     );
   }
   const first = response.indexOf(0);
@@ -45,6 +48,22 @@ export function credentialsOf(
     );
   }
   return { user, password: response.slice(second + 1) };
+}
+
+/** The response of AMQPLAIN is a field table without its length. */
+function tableCredentials(response: Uint8Array): Credentials | Refusal {
+  const fields = new Map<string, FieldValue>();
+  const reader = readerOf(response);
+  try {
+    while (reader.at < reader.end) fields.set(reader.shortstr(), readValue(reader));
+  } catch (error) {
+    if (!(error instanceof WireFault)) throw error;
+    return refuse(Reply.SyntaxError, `the response of AMQPLAIN is no table: ${error.detail}`);
+  }
+  const user = textOf(fields.get("LOGIN"));
+  const password = fields.get("PASSWORD");
+  if (user !== undefined && password?.type === "S") return { user, password: password.value };
+  return refuse(Reply.SyntaxError, "the response of AMQPLAIN lacks LOGIN or PASSWORD");
 }
 
 /** What a client says it understands. */
@@ -76,12 +95,5 @@ export function capabilitiesOf(properties: FieldTable): Capabilities {
 
 /** A client's own name for itself, for logs; empty for none. */
 export function clientName(properties: FieldTable): string {
-  for (const name of ["connection_name", "product"]) {
-    const field = properties.get(name);
-    if (field?.type === "S") {
-      const text = decodeText(field.value, 0, field.value.length);
-      if (text !== undefined) return text;
-    }
-  }
-  return "";
+  return textOf(properties.get("connection_name")) ?? textOf(properties.get("product")) ?? "";
 }

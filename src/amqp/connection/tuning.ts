@@ -39,7 +39,13 @@ export function agree(
   };
 }
 
-/** What we tell of ourselves; only what works. */
+/** The RabbitMQ whose behaviour clients are to expect. */
+export const RABBITMQ_VERSION = "3.13.0";
+
+/**
+ * What we tell of ourselves. Clients decide by `product` and `version`: Celery raises its prefetch as it
+ * must only for a RabbitMQ from 3.3 on. So the real ones stand in `platform` and `information`.
+ */
 export function serverProperties(version: string): FieldTable {
   const on: FieldValue = { type: "t", value: true };
   const capabilities = [
@@ -49,11 +55,15 @@ export function serverProperties(version: string): FieldTable {
     "connection.blocked",
     "per_consumer_qos",
     "authentication_failure_close",
+    "exchange_exchange_bindings",
+    "consumer_priorities",
+    "direct_reply_to",
   ];
   return new Map<string, FieldValue>([
-    ["product", textField("saguin")],
-    ["version", textField(version)],
-    ["platform", textField("Deno")],
+    ["product", textField("RabbitMQ")],
+    ["version", textField(RABBITMQ_VERSION)],
+    ["platform", textField(`saguin ${version}`)],
+    ["information", textField(`This is saguin ${version}, which serves RabbitMQ's clients.`)],
     ["capabilities", { type: "F", value: new Map(capabilities.map((name) => [name, on])) }],
   ]);
 }

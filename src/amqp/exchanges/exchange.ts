@@ -1,8 +1,12 @@
-import { encodeTable, type FieldTable } from "../wire/table.ts";
-import { bytesText } from "../wire/text.ts";
+import type { AmqpQueue } from "../queues/queue.ts";
+import { type FieldTable, tableIdentity, textOf } from "../wire/table.ts";
+import { type ComparableHeaders, headerMatch } from "./header_match.ts";
 import { TopicKeys } from "./topic_keys.ts";
 
-export const EXCHANGE_TYPES = ["direct", "fanout", "topic"] as const;
+export const DEFAULT_EXCHANGE = "";
+export const CROSSING_EXCHANGE = "amq.topic";
+
+export const EXCHANGE_TYPES = ["direct", "fanout", "topic", "headers"] as const;
 export type ExchangeType = typeof EXCHANGE_TYPES[number];
 
 export function isExchangeType(type: string): type is ExchangeType {
@@ -10,8 +14,8 @@ export function isExchangeType(type: string): type is ExchangeType {
 }
 
 /**
- * What an exchange remembers of where keys lead, since publishers repeat them: keys, and queues under all
- * of them together, one for each key that leads nowhere.
+ * What an exchange remembers of where keys lead, since publishers repeat them: keys, and bindings under
+ * all of them together, one for each key that leads nowhere.
  */
 const CACHED_PLACES = 16_384;
 
@@ -19,33 +23,44 @@ export interface ExchangeOptions {
   readonly type: ExchangeType;
   readonly durable: boolean;
   readonly autoDelete: boolean;
+  /** Only other exchanges and dead letters reach it. */
+  readonly internal: boolean;
   /** In canonical form, as all arguments here. */
   readonly args: FieldTable;
+  /** The login; null where it is not known. */
+  readonly declaredBy: string | null;
 }
 
-/** A queue bound to an exchange. Identified by all four of its parts. */
-export interface Binding<Queue> {
-  readonly exchange: Exchange<Queue>;
-  readonly queue: Queue;
+export type Destination = AmqpQueue | Exchange;
+
+/** Identified by its first four parts. */
+export interface Binding {
+  readonly exchange: Exchange;
+  readonly destination: Destination;
   readonly routingKey: string;
   readonly args: FieldTable;
-  /** It is kept in the store: both ends are durable. */
-  readonly stored: boolean;
+  /** The login by whose rights it routes; null where that is not known. */
+  boundBy: string | null;
+  /** That login has lost the right: it routes nothing until the right is back. */
+  suspended: boolean;
 }
 
-/** An exchange: which queues a message of a key enters, each once. Keeps no message. */
-export class Exchange<Queue> implements ExchangeOptions {
+/** An exchange: which of its bindings take a message. `router.ts` follows them. */
+export class Exchange implements ExchangeOptions {
   readonly type: ExchangeType;
   readonly durable: boolean;
   readonly autoDelete: boolean;
+  readonly internal: boolean;
   readonly args: FieldTable;
+  readonly declaredBy: string | null;
+  /** Where a message goes that no binding takes. */
+  readonly alternate: string | undefined;
   deleted = false;
-  readonly #bindings = new Map<Queue, Map<string, Binding<Queue>>>();
-  #bindingCount = 0;
-  readonly #topics: TopicKeys<Queue> | undefined;
-  /** By routing key, how often each queue is bound under it; of a direct exchange. */
-  readonly #keys = new Map<string, Map<Queue, number>>();
-  #routes = new Map<string, readonly Queue[]>();
+  readonly #bindings = new Map<string, Binding>();
+  readonly #topics = new TopicKeys<Binding>();
+  readonly #keys = new Map<string, Set<Binding>>();
+  readonly #headers = new Map<Binding, (headers: ComparableHeaders) => boolean>();
+  #routes = new Map<string, readonly Binding[]>();
   /** Places taken in `#routes`. */
   #cached = 0;
 
@@ -53,73 +68,67 @@ export class Exchange<Queue> implements ExchangeOptions {
     this.type = options.type;
     this.durable = options.durable;
     this.autoDelete = options.autoDelete;
+    this.internal = options.internal;
     this.args = options.args;
-    if (options.type === "topic") this.#topics = new TopicKeys();
+    this.declaredBy = options.declaredBy;
+    this.alternate = textOf(options.args.get("alternate-exchange"));
   }
 
   get bindingCount(): number {
-    return this.#bindingCount;
+    return this.#bindings.size;
   }
 
-  find(queue: Queue, routingKey: string, args: FieldTable): Binding<Queue> | undefined {
-    return this.#bindings.get(queue)?.get(identity(routingKey, args));
+  /** The binding of this exchange that is the same as `like`. */
+  find(like: Binding): Binding | undefined {
+    return this.#bindings.get(identity(like));
   }
 
-  bindingsOf(queue: Queue): Iterable<Binding<Queue>> {
-    return this.#bindings.get(queue)?.values() ?? [];
-  }
-
-  *bindings(): Iterable<Binding<Queue>> {
-    for (const of of this.#bindings.values()) yield* of.values();
+  bindings(): Iterable<Binding> {
+    return this.#bindings.values();
   }
 
   /** The caller found no such binding. */
-  bind(binding: Binding<Queue>): void {
-    const { queue, routingKey, args } = binding;
-    let of = this.#bindings.get(queue);
-    if (of === undefined) this.#bindings.set(queue, of = new Map());
-    of.set(identity(routingKey, args), binding);
-    this.#bindingCount++;
+  bind(binding: Binding): void {
+    const { routingKey } = binding;
+    this.#bindings.set(identity(binding), binding);
     this.#forgetRoutes();
-    if (this.#topics !== undefined) this.#topics.add(routingKey, queue);
+    if (this.type === "topic") this.#topics.add(routingKey, binding);
+    else if (this.type === "headers") this.#headers.set(binding, headerMatch(binding.args));
     else if (this.type === "direct") {
-      let queues = this.#keys.get(routingKey);
-      if (queues === undefined) this.#keys.set(routingKey, queues = new Map());
-      queues.set(queue, (queues.get(queue) ?? 0) + 1);
+      this.#keys.set(routingKey, (this.#keys.get(routingKey) ?? new Set<Binding>()).add(binding));
     }
   }
 
-  unbind(binding: Binding<Queue>): void {
-    const { queue, routingKey, args } = binding;
-    const of = this.#bindings.get(queue);
-    if (!of?.delete(identity(routingKey, args))) return;
-    if (of.size === 0) this.#bindings.delete(queue);
-    this.#bindingCount--;
+  unbind(binding: Binding): void {
+    const { routingKey } = binding;
+    this.#bindings.delete(identity(binding));
     this.#forgetRoutes();
-    if (this.#topics !== undefined) this.#topics.remove(routingKey, queue);
-    else if (this.type === "direct") {
-      const queues = this.#keys.get(routingKey)!;
-      const count = queues.get(queue)!;
-      if (count > 1) queues.set(queue, count - 1);
-      else if (queues.delete(queue) && queues.size === 0) this.#keys.delete(routingKey);
-    }
+    this.#topics.remove(routingKey, binding);
+    this.#headers.delete(binding);
+    const sameKey = this.#keys.get(routingKey);
+    if (sameKey?.delete(binding) && sameKey.size === 0) this.#keys.delete(routingKey);
   }
 
-  /** The queues a message of this key enters. The list is shared: it is not to be changed. */
-  route(routingKey: string): readonly Queue[] {
+  /** Of a headers exchange. */
+  byHeaders(headers: ComparableHeaders): readonly Binding[] {
+    const bindings: Binding[] = [];
+    for (const [binding, matches] of this.#headers) if (matches(headers)) bindings.push(binding);
+    return bindings;
+  }
+
+  /** Of any other exchange. The list is shared: it is not to be changed. */
+  byKey(routingKey: string): readonly Binding[] {
     // Every key is the same to a fanout exchange.
     const key = this.type === "fanout" ? "" : routingKey;
-    let queues = this.#routes.get(key);
-    if (queues === undefined) {
-      queues = this.#resolve(key);
-      this.#cached += Math.max(1, queues.length);
-      if (this.#cached > CACHED_PLACES) {
-        this.#forgetRoutes();
-        this.#cached = Math.max(1, queues.length);
-      }
-      this.#routes.set(key, queues);
+    let bindings = this.#routes.get(key);
+    if (bindings === undefined) {
+      bindings = this.#resolve(key);
+      const places = Math.max(1, bindings.length);
+      if (this.#cached + places > CACHED_PLACES) this.#forgetRoutes();
+      this.#cached += places;
+      this.#routes.set(key, bindings);
     }
-    return queues;
+    return bindings;
   }
 
   #forgetRoutes(): void {
@@ -127,28 +136,17 @@ export class Exchange<Queue> implements ExchangeOptions {
     this.#cached = 0;
   }
 
-  #resolve(routingKey: string): readonly Queue[] {
-    switch (this.type) {
-      case "direct":
-        return [...this.#keys.get(routingKey)?.keys() ?? []];
-      case "fanout":
-        return [...this.#bindings.keys()];
-      case "topic": {
-        const queues = new Set<Queue>();
-        this.#topics!.match(routingKey, (queue) => queues.add(queue));
-        return [...queues];
-      }
-    }
+  #resolve(routingKey: string): readonly Binding[] {
+    if (this.type === "fanout") return [...this.#bindings.values()];
+    if (this.type === "direct") return [...this.#keys.get(routingKey) ?? []];
+    const bindings: Binding[] = [];
+    this.#topics.match(routingKey, (binding) => bindings.push(binding));
+    return bindings;
   }
 }
 
-/** A text that is equal for equal routing key and arguments. */
-function identity(routingKey: string, args: FieldTable): string {
-  return `${routingKey.length}:${routingKey}${args.size === 0 ? "" : tableIdentity(args)}`;
-}
-
-/** A text that is equal for equal canonical tables. */
-export function tableIdentity(args: FieldTable): string {
-  const bytes = encodeTable(args);
-  return bytesText(bytes, 0, bytes.length);
+/** A text that is equal for equal bindings of one exchange. */
+function identity({ destination, routingKey, args }: Binding): string {
+  return JSON.stringify([destination instanceof Exchange, destination.name, routingKey]) +
+    (args.size === 0 ? "" : tableIdentity(args));
 }

@@ -1,22 +1,17 @@
-import type { AccessControl } from "../../auth/acl/access.ts";
 import type { QueueChannel } from "../../broker/channels/queue.ts";
 import type { Held, Worker, WorkerState } from "../../broker/channels/queue_worker.ts";
 import type { Offer } from "../../storage/contract.ts";
 import { utf8Length } from "../../storage/record.ts";
 import type { AmqpMessage } from "../message.ts";
 import { type Refusal, refuse, Reply } from "../reply.ts";
-import { encodeTable, type FieldValue, textField } from "../wire/table.ts";
+import type { AmqpCounters } from "../counters.ts";
+import { keyOf } from "../crossing/names.ts";
+import { amqpProperties } from "../crossing/properties.ts";
+import type { ResponseTopics } from "../crossing/response_topics.ts";
+import { composeMessage, LONGEST_SHORT_STRING, PERSISTENT } from "../wire/properties.ts";
+import { integerField, textField } from "../wire/table.ts";
 import { encodeText } from "../wire/text.ts";
 import type { QueueItem, Source, Taker } from "./source.ts";
-
-/** A routing key is a short string. */
-const LONGEST_SHORT_STRING_BYTES = 255;
-
-/** content-type, headers, delivery-mode, message-id. */
-const CONTENT_TYPE = 0x8000;
-const HEADERS = 0x2000;
-const DELIVERY_MODE = 0x1000;
-const MESSAGE_ID = 0x80;
 
 /** One job with an AMQP consumer, from its delivery on. */
 class JobItem implements QueueItem {
@@ -61,7 +56,7 @@ class Slot implements Worker {
   }
 
   get live(): boolean {
-    return this.subscribed && this.queue.refusal(this.taker.user) === undefined;
+    return this.subscribed;
   }
 
   get hasRoom(): boolean {
@@ -111,9 +106,8 @@ interface Slots {
 
 /**
  * A `queue` channel as AMQP clients see it: a durable queue of its name. A delivery leases a job, ack
- * resolves it; nack and reject give it back, with requeue as if it had never been out, without requeue
- * with the attempt counted, so that backoff and dead letters of the channel apply. MQTT workers and AMQP
- * consumers take turns in one pool, and a job has one holder.
+ * resolves it; nack and reject count the attempt, so that backoff and dead letters of the channel apply.
+ * MQTT workers and AMQP consumers take turns in one pool, and a job has one holder.
  */
 export class JobQueue implements Source {
   readonly heldExclusively = false;
@@ -123,8 +117,11 @@ export class JobQueue implements Source {
 
   constructor(
     private readonly channel: QueueChannel,
-    private readonly host: { schedule(queue: { pump(): void }): void },
-    private readonly access: AccessControl,
+    private readonly host: {
+      schedule(queue: { pump(): void }): void;
+      readonly counters: AmqpCounters;
+    },
+    private readonly responses: ResponseTopics,
   ) {
     this.shared = refuse(
       Reply.AccessRefused,
@@ -149,13 +146,12 @@ export class JobQueue implements Source {
     return this.channel.settling ? this.channel.settled() : undefined;
   }
 
-  refusal(user: string): Refusal | undefined {
-    const { access, name } = this;
-    if (access.acl === undefined || access.rules(user, "").mayConsume(name)) return undefined;
-    return refuse(
-      Reply.AccessRefused,
-      `user '${user}' may not take jobs of queue channel '${name}'`,
-    );
+  get unackedCount(): number {
+    return this.channel.inFlight;
+  }
+
+  get takers(): readonly Taker[] {
+    return [...this.#slots.keys()];
   }
 
   // ---------------------------------------------------------------------------------------- consumers
@@ -231,8 +227,9 @@ export class JobQueue implements Source {
     this.#settle(item, "return");
   }
 
-  requeue(items: readonly QueueItem[]): void {
-    for (const item of items) this.#settle(item, "untouched");
+  /** What a consumer only had when it left costs no attempt: it may never have looked at it. */
+  requeue(items: readonly QueueItem[], failed = false): void {
+    for (const item of items) this.#settle(item, failed ? "return" : "untouched");
   }
 
   #settle(item: QueueItem, verdict: "ack" | "return" | "untouched"): void {
@@ -245,36 +242,27 @@ export class JobQueue implements Source {
 
   /** A job as a message: its topic as the key, what AMQP has no field for in headers. @internal */
   item({ message, offset, attempt }: Offer): JobItem {
-    const { topic, messageId, properties, payload } = message;
-    const headers = encodeTable(
-      new Map<string, FieldValue>([
-        ["saguin-topic", textField(topic)],
-        ["saguin-offset", { type: "l", value: BigInt(offset) }],
-        ["saguin-attempt", { type: "l", value: BigInt(attempt) }],
-      ]),
+    const { topic, messageId, payload } = message;
+    const headers = new Map([
+      ["saguin-topic", textField(topic)],
+      ["saguin-offset", integerField(offset)],
+      ["saguin-attempt", integerField(attempt)],
+    ]);
+    const properties = amqpProperties(
+      message,
+      () => this.host.counters.propertiesLeftOut++,
+      headers,
     );
-    const { contentType } = properties;
-    const type = contentType === undefined || utf8Length(contentType) > LONGEST_SHORT_STRING_BYTES
-      ? undefined
-      : encodeText(contentType);
-    const id = encodeText(messageId);
-    const flags = HEADERS | DELIVERY_MODE | (type === undefined ? 0 : CONTENT_TYPE) |
-      (id.length > LONGEST_SHORT_STRING_BYTES ? 0 : MESSAGE_ID);
-    const parts: Uint8Array[] = [Uint8Array.of(flags >> 8, flags & 0xff)];
-    if (type !== undefined) parts.push(Uint8Array.of(type.length), type);
-    parts.push(headers, Uint8Array.of(2));
-    if ((flags & MESSAGE_ID) !== 0) parts.push(Uint8Array.of(id.length), id);
-    const propertyBytes = parts.reduce((sum, { length }) => sum + length, 0);
-    const content = new Uint8Array(propertyBytes + payload.length);
-    let at = 0;
-    for (const part of [...parts, payload]) {
-      content.set(part, at);
-      at += part.length;
+    properties.delivery_mode = Uint8Array.of(PERSISTENT);
+    if (utf8Length(messageId) <= LONGEST_SHORT_STRING) {
+      properties.message_id = encodeText(messageId);
     }
-    const fits = utf8Length(topic) <= LONGEST_SHORT_STRING_BYTES;
-    const [exchange, routingKey] = fits
-      ? ["amq.topic", topic.replaceAll("/", ".")]
-      : ["", this.name];
-    return new JobItem(this, { exchange, routingKey, content, propertyBytes }, attempt > 1);
+    if (properties.reply_to !== undefined) {
+      this.responses.remember(message.properties.responseTopic!);
+    }
+    const address = utf8Length(topic) <= LONGEST_SHORT_STRING
+      ? { exchange: "amq.topic", routingKey: keyOf(topic) }
+      : { exchange: "", routingKey: this.name };
+    return new JobItem(this, composeMessage(address, properties, payload), attempt > 1);
   }
 }

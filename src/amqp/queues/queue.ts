@@ -1,81 +1,63 @@
-import { Fifo } from "../../platform/fifo.ts";
-import { type Log } from "../../platform/log.ts";
-import type { Timers } from "../../platform/timers.ts";
-import type { AmqpStore, StoredAmqpMessage } from "../../storage/amqp.ts";
+import type { Clock } from "../../platform/clock.ts";
+import { errorText, type Log } from "../../platform/log.ts";
+import type { Timer, Timers } from "../../platform/timers.ts";
+import { type AmqpStore, DROPPED, type Fate, REMOVED } from "../../storage/amqp.ts";
+import type { AmqpCounters, DeathReason } from "../counters.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
+import { type Refusal, refuse, Reply } from "../reply.ts";
 import type { FieldTable } from "../wire/table.ts";
+import { policyOf, type QueuePolicy } from "./arguments.ts";
+import { Contents, fitsBatch, type Residence } from "./contents.ts";
+import { QueueEntry } from "./entry.ts";
+import { Expiry } from "./expiry.ts";
 import { ReadyEntries } from "./ready_entries.ts";
 import type { Removals } from "./removals.ts";
-import type { Residence } from "./residence.ts";
 import { Ring } from "./ring.ts";
 import type { QueueItem, Source, Taker } from "./source.ts";
-
-/** Messages and bytes of one read of stored messages. */
-const READ_MESSAGES = 128;
-const READ_BYTES = 512 * 1024;
 
 /** How long a queue waits after a read that failed. */
 const RETRY_MS = 1_000;
 
-/**
- * ```
- * pending --stored--> ready --deliver--> out --ack, discard--> gone
- *    |                 ^ |                |
- *    |                 | '----------------|--- pushed out ---> leaving --stored--> gone
- *    |                 '---- requeue -----'                       | not stored
- *    '--- pushed out ---> leaving                                 '-> where it was
- * ```
- */
-export type EntryState = "pending" | "ready" | "out" | "leaving" | "gone";
-
-/** One message in one queue. */
-export class QueueEntry implements QueueItem {
-  redelivered = false;
-  state: EntryState = "pending";
-  /** Its publish is stored, or needed no storing. */
-  settled = false;
-
-  constructor(
-    readonly source: AmqpQueue,
-    readonly seq: number,
-    /** Undefined while the store alone has it. */
-    public message: AmqpMessage | undefined,
-    readonly bytes: number,
-    /** A row of the store goes with it. */
-    readonly durable: boolean,
-  ) {}
-}
+/** What memory alone may hold of one queue where `max_ready_bytes` sets no bound. */
+const UNSTORED_BYTES = 256 * 1024 * 1024;
 
 export interface QueueOptions {
   /** Its number in the store; 0 for a queue that is not stored. */
   readonly id: number;
   readonly durable: boolean;
   readonly autoDelete: boolean;
-  /** In canonical form. */
+  /** Valid, and in canonical form. */
   readonly args: FieldTable;
   /** The connection it belongs to; undefined for a queue of everybody's. */
   readonly owner: object | undefined;
+  /** The login; null where it is not known. */
+  readonly declaredBy: string | null;
 }
 
 /** What every queue of a virtual host works with. */
 export interface QueueHost {
-  /** `broker.amqp.max_ready` and `max_ready_bytes`. */
-  readonly maxReady: number;
-  readonly maxReadyBytes: number;
+  readonly settings: { readonly maxReady: number; readonly maxReadyBytes: number | undefined };
   readonly store: AmqpStore;
   readonly removals: Removals;
   readonly residence: Residence;
+  readonly counters: AmqpCounters;
+  readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
+  /** Takes a dying entry, and calls `buried` of its queue in a later turn. */
+  readonly deadLetters: { add(queue: AmqpQueue, entry: QueueEntry, reason: DeathReason): void };
   /** Runs `queue.pump` soon, in a turn of its own. */
   schedule(queue: { pump(): void }): void;
-  /** The last consumer of an auto-delete queue went. */
+  /** The last consumer of an auto-delete queue went, or `x-expires` has passed. */
   unused(queue: AmqpQueue): void;
 }
 
+/** Which bound keeps a message out: the one that the queue was declared with, or one of the broker. */
+export type Bound = "x-max-length" | "broker.amqp.max_ready" | "broker.amqp.max_ready_bytes";
+
 /**
- * An AMQP queue: messages in order, consumers in turn. Knows neither
- * exchanges nor sockets, and writes nothing but removals; a publish writes its copies itself.
+ * An AMQP queue: messages in order, consumers in turn. It knows neither exchanges nor sockets, and
+ * writes nothing but removals; a publish and a dead letter write their copies themselves.
  */
 export class AmqpQueue implements Source, QueueOptions {
   readonly id: number;
@@ -83,18 +65,21 @@ export class AmqpQueue implements Source, QueueOptions {
   readonly autoDelete: boolean;
   readonly args: FieldTable;
   readonly owner: object | undefined;
+  readonly declaredBy: string | null;
+  readonly policy: QueuePolicy;
+  readonly contents: Contents;
   deleted = false;
-  /** Messages its bound has cost. */
+  /** Messages that its length limit has pushed out. */
   dropped = 0;
-  readonly #ready = new ReadyEntries<QueueEntry>();
-  readonly #pending = new Fifo<QueueEntry>();
-  #pendingCount = 0;
-  #pendingBytes = 0;
-  /** Bytes of its messages in memory, whatever their state. */
-  #residentBytes = 0;
-  readonly #ring = new Ring();
-  #loading = false;
-  #outCount = 0;
+  unackedCount = 0;
+  /** Messages whose dead letter has not arrived yet. */
+  readonly dying = { count: 0, bytes: 0 };
+  readonly #pending = { count: 0, bytes: 0 };
+  readonly #ready = new ReadyEntries();
+  readonly #expiry: Expiry;
+  readonly #ring: Ring;
+  #loading: Promise<void> | undefined;
+  #unusedTimer: Timer | undefined;
 
   constructor(readonly name: string, options: QueueOptions, private readonly host: QueueHost) {
     this.id = options.id;
@@ -102,6 +87,14 @@ export class AmqpQueue implements Source, QueueOptions {
     this.autoDelete = options.autoDelete;
     this.args = options.args;
     this.owner = options.owner;
+    this.declaredBy = options.declaredBy;
+    this.policy = policyOf(options.args);
+    this.contents = new Contents(options.id, host);
+    this.#ring = new Ring(this.policy.singleActiveConsumer);
+    this.#expiry = new Expiry(host, (entry) => {
+      this.#die(entry, "expired");
+      this.#ready.strike(entry);
+    });
   }
 
   get exclusive(): boolean {
@@ -117,151 +110,154 @@ export class AmqpQueue implements Source, QueueOptions {
     return this.#ready.count;
   }
 
-  /** Deliveries that are out. */
-  get unackedCount(): number {
-    return this.#outCount;
+  get readyBytes(): number {
+    return this.#ready.bytes;
   }
 
   get consumerCount(): number {
     return this.#ring.size;
   }
 
-  readonly shared = undefined;
-  readonly settling = undefined;
+  get takers(): readonly Taker[] {
+    return this.#ring.all();
+  }
 
-  /** Whoever comes in may consume. */
-  refusal(): undefined {}
+  get shared(): Refusal | undefined {
+    if (!this.policy.singleActiveConsumer) return undefined;
+    const detail = `queue '${this.name}' has a single active consumer, and no exclusive one`;
+    return refuse(Reply.AccessRefused, detail);
+  }
 
   get heldExclusively(): boolean {
     return this.#ring.heldExclusively;
   }
 
+  /** The time of `x-expires` begins anew. It runs only while there is no consumer. */
+  used(): void {
+    const { expiresMs } = this.policy;
+    this.#unusedTimer?.cancel();
+    if (expiresMs === Infinity || this.#ring.size > 0 || this.deleted) return;
+    this.#unusedTimer = this.host.timers.after(expiresMs, () => this.host.unused(this));
+  }
+
   // -------------------------------------------------------------------------------------- arrival
 
-  /**
-   * Takes a place for a message that is being published. What it pushes out goes to `pushedOut`,
-   * oldest first, and is neither ready nor gone until `enqueue` or `withdraw`.
-   */
-  admit(message: AmqpMessage, seq: number, durable: boolean, pushedOut: QueueEntry[]): QueueEntry {
-    const entry = new QueueEntry(this, seq, message, bodyBytes(message), durable);
-    this.#pending.push(entry);
-    this.#pendingCount++;
-    this.#pendingBytes += entry.bytes;
-    this.#resides(entry.bytes);
-    const { maxReady, maxReadyBytes } = this.host;
-    for (;;) {
-      const count = this.#ready.count + this.#pendingCount;
-      const bytes = this.#ready.bytes + this.#pendingBytes;
-      if (count <= maxReady && bytes <= maxReadyBytes) return entry;
-      const oldest = this.#oldest();
-      // A message alone above the bound stays.
-      if (oldest === entry) return entry;
-      if (oldest.state === "ready") this.#ready.shift();
-      else this.#notPending(oldest);
-      oldest.state = "leaving";
-      pushedOut.push(oldest);
+  /** The bound that keeps a body of `bytes` out. `slack` multiplies the bounds of the broker. */
+  boundReached(bytes: number, persistent: boolean, slack = 1): Bound | undefined {
+    const bound = this.#bound(bytes, persistent, slack);
+    if (bound === undefined || this.#ring.size === 0) return bound;
+    // What consumers are about to take does not count.
+    this.pump();
+    return this.#bound(bytes, persistent, slack);
+  }
+
+  #bound(more: number, persistent: boolean, slack: number): Bound | undefined {
+    const { policy, dying } = this;
+    const count = this.#ready.count + this.#pending.count;
+    const bytes = this.#ready.bytes + this.#pending.bytes + more;
+    if (!policy.dropsHead && (count >= policy.maxLength || bytes > policy.maxLengthBytes)) {
+      // What is being stored for consumers that have room for it will not lie in the queue.
+      const room = this.#ready.count > 0 ? 0 : this.#ring.room();
+      if (count - room >= policy.maxLength || count >= room && bytes > policy.maxLengthBytes) {
+        return "x-max-length";
+      }
     }
+    const { maxReady, maxReadyBytes } = this.host.settings;
+    if (count + dying.count >= maxReady * slack) return "broker.amqp.max_ready";
+    const full = maxReadyBytes === undefined
+      ? !this.stores(persistent) && this.contents.unstoredBytes >= UNSTORED_BYTES * slack
+      // A message alone above the bound is taken.
+      : count + dying.count > 0 && bytes + dying.bytes > maxReadyBytes * slack;
+    return full ? "broker.amqp.max_ready_bytes" : undefined;
   }
 
-  #oldest(): QueueEntry {
-    while (this.#pending.peek()!.state !== "pending") this.#pending.shift();
-    const pending = this.#pending.peek()!;
-    const ready = this.#ready.first();
-    return ready !== undefined && ready.seq < pending.seq ? ready : pending;
+  stores(persistent: boolean): boolean {
+    return this.stored && (persistent || this.policy.quorum);
   }
 
-  #notPending(entry: QueueEntry): void {
-    this.#pendingCount--;
-    this.#pendingBytes -= entry.bytes;
-    if (this.#pending.peek() === entry) this.#pending.shift();
-    else if (this.#pendingCount === 0) this.#pending.clear();
+  /** Takes a place for a message that is being published; `enqueue` or `withdraw` follows. */
+  admit(
+    message: AmqpMessage,
+    seq: number,
+    persistent: boolean,
+    priority: number,
+  ): QueueEntry<AmqpQueue> {
+    const { maxPriority, quorum } = this.policy;
+    const rank = Math.min(priority, maxPriority);
+    const entry = new QueueEntry(this, seq, bodyBytes(message), this.stores(persistent), rank);
+    if (quorum) entry.deliveryCount = 0;
+    this.contents.keep(entry, message);
+    tally(this.#pending, entry, 1);
+    return entry;
   }
 
-  /** The entry's publish is stored: it may be delivered. */
-  enqueue(entry: QueueEntry): void {
-    entry.settled = true;
-    if (entry.state !== "pending") return;
-    this.#notPending(entry);
+  /** The entry's publish is stored: it may be delivered, for `ttlMs` at most. */
+  enqueue(entry: QueueEntry, ttlMs: number): void {
+    tally(this.#pending, entry, -1);
     if (this.deleted) return this.#forget(entry);
-    this.#makeReady(entry);
-    if (this.#mayBeReadAgain(entry) && !this.#ring.someCapacity()) this.#evict(entry);
-  }
-
-  #mayBeReadAgain(entry: QueueEntry): boolean {
-    return entry.durable && this.host.residence.isFull(this.#residentBytes);
-  }
-
-  #makeReady(entry: QueueEntry): void {
     entry.state = "ready";
     this.#ready.push(entry);
-    this.wake();
+    // A consumer that waits comes before any limit, even one of 0.
+    if (ttlMs !== Infinity || this.#tooLong) this.pump();
+    else this.wake();
+    if (ttlMs !== Infinity) entry.expiresAt = this.host.clock.monotonic() + ttlMs;
+    if (entry.state !== "ready") return;
+    if (this.contents.isSpare(entry) && !this.#ring.someCapacity()) this.contents.release(entry);
+    this.#expiry.watch(entry);
+    this.#expiry.run(1);
+    this.#trim();
   }
 
-  /** The entry's row goes. */
-  remove(entry: QueueEntry): void {
-    if (entry.durable && !this.deleted) this.host.removals.add(this.id, entry.seq);
+  /** The entry's publish has failed. `written`: its row was stored all the same. */
+  withdraw(entry: QueueEntry, written: boolean): void {
+    tally(this.#pending, entry, -1);
+    if (written) this.#remove(entry, REMOVED);
+    else this.#forget(entry);
   }
 
-  /** The entry's publish was not stored. */
-  withdraw(entry: QueueEntry): void {
-    if (entry.state === "pending") this.#notPending(entry);
-    this.#forget(entry);
-  }
-
-  /** The publish that pushed the entry out is stored, its row is gone with it. */
-  left(entry: QueueEntry): void {
-    if (entry.state !== "leaving") return;
-    this.dropped++;
-    this.#forget(entry);
-  }
-
-  /** The publish that pushed the entry out was not stored: it is where it was. */
-  stays(entry: QueueEntry): void {
-    if (entry.state !== "leaving") return;
-    if (this.deleted) return this.#forget(entry);
-    if (entry.settled) return this.#makeReady(entry);
-    entry.state = "pending";
-    this.#pending.push(entry);
-    this.#pendingCount++;
-    this.#pendingBytes += entry.bytes;
+  /** A message that `reject-publish-dlx` kept out becomes a dead letter. */
+  turnAway(message: AmqpMessage): void {
+    // Its publisher has heard no, so nothing is owed where dead letters pile up.
+    if (this.contents.unstoredBytes >= UNSTORED_BYTES) return;
+    const entry = new QueueEntry(this, 0, bodyBytes(message), false, 0);
+    this.contents.keep(entry, message);
+    this.#die(entry, "maxlen");
   }
 
   /** A message found in the store; what it holds is read when its turn comes. */
-  restore(seq: number, bytes: number): void {
-    const entry = new QueueEntry(this, seq, undefined, bytes, true);
-    entry.settled = true;
+  restore(entry: QueueEntry): void {
     entry.redelivered = true;
     entry.state = "ready";
     this.#ready.push(entry);
+    this.#expiry.watch(entry);
   }
 
-  /** Takes out the oldest of what was restored beyond the bound; answers their positions. */
-  trimRestored(): number[] {
-    const { maxReady, maxReadyBytes } = this.host;
-    const gone: number[] = [];
-    while (
-      this.#ready.count > maxReady ||
-      this.#ready.count > 1 && this.#ready.bytes > maxReadyBytes
-    ) {
-      const entry = this.#ready.shift()!;
-      entry.state = "gone";
-      gone.push(entry.seq);
-      this.dropped++;
-    }
-    return gone;
+  /** Every queue is restored: limits and times hold from now on. */
+  start(): void {
+    this.#expiry.run(Infinity);
+    this.#trim();
+    this.used();
+  }
+
+  /** No time runs any more. */
+  stop(): void {
+    this.#expiry.clear();
+    this.#unusedTimer?.cancel();
   }
 
   // ------------------------------------------------------------------------------------- delivery
 
   join(taker: Taker): void {
     this.#ring.add(taker);
+    this.used();
     this.wake();
   }
 
   leave(taker: Taker): void {
     if (!this.#ring.remove(taker)) return;
-    if (this.#ring.size === 0 && this.autoDelete && !this.deleted) this.host.unused(this);
-    else this.wake();
+    if (this.#ring.size === 0 && this.autoDelete && !this.deleted) return this.host.unused(this);
+    this.used();
+    this.wake();
   }
 
   wake(): void {
@@ -270,69 +266,165 @@ export class AmqpQueue implements Source, QueueOptions {
 
   /** Delivers what there is to whoever's turn it is. Finishes in this turn. */
   pump(): void {
-    while (!this.deleted) {
-      const entry = this.#ready.first();
+    while (this.#ring.size > 0) {
+      const entry = this.#head();
       if (entry === undefined) return;
       const taker = this.#ring.next();
       if (taker === undefined) return;
       if (entry.message === undefined) return void this.#load();
-      this.#ready.shift();
-      this.#goOut(entry);
-      taker.deliver(entry);
-      if (entry.state === "out" && this.#mayBeReadAgain(entry)) this.#evict(entry);
+      taker.deliver(this.#goOut());
+      if (this.contents.isSpare(entry)) this.contents.release(entry);
     }
   }
 
-  #goOut(entry: QueueEntry): void {
-    entry.state = "out";
-    this.#outCount++;
+  take(): QueueEntry | undefined | Promise<QueueEntry | undefined> {
+    this.used();
+    const entry = this.#head();
+    if (entry === undefined) return undefined;
+    return entry.message === undefined ? this.#load().then(() => this.take()) : this.#goOut();
   }
 
-  take(): QueueEntry | undefined | Promise<QueueEntry | undefined> {
-    const entry = this.#ready.first();
-    if (entry === undefined) return undefined;
-    if (entry.message === undefined) return this.#load().then(() => this.take());
-    this.#ready.shift();
-    this.#goOut(entry);
+  /** The first `count` ready messages, which stay as they are. @throws StorageFailure */
+  async *peek(count: number): AsyncIterable<QueueItem> {
+    const first = Iterator.from(this.#ready).take(count).toArray();
+    for (const entry of first) {
+      const message = entry.message ?? (await this.host.store.read(this.id, [entry.seq]))[0];
+      if (message !== undefined) yield { ...entry, message };
+    }
+  }
+
+  /** The next to be delivered. A timer may be late, and what has expired is never delivered. */
+  #head(): QueueEntry | undefined {
+    for (;;) {
+      const entry = this.#ready.first();
+      if (entry === undefined || !this.#expiry.isOver(entry)) return entry;
+      this.#die(this.#shift(), "expired");
+    }
+  }
+
+  #shift(): QueueEntry {
+    const entry = this.#ready.shift()!;
+    this.#expiry.forget(entry);
     return entry;
+  }
+
+  #goOut(): QueueEntry {
+    const entry = this.#shift();
+    entry.state = "out";
+    this.unackedCount++;
+    return entry;
+  }
+
+  #load(): Promise<void> {
+    return this.#loading ??= this.#read().finally(() => {
+      this.#loading = undefined;
+      this.wake();
+    });
+  }
+
+  /** Reads the first messages that the store alone has. */
+  async #read(): Promise<void> {
+    let bytes = 0;
+    const batch: QueueEntry[] = [];
+    for (const entry of this.#ready) {
+      if (!fitsBatch(batch.length + 1, bytes += entry.bytes)) break;
+      batch.push(entry);
+    }
+    try {
+      for (const entry of await this.contents.load(batch)) {
+        if (entry.state !== "ready") continue;
+        this.reportMissing(entry);
+        this.#expiry.forget(entry);
+        this.#forget(entry);
+        this.#ready.strike(entry);
+      }
+    } catch (error) {
+      this.host.log.error("cannot read messages of an AMQP queue; it is tried again", {
+        queue: this.name,
+        error: errorText(error),
+      });
+      await new Promise<void>((resolve) => this.host.timers.after(RETRY_MS, resolve));
+    }
+  }
+
+  /** Somebody else took its row out of the store. */
+  reportMissing({ seq: position }: QueueEntry): void {
+    const queue = this.name;
+    this.host.log.error("a message of an AMQP queue is missing in its store", { queue, position });
   }
 
   // ------------------------------------------------------------------------------------- settling
 
   acknowledged(item: QueueItem): void {
-    const entry = item as QueueEntry;
-    if (entry.state !== "out") return;
-    this.#outCount--;
-    this.#forget(entry);
-    this.remove(entry);
+    if (this.#cameBack(item)) this.#remove(item, REMOVED);
   }
 
   discarded(item: QueueItem): void {
-    this.acknowledged(item);
+    if (this.#cameBack(item)) this.#die(item, "rejected");
+  }
+
+  /** False when nothing is left to be done with it. */
+  #cameBack(item: QueueItem): item is QueueEntry {
+    const entry = item as QueueEntry;
+    if (entry.state !== "out") return false;
+    this.unackedCount--;
+    if (this.deleted) this.#forget(entry);
+    return !this.deleted;
   }
 
   requeue(items: readonly QueueItem[]): void {
-    const entries = (items as readonly QueueEntry[]).filter(({ state }) => state === "out");
-    this.#outCount -= entries.length;
-    if (this.deleted) {
-      for (const entry of entries) this.#forget(entry);
-      return;
-    }
-    for (const entry of entries) {
+    const entries: QueueEntry[] = [];
+    for (const entry of items) {
+      if (!this.#cameBack(entry)) continue;
+      if (entry.deliveryCount !== undefined) {
+        if (++entry.deliveryCount > this.policy.deliveryLimit) {
+          this.#die(entry, "delivery_limit");
+          continue;
+        }
+        this.host.removals.add(this.id, entry.seq, entry.deliveryCount);
+      }
       entry.state = "ready";
       entry.redelivered = true;
+      this.#expiry.watch(entry);
+      entries.push(entry);
     }
-    this.#ready.merge(entries.sort((a, b) => a.seq - b.seq));
+    this.#ready.merge(entries);
+    this.#expiry.run();
+    this.#trim();
     this.wake();
+  }
+
+  get #tooLong(): boolean {
+    const { dropsHead, maxLength, maxLengthBytes } = this.policy;
+    return dropsHead && (this.#ready.count > maxLength || this.#ready.bytes > maxLengthBytes);
+  }
+
+  #trim(): void {
+    while (this.#tooLong) {
+      this.dropped++;
+      this.#die(this.#shift(), "maxlen");
+    }
+  }
+
+  #die(entry: QueueEntry, reason: DeathReason): void {
+    this.host.counters.died.add(reason);
+    if (this.policy.deadLetterExchange === undefined) return this.#remove(entry, fateOf(reason));
+    entry.state = "dying";
+    tally(this.dying, entry, 1);
+    this.host.deadLetters.add(this, entry, reason);
+  }
+
+  /** The dead letter of the entry is stored, and its own row went in the same transaction. */
+  buried(entry: QueueEntry): void {
+    tally(this.dying, entry, -1);
+    this.#forget(entry);
   }
 
   /** Takes out every ready message, rows too; answers how many. */
   purge(): number {
     const entries = this.#ready.clear();
-    for (const entry of entries) {
-      this.#forget(entry);
-      this.remove(entry);
-    }
+    this.#expiry.clear();
+    for (const entry of entries) this.#remove(entry, REMOVED);
     return entries.length;
   }
 
@@ -342,80 +434,27 @@ export class AmqpQueue implements Source, QueueOptions {
    */
   delete(): number {
     this.deleted = true;
-    const entries = this.#ready.clear();
-    for (const entry of entries) this.#forget(entry);
+    this.stop();
     for (const taker of this.#ring.clear()) taker.sourceGone();
-    return entries.length;
+    return this.purge();
   }
 
-  // ---------------------------------------------------------------------------- what memory holds
-
-  #resides(bytes: number): void {
-    this.#residentBytes += bytes;
-    this.host.residence.bytes += bytes;
+  #remove(entry: QueueEntry, fate: Fate): void {
+    this.#forget(entry);
+    if (entry.durable && !this.deleted) this.host.removals.add(this.id, entry.seq, fate);
   }
 
   #forget(entry: QueueEntry): void {
     entry.state = "gone";
-    this.#evict(entry);
+    this.contents.release(entry);
   }
+}
 
-  #evict(entry: QueueEntry): void {
-    if (entry.message === undefined) return;
-    entry.message = undefined;
-    this.#resides(-entry.bytes);
-  }
+export function fateOf(reason: DeathReason): Fate {
+  return reason === "maxlen" ? DROPPED : REMOVED;
+}
 
-  #load(): Promise<void> {
-    if (this.#loading) return this.#loaded;
-    this.#loading = true;
-    return this.#loaded = this.#read().finally(() => {
-      this.#loading = false;
-      this.wake();
-    });
-  }
-
-  #loaded: Promise<void> = Promise.resolve();
-
-  /** Reads the first messages that the store alone has. */
-  async #read(): Promise<void> {
-    const first = this.#ready.first();
-    if (first === undefined || first.message !== undefined) return;
-    let messages: readonly StoredAmqpMessage[];
-    try {
-      messages = await this.host.store.read(this.id, first.seq, READ_MESSAGES, READ_BYTES);
-    } catch (error) {
-      this.host.log.error("cannot read messages of an AMQP queue; it is tried again", {
-        queue: this.name,
-        error: error instanceof Error ? error.message : String(error),
-      });
-      await new Promise<void>((resolve) => this.host.timers.after(RETRY_MS, resolve));
-      return;
-    }
-    this.#place(messages);
-    if (first.state === "ready" && this.#ready.first() === first && first.message === undefined) {
-      // Somebody else took its row out of the file.
-      this.#ready.shift();
-      this.#forget(first);
-      this.host.log.error("a message of an AMQP queue is missing in its store", {
-        queue: this.name,
-        position: first.seq,
-      });
-    }
-  }
-
-  #place(messages: readonly StoredAmqpMessage[]): void {
-    let at = 0;
-    this.#ready.walk((entry) => {
-      while (at < messages.length && messages[at].seq < entry.seq) at++;
-      if (at === messages.length) return false;
-      const found = messages[at];
-      if (found.seq === entry.seq && entry.message === undefined) {
-        const { exchange, routingKey, content, propertyBytes } = found;
-        entry.message = { exchange, routingKey, content, propertyBytes };
-        this.#resides(entry.bytes);
-      }
-      return true;
-    });
-  }
+function tally(sum: { count: number; bytes: number }, entry: QueueEntry, sign: 1 | -1): void {
+  sum.count += sign;
+  sum.bytes += sign * entry.bytes;
 }

@@ -1,123 +1,147 @@
 import { Fifo } from "../../platform/fifo.ts";
+import type { QueueEntry } from "./entry.ts";
 
-/** Places left by what returned and went, before the list is moved up. */
+/** Entries that left from the middle and still take a place, before those places are given back. */
 const COMPACT_AT = 1024;
 
 /**
  * Up to this many entries are put in one by one: a consumer that gives tens of thousands back singly,
- * the last first, would have all of them copied for each.
+ * the last first, would have all of them sorted for each.
  */
 const FEW = 8;
 
-/** What the order of a queue needs to know of an entry. */
-interface Placed {
-  readonly seq: number;
-  /** Bytes of the body. */
-  readonly bytes: number;
-}
-
 /**
- * The ready messages of a queue in ascending order of their positions, whatever order they come in:
- * what is new goes to the end, what was out comes back to where it was.
+ * The ready messages of a queue: the highest priority first, and within one in the order of their
+ * positions. What is new goes to the end, what was out comes back to where it was.
  */
-export class ReadyEntries<Entry extends Placed> {
-  readonly #fresh = new Fifo<Entry>();
-  /** What came back, ascending; `#head` is the first that is still there. */
-  #returned: Entry[] = [];
-  #head = 0;
+export class ReadyEntries {
+  /** By priority; the last is the highest that may hold something. */
+  #lanes: (Lane | undefined)[] = [];
+  #struck = 0;
+  count = 0;
   bytes = 0;
 
-  get count(): number {
-    return this.#fresh.length + this.#returned.length - this.#head;
+  push(entry: QueueEntry): void {
+    this.#counted(entry, 1);
+    this.#lane(entry.priority).push(entry);
   }
 
-  push(entry: Entry): void {
-    const last = this.#fresh.last();
-    if (last !== undefined && entry.seq < last.seq) return this.merge([entry]);
-    this.#fresh.push(entry);
-    this.bytes += entry.bytes;
-  }
-
-  /** Puts entries in ascending order back to their places. */
-  merge(entries: readonly Entry[]): void {
-    if (entries.length === 0) return;
-    for (const { bytes } of entries) this.bytes += bytes;
-    const held = this.#returned;
-    const head = this.#head;
-    if (head === held.length || held[held.length - 1].seq < entries[0].seq) {
-      for (const entry of entries) held.push(entry);
-      return;
+  merge(entries: readonly QueueEntry[]): void {
+    for (const entry of entries) this.#counted(entry, 1);
+    for (const [priority, same] of Map.groupBy(entries, (entry) => entry.priority)) {
+      this.#lane(priority).merge(same);
     }
-    if (entries.length <= FEW) {
-      for (const entry of entries) held.splice(this.#placeOf(entry.seq), 0, entry);
-      return;
-    }
-    const merged: Entry[] = [];
-    let at = head;
-    for (const entry of entries) {
-      while (at < held.length && held[at].seq < entry.seq) merged.push(held[at++]);
-      merged.push(entry);
-    }
-    while (at < held.length) merged.push(held[at++]);
-    this.#returned = merged;
-    this.#head = 0;
   }
 
-  /** Where an entry of this position belongs in what came back. */
-  #placeOf(seq: number): number {
-    let low = this.#head;
-    let high = this.#returned.length;
-    while (low < high) {
-      const middle = low + high >> 1;
-      if (this.#returned[middle].seq < seq) low = middle + 1;
-      else high = middle;
+  #lane(priority: number): Lane {
+    return this.#lanes[priority] ??= new Lane();
+  }
+
+  #counted(entry: QueueEntry, sign: 1 | -1): void {
+    this.count += sign;
+    this.bytes += sign * entry.bytes;
+  }
+
+  first(): QueueEntry | undefined {
+    const lanes = this.#lanes;
+    while (this.count > 0) {
+      const lane = lanes[lanes.length - 1];
+      const entry = lane?.first();
+      if (entry === undefined) lanes.pop();
+      else if (entry.state === "ready") return entry;
+      else {
+        lane!.shift();
+        this.#struck--;
+      }
     }
-    return low;
+    return undefined;
   }
 
-  first(): Entry | undefined {
-    const fresh = this.#fresh.peek();
-    if (this.#head === this.#returned.length) return fresh;
-    const returned = this.#returned[this.#head];
-    return fresh === undefined || returned.seq < fresh.seq ? returned : fresh;
-  }
-
-  shift(): Entry | undefined {
+  shift(): QueueEntry | undefined {
     const entry = this.first();
     if (entry === undefined) return undefined;
-    if (this.#fresh.peek() === entry) this.#fresh.shift();
-    else this.#shiftReturned();
-    this.bytes -= entry.bytes;
+    this.#lanes[entry.priority]!.shift();
+    this.#counted(entry, -1);
     return entry;
   }
 
-  #shiftReturned(): void {
-    const { length } = this.#returned;
-    this.#head++;
-    if (this.#head < length && (this.#head < COMPACT_AT || this.#head * 2 < length)) return;
-    this.#returned.splice(0, this.#head);
-    this.#head = 0;
+  /** An entry, wherever it stands, is not ready any more and never will be again. */
+  strike(entry: QueueEntry): void {
+    this.#counted(entry, -1);
+    if (++this.#struck < COMPACT_AT || this.#struck < this.count) return;
+    for (const left of this.clear()) this.push(left);
   }
 
-  /** The first entries in order, as long as `visit` answers true. */
-  walk(visit: (entry: Entry) => boolean): void {
-    let fresh = 0;
-    let returned = this.#head;
-    for (;;) {
-      const a = this.#fresh.at(fresh);
-      const b = this.#returned[returned];
-      if (a === undefined && b === undefined) return;
-      const next = b === undefined || a !== undefined && a.seq < b.seq ? a! : b;
-      if (next === a) fresh++;
-      else returned++;
-      if (!visit(next)) return;
+  /** In the order of delivery. */
+  *[Symbol.iterator](): Iterator<QueueEntry> {
+    for (const lane of this.#lanes.toReversed()) {
+      for (const entry of lane ?? []) if (entry.state === "ready") yield entry;
     }
   }
 
   /** Takes everything out. */
-  clear(): Entry[] {
-    const all: Entry[] = [];
-    for (let entry = this.shift(); entry !== undefined; entry = this.shift()) all.push(entry);
+  clear(): QueueEntry[] {
+    const all = [...this];
+    this.#lanes = [];
+    this.count = this.bytes = this.#struck = 0;
     return all;
   }
+}
+
+/** The entries of one priority: what is new and what came back, read as one list. */
+class Lane {
+  readonly #fresh = new Fifo<QueueEntry>();
+  /** Ascending; `#head` is the first that is still there. */
+  #returned: QueueEntry[] = [];
+  #head = 0;
+
+  push(entry: QueueEntry): void {
+    const last = this.#fresh.last();
+    if (last !== undefined && entry.seq < last.seq) this.merge([entry]);
+    else this.#fresh.push(entry);
+  }
+
+  merge(entries: readonly QueueEntry[]): void {
+    if (entries.length <= FEW) return entries.forEach((entry) => this.#insert(entry));
+    this.#returned = this.#returned.slice(this.#head).concat(entries).sort((a, b) => a.seq - b.seq);
+    this.#head = 0;
+  }
+
+  #insert(entry: QueueEntry): void {
+    let low = this.#head;
+    let high = this.#returned.length;
+    while (low < high) {
+      const middle = low + high >> 1;
+      if (this.#returned[middle].seq < entry.seq) low = middle + 1;
+      else high = middle;
+    }
+    if (low === this.#head && low > 0) this.#returned[--this.#head] = entry;
+    else this.#returned.splice(low, 0, entry);
+  }
+
+  first(): QueueEntry | undefined {
+    return earlier(this.#fresh.peek(), this.#returned.at(this.#head));
+  }
+
+  shift(): void {
+    if (this.first() === this.#fresh.peek()) this.#fresh.shift();
+    else if (++this.#head * 2 >= this.#returned.length) {
+      this.#returned.splice(0, this.#head);
+      this.#head = 0;
+    }
+  }
+
+  *[Symbol.iterator](): Iterator<QueueEntry> {
+    for (let fresh = 0, returned = this.#head;;) {
+      const next = earlier(this.#fresh.at(fresh), this.#returned.at(returned));
+      if (next === undefined) return;
+      if (next === this.#fresh.at(fresh)) fresh++;
+      else returned++;
+      yield next;
+    }
+  }
+}
+
+function earlier(a: QueueEntry | undefined, b: QueueEntry | undefined): QueueEntry | undefined {
+  return b === undefined || a !== undefined && a.seq < b.seq ? a : b;
 }

@@ -1,51 +1,87 @@
 import type { Taker } from "./source.ts";
 
+/** Consumers of one priority, who take turns. */
+interface Rank {
+  readonly takers: Taker[];
+  cursor: number;
+}
+
 /** The consumers of one queue and whose turn it is. */
 export class Ring {
-  #takers: Taker[] = [];
-  #cursor = 0;
+  /** The highest priority first. None is empty. */
+  #ranks: Rank[] = [];
+  /** With `single`, the one consumer that is served. */
+  #active: Taker | undefined;
+  size = 0;
 
-  get size(): number {
-    return this.#takers.length;
-  }
+  constructor(private readonly single: boolean) {}
 
   get heldExclusively(): boolean {
-    return this.#takers.length === 1 && this.#takers[0].exclusive;
+    return this.size === 1 && this.#ranks[0].takers[0].exclusive;
   }
 
   add(taker: Taker): void {
-    this.#takers.push(taker);
+    const rank = this.#rankOf(taker);
+    if (rank !== undefined) rank.takers.push(taker);
+    else {
+      const above = this.#ranks.findLastIndex(({ takers }) => takers[0].priority > taker.priority);
+      this.#ranks.splice(above + 1, 0, { takers: [taker], cursor: 0 });
+    }
+    this.size++;
+    if (this.single) this.#active ??= taker;
+  }
+
+  #rankOf({ priority }: Taker): Rank | undefined {
+    return this.#ranks.find(({ takers }) => takers[0].priority === priority);
   }
 
   /** False when it was not there. */
   remove(taker: Taker): boolean {
-    const at = this.#takers.indexOf(taker);
-    if (at < 0) return false;
-    this.#takers.splice(at, 1);
-    if (at < this.#cursor) this.#cursor--;
+    const rank = this.#rankOf(taker);
+    const at = rank?.takers.indexOf(taker) ?? -1;
+    if (rank === undefined || at < 0) return false;
+    rank.takers.splice(at, 1);
+    if (at < rank.cursor) rank.cursor--;
+    if (rank.takers.length === 0) this.#ranks.splice(this.#ranks.indexOf(rank), 1);
+    this.size--;
+    if (this.#active === taker) this.#active = this.#ranks[0]?.takers[0];
     return true;
   }
 
-  /** The first at or behind the cursor that has capacity; the cursor moves behind it. */
+  /** The next with capacity in the highest rank that has one; the turn moves behind it. */
   next(): Taker | undefined {
-    const takers = this.#takers;
-    for (let i = 0; i < takers.length; i++) {
-      const at = (this.#cursor + i) % takers.length;
-      if (!takers[at].hasCapacity) continue;
-      this.#cursor = at + 1;
-      return takers[at];
+    if (this.#active !== undefined) return this.#active.hasCapacity ? this.#active : undefined;
+    for (const rank of this.#ranks) {
+      const { takers } = rank;
+      for (let i = 0; i < takers.length; i++) {
+        const at = (rank.cursor + i) % takers.length;
+        if (!takers[at].hasCapacity) continue;
+        rank.cursor = at + 1;
+        return takers[at];
+      }
     }
     return undefined;
   }
 
   someCapacity(): boolean {
-    return this.#takers.some((taker) => taker.hasCapacity);
+    return this.#active?.hasCapacity ??
+      this.#ranks.some(({ takers }) => takers.some((taker) => taker.hasCapacity));
+  }
+
+  /** How many deliveries those that are served would take now. */
+  room(): number {
+    return this.#active?.room ?? this.all().reduce((sum, { room }) => sum + room, 0);
+  }
+
+  all(): Taker[] {
+    return this.#ranks.flatMap(({ takers }) => takers);
   }
 
   clear(): Taker[] {
-    const takers = this.#takers;
-    this.#takers = [];
-    this.#cursor = 0;
+    const takers = this.all();
+    this.#ranks = [];
+    this.#active = undefined;
+    this.size = 0;
     return takers;
   }
 }

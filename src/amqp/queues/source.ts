@@ -12,12 +12,14 @@ export interface Source {
   readonly consumerCount: number;
   /** A consumer holds it exclusively. */
   readonly heldExclusively: boolean;
-  /** Why this login may not take messages from it; undefined when it may. */
-  refusal(user: string): Refusal | undefined;
+  /** Deliveries that are out. */
+  readonly unackedCount: number;
+  /** Its AMQP consumers, in a list of their own. */
+  readonly takers: readonly Taker[];
   /** Why no consumer can have it to itself; undefined when one can. */
   readonly shared: Refusal | undefined;
   /** Resolves once what was settled here is stored; undefined when it is, or `Removals` knows. */
-  readonly settling: Promise<void> | undefined;
+  readonly settling?: Promise<void> | undefined;
   /** No further delivery to or from it. */
   readonly deleted: boolean;
   join(taker: Taker): void;
@@ -29,8 +31,8 @@ export interface Source {
   acknowledged(item: QueueItem): void;
   /** Refused for good: nack or reject without requeue. */
   discarded(item: QueueItem): void;
-  /** Back into the queue, where they were. In ascending order of their delivery. */
-  requeue(items: readonly QueueItem[]): void;
+  /** Back into the queue, where they were. `failed`: by nack or reject. */
+  requeue(items: readonly QueueItem[], failed?: boolean): void;
 }
 
 /** One message in one queue, while it is out. */
@@ -39,6 +41,8 @@ export interface QueueItem {
   /** There when it is delivered, and no longer than that has to be. */
   readonly message: AmqpMessage | undefined;
   readonly redelivered: boolean;
+  /** How often it has come back, where its queue counts that. */
+  readonly deliveryCount?: number;
   /** Settling it changes the store. */
   readonly durable: boolean;
 }
@@ -48,10 +52,14 @@ export interface Taker {
   /** Its login, for operators; empty for none. */
   readonly user: string;
   readonly exclusive: boolean;
+  /** `x-priority`: a lower one is served only while no higher one has capacity. */
+  readonly priority: number;
+  /** How many more deliveries it would take now. */
+  readonly room: number;
   /** Whether one more delivery may be made now. */
   readonly hasCapacity: boolean;
   /** The item is on its way; it comes back through its source. */
   deliver(item: QueueItem): void;
-  /** The source is gone. */
+  /** The source is gone, or is not to be read by it any more. */
   sourceGone(): void;
 }

@@ -21,6 +21,9 @@ const UNTUNED_PAYLOAD_BYTES = 8192;
 /** What a client sends first, and a server that wants something else answers (4.2.2). */
 export const PROTOCOL_HEADER = Uint8Array.of(0x41, 0x4d, 0x51, 0x50, 0, 0, 9, 1);
 
+/** AMQP 0-9 has the same frames, and some clients of 0-9-1 still greet with its header. */
+const OLDER_HEADER = Uint8Array.of(0x41, 0x4d, 0x51, 0x50, 1, 1, 0, 9);
+
 /** The first allocation for a frame that arrives in pieces; doubled as bytes come in. */
 const FIRST_CARRY_BYTES = 64;
 
@@ -49,6 +52,8 @@ export class FrameDecoder {
   /** Largest payload accepted. */
   maximumPayload = UNTUNED_PAYLOAD_BYTES;
   #greeting = 0;
+  /** The headers that begin as what has come so far. */
+  #headers = [PROTOCOL_HEADER, OLDER_HEADER];
   #paused = false;
   #chunk: Uint8Array = NO_BYTES;
   #at = 0;
@@ -103,7 +108,9 @@ export class FrameDecoder {
   /** False: wait for more, or paused. */
   #greet(): boolean {
     while (this.#at < this.#chunk.length) {
-      if (this.#chunk[this.#at] !== PROTOCOL_HEADER[this.#greeting]) throw new WrongProtocol();
+      const byte = this.#chunk[this.#at];
+      this.#headers = this.#headers.filter((header) => header[this.#greeting] === byte);
+      if (this.#headers.length === 0) throw new WrongProtocol();
       this.#at++;
       if (++this.#greeting < PROTOCOL_HEADER.length) continue;
       if (this.sink.greeted()) return true;

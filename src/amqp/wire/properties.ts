@@ -1,83 +1,133 @@
+/** The properties of a message. They are carried as bytes, and taken apart only where one changes. */
+import type { AmqpMessage } from "../message.ts";
 import { Reply } from "../reply.ts";
-import type { Reader } from "./reader.ts";
-import { skipTable } from "./table.ts";
+import { type Reader, readerOf } from "./reader.ts";
+import { walkTable } from "./table.ts";
 import { decodeText } from "./text.ts";
 
-/** What the broker itself looks at in the properties of a message; the rest is carried. */
-export interface PropertyNotes {
-  /** delivery-mode 2. Absent or anything else is transient. */
-  readonly persistent: boolean;
-  readonly expiration: boolean;
-  readonly directReply: boolean;
-}
+/** A length octet stands before the value. */
+const SHORT_STRING = 0;
+const TABLE = -1;
 
-/** Flag bits of the class basic, from the highest down, with their domains. */
+/** The properties of the class basic, from the highest flag bit down, with their sizes. */
 const PROPERTIES = [
-  "shortstr", // content-type
-  "shortstr", // content-encoding
-  "table", // headers
-  "octet", // delivery-mode
-  "octet", // priority
-  "shortstr", // correlation-id
-  "shortstr", // reply-to
-  "shortstr", // expiration
-  "shortstr", // message-id
-  "timestamp",
-  "shortstr", // type
-  "shortstr", // user-id
-  "shortstr", // app-id
-  "shortstr", // cluster-id
+  ["content_type", SHORT_STRING],
+  ["content_encoding", SHORT_STRING],
+  ["headers", TABLE],
+  ["delivery_mode", 1],
+  ["priority", 1],
+  ["correlation_id", SHORT_STRING],
+  ["reply_to", SHORT_STRING],
+  ["expiration", SHORT_STRING],
+  ["message_id", SHORT_STRING],
+  ["timestamp", 8],
+  ["type", SHORT_STRING],
+  ["user_id", SHORT_STRING],
+  ["app_id", SHORT_STRING],
+  ["cluster_id", SHORT_STRING],
 ] as const;
 
-const DELIVERY_MODE = 3;
-const REPLY_TO = 6;
-const EXPIRATION = 7;
+export type PropertyName = typeof PROPERTIES[number][0];
+export const PROPERTY_NAMES: readonly PropertyName[] = PROPERTIES.map(([name]) => name);
 
-const PERSISTENT = 2;
+/** Each value as on the wire: a short string without its length, `headers` with it. */
+export type Properties = { [Name in PropertyName]?: Uint8Array };
+
+export const LONGEST_SHORT_STRING = 255;
+export const PERSISTENT = 2;
 /** RabbitMQ's pseudo queue of direct reply-to. */
 export const DIRECT_REPLY = "amq.rabbitmq.reply-to";
 
-/** The most frequent notes, made once. */
-const TRANSIENT: PropertyNotes = { persistent: false, expiration: false, directReply: false };
-const LASTING: PropertyNotes = { persistent: true, expiration: false, directReply: false };
+/** What the broker itself looks at in the properties of a message. */
+export class PropertyNotes {
+  persistent = false;
+  priority = 0;
+  expiration: string | undefined = undefined;
+  userId: string | undefined = undefined;
+  /** `reply_to` is the pseudo queue itself. */
+  directReply = false;
+  /** There is a header `CC` or `BCC`. */
+  furtherKeys = false;
+}
 
-/**
- * Walks the flags word and the property list that `reader` stands at, to its end, and says what the
- * broker has to know of them. @throws WireFault 502
- */
+/** Walks the flags word and the property list that `reader` stands at, to its end. @throws WireFault 502 */
 export function readProperties(reader: Reader): PropertyNotes {
   reader.code = Reply.SyntaxError;
   const flags = reader.short();
   if ((flags & 1) !== 0) reader.fail("the property flags have a second word");
-  let persistent = false;
-  let directReply = false;
+  const notes = new PropertyNotes();
+  const { bytes } = reader;
   for (let i = 0; i < PROPERTIES.length; i++) {
     if ((flags >> 15 - i & 1) === 0) continue;
-    switch (PROPERTIES[i]) {
-      case "shortstr": {
-        const length = reader.octet();
-        const start = reader.skip(length);
-        if (i === REPLY_TO) {
-          const text = decodeText(reader.bytes, start, reader.at);
-          directReply = text !== undefined && text.startsWith(DIRECT_REPLY);
-        }
-        break;
-      }
-      case "octet": {
-        const value = reader.octet();
-        if (i === DELIVERY_MODE) persistent = value === PERSISTENT;
-        break;
-      }
-      case "timestamp":
-        reader.skip(8);
-        break;
-      case "table":
-        skipTable(reader);
-        break;
+    const [name, size] = PROPERTIES[i];
+    if (size === TABLE) {
+      notes.furtherKeys = hasFurtherKeys(reader);
+      continue;
     }
+    const start = reader.skip(size === SHORT_STRING ? reader.octet() : size);
+    if (name === "delivery_mode") notes.persistent = bytes[start] === PERSISTENT;
+    else if (name === "priority") notes.priority = bytes[start];
+    else if (name === "expiration") notes.expiration = textFrom(reader, start);
+    else if (name === "user_id") notes.userId = textFrom(reader, start);
+    else if (name === "reply_to") notes.directReply = textFrom(reader, start) === DIRECT_REPLY;
   }
   if (reader.at !== reader.end) reader.fail("the property list is longer than its flags say");
-  const expiration = (flags >> 15 - EXPIRATION & 1) === 1;
-  if (!expiration && !directReply) return persistent ? LASTING : TRANSIENT;
-  return { persistent, expiration, directReply };
+  return notes;
+}
+
+function textFrom({ bytes, at }: Reader, start: number): string {
+  return decodeText(bytes, start, at) ?? "\ufffd";
+}
+
+function hasFurtherKeys(reader: Reader): boolean {
+  let found = false;
+  walkTable(reader, (start, value) => {
+    if (reader.bytes[start] > "BCC".length) return;
+    const name = decodeText(reader.bytes, start + 1, value);
+    found ||= name === "CC" || name === "BCC";
+  });
+  return found;
+}
+
+export function notesOf({ content, propertyBytes }: AmqpMessage): PropertyNotes {
+  return readProperties(readerOf(content, 0, propertyBytes));
+}
+
+/** The values are views of the message. */
+export function propertiesOf({ content, propertyBytes }: AmqpMessage): Properties {
+  const reader = readerOf(content, 0, propertyBytes);
+  const flags = reader.short();
+  const properties: Properties = {};
+  PROPERTIES.forEach(([name, size], i) => {
+    if ((flags >> 15 - i & 1) === 0) return;
+    const start = size === SHORT_STRING ? reader.at + 1 : reader.at;
+    reader.skip(size === TABLE ? reader.long() : size === SHORT_STRING ? reader.octet() : size);
+    properties[name] = content.subarray(start, reader.at);
+  });
+  return properties;
+}
+
+/** A message in memory of its own. The caller has seen that every short string fits. */
+export function composeMessage(
+  { exchange, routingKey }: Pick<AmqpMessage, "exchange" | "routingKey">,
+  properties: Properties,
+  body: Uint8Array,
+): AmqpMessage {
+  let propertyBytes = 2;
+  for (const [name, size] of PROPERTIES) {
+    const value = properties[name];
+    if (value !== undefined) propertyBytes += value.length + (size === SHORT_STRING ? 1 : 0);
+  }
+  const content = new Uint8Array(propertyBytes + body.length);
+  for (let i = 0, at = 2; at < propertyBytes; i++) {
+    const [name, size] = PROPERTIES[i];
+    const value = properties[name];
+    if (value === undefined) continue;
+    content[i >> 3] |= 0x80 >> (i & 7);
+    if (size === SHORT_STRING) content[at++] = value.length;
+    content.set(value, at);
+    at += value.length;
+  }
+  content.set(body, propertyBytes);
+  return { exchange, routingKey, content, propertyBytes };
 }

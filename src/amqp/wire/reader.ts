@@ -79,3 +79,9 @@ export class Reader {
     return this.bytes.slice(start, this.at);
   }
 }
+
+export function readerOf(bytes: Uint8Array, start = 0, end = bytes.length): Reader {
+  const reader = new Reader();
+  reader.begin(bytes, start, end);
+  return reader;
+}

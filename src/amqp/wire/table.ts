@@ -1,6 +1,6 @@
 import { Reply } from "../reply.ts";
 import type { Reader } from "./reader.ts";
-import { decodeText, encodeText } from "./text.ts";
+import { bytesText, encodeText, wholeText } from "./text.ts";
 
 /**
  * Field tables. A value keeps the type letter it came with:
@@ -48,20 +48,35 @@ const SIZES: Readonly<Record<string, number>> = {
 
 /** Decodes a table, its length first. @throws WireFault 502 */
 export function readTable(reader: Reader): FieldTable {
-  return within(reader, () => table(reader, 1));
-}
-
-/** Moves past a table that is well-formed, without making anything of it. @throws WireFault 502 */
-export function skipTable(reader: Reader): void {
-  within(reader, () => skip(reader, "F", 1));
-}
-
-function within<T>(reader: Reader, run: () => T): T {
   const { code } = reader;
   reader.code = Reply.SyntaxError;
-  const result = run();
+  const fields = table(reader, 1);
   reader.code = code;
-  return result;
+  return fields;
+}
+
+/** Decodes one value, its type first. @throws WireFault */
+export function readValue(reader: Reader): FieldValue {
+  return value(reader, 1);
+}
+
+/**
+ * Moves past a table that is well-formed without making anything of it, and says where each field
+ * begins, where its value begins and where it ends. @throws WireFault
+ */
+export function walkTable(
+  reader: Reader,
+  visit: (start: number, value: number, end: number) => void,
+): void {
+  const outer = enter(reader, 1);
+  while (reader.at < reader.end) {
+    const start = reader.at;
+    reader.skipShortstr();
+    const value = reader.at;
+    skip(reader, String.fromCharCode(reader.octet()), 2);
+    visit(start, value, reader.at);
+  }
+  reader.end = outer;
 }
 
 /** Narrows the reader to `length` bytes; answers where it ended before. */
@@ -309,7 +324,7 @@ export function fieldText(field: FieldValue | undefined): string {
   switch (field.type) {
     case "S":
     case "x":
-      return decodeText(field.value, 0, field.value.length) ?? `${field.value.length} bytes`;
+      return wholeText(field.value) ?? `${field.value.length} bytes`;
     case "F":
       return "a table";
     case "A":
@@ -324,4 +339,25 @@ export function fieldText(field: FieldValue | undefined): string {
 /** A text as a field. */
 export function textField(text: string): FieldValue {
   return { type: "S", value: encodeText(text) };
+}
+
+export function integerField(value: number): FieldValue {
+  return { type: "l", value: BigInt(value) };
+}
+
+/** Undefined for anything but a string of UTF-8. */
+export function textOf(field: FieldValue | undefined): string | undefined {
+  return field?.type === "S" ? wholeText(field.value) : undefined;
+}
+
+/** Undefined for anything but an integer, of whatever width. */
+export function integerOf(field: FieldValue | undefined): number | undefined {
+  const wide = field && canonicalValue(field);
+  return wide?.type === "l" || wide?.type === "L" ? Number(wide.value) : undefined;
+}
+
+/** A text that is equal for equal canonical tables. */
+export function tableIdentity(fields: FieldTable): string {
+  const bytes = encodeTable(fields);
+  return bytesText(bytes, 0, bytes.length);
 }

@@ -23,6 +23,10 @@ export function decodeText(bytes: Uint8Array, start: number, end: number): strin
   return text;
 }
 
+export function wholeText(bytes: Uint8Array): string | undefined {
+  return decodeText(bytes, 0, bytes.length);
+}
+
 function decodeOtherText(bytes: Uint8Array, start: number, end: number): string | undefined {
   const text = utf8Slice.call(bytes, start, end);
   if (!text.includes("\ufffd")) return text;

@@ -43,16 +43,30 @@ export const EXTENSION_KEYS: readonly Key[] = [
     doc: "Time from accept to an open connection.",
   },
   {
+    path: "broker.amqp.max_message_size",
+    kind: size("1", "512MiB"),
+    default: {
+      says: "64MiB, or limits.max_message_size where that is written",
+      of: (_near, _root, _name, written) => written("broker.limits.max_message_size") ?? "64MiB",
+    },
+    doc: "Largest body of an AMQP message; never more than max_bytes of its provider.",
+  },
+  {
     path: "broker.amqp.max_ready",
     kind: count(1),
-    default: "100000",
-    doc: "Most messages ready in one AMQP queue.",
+    default: "2000000",
+    doc:
+      "Most messages ready in one AMQP queue; further publishes are refused, nothing is dropped.",
   },
   {
     path: "broker.amqp.max_ready_bytes",
-    kind: size("1"),
-    default: "256MiB",
-    doc: "Most bytes ready in one AMQP queue.",
+    kind: size(
+      "1",
+      undefined,
+      "no bound on what is stored",
+    ),
+    default: "none",
+    doc: "Most bytes ready in one AMQP queue; with none, 256MiB of those that are not stored.",
   },
   {
     path: "broker.amqp.max_unacked",

@@ -83,6 +83,8 @@ export interface Derived {
     near: (key: string) => Value | undefined,
     root: (path: string) => Value | undefined,
     name: string,
+    /** The text of a key, by full path, where the file has it. */
+    written: (path: string) => string | undefined,
   ) => string | undefined;
 }
 

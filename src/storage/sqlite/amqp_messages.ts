@@ -1,10 +1,10 @@
-import type { AmqpChange, AmqpPosition, AmqpRemoval, StoredAmqpMessage } from "../amqp.ts";
+import type { AmqpChange, AmqpPosition, AmqpSettlement, StoredAmqpMessage } from "../amqp.ts";
 
 /** What a provider asks its writer for the AMQP tables, beside publish rows. */
 export type AmqpWrite =
   | AmqpChange
   | { readonly change: "load" }
-  | { readonly change: "remove"; readonly removal: AmqpRemoval }
+  | { readonly change: "settle"; readonly settlement: AmqpSettlement }
   | { readonly change: "clear"; readonly queue: number }
   | { readonly change: "probe"; readonly bytes: number };
 
@@ -13,15 +13,13 @@ export type AmqpRead =
   | {
     readonly look: "messages";
     readonly queue: number;
-    readonly from: number;
-    readonly max: number;
-    readonly maxBytes: number;
+    readonly seqs: readonly number[];
   };
 
 /** Whether a write takes rather than gives, so that it may use the reserve. */
 export function amqpWriteRelieves(write: AmqpWrite): boolean {
   switch (write.change) {
-    case "remove":
+    case "settle":
     case "clear":
     case "delete-exchange":
     case "delete-queue":

@@ -181,6 +181,20 @@ export function exchangeDelete(
   return method(channel, 40, 20, u16(0), short(exchange), bits(ifUnused, noWait));
 }
 
+export function exchangeBind(channel: number, destination: string, source: string, key = "") {
+  return method(
+    channel,
+    40,
+    30,
+    u16(0),
+    short(destination),
+    short(source),
+    short(key),
+    [0],
+    table(),
+  );
+}
+
 export interface QueueDeclare {
   readonly passive?: boolean;
   readonly durable?: boolean;
@@ -503,12 +517,14 @@ const SERVER_METHODS: Readonly<Record<string, readonly [name: string, shape: Sha
   "10.51": ["close-ok", []],
   "10.60": ["blocked", [["reason", "short"]]],
   "10.61": ["unblocked", []],
+  "10.71": ["update-secret-ok", []],
   "20.11": ["channel.open-ok", [["reserved", "long"]]],
   "20.21": ["flow-ok", [["active", "bit"]]],
   "20.40": ["channel.close", CLOSE_SHAPE],
   "20.41": ["channel.close-ok", []],
   "40.11": ["exchange.declare-ok", []],
   "40.21": ["exchange.delete-ok", []],
+  "40.31": ["exchange.bind-ok", []],
   "50.11": ["queue.declare-ok", [["queue", "short"], ["messages", "u32"], ["consumers", "u32"]]],
   "50.21": ["bind-ok", []],
   "50.31": ["purge-ok", [["messages", "u32"]]],
@@ -541,6 +557,8 @@ const SERVER_METHODS: Readonly<Record<string, readonly [name: string, shape: Sha
   "60.111": ["recover-ok", []],
   "60.120": ["nack", [["delivery", "u64"], ["multiple", "bit"]]],
   "85.11": ["select-ok", []],
+  "90.11": ["tx.select-ok", []],
+  "90.21": ["commit-ok", []],
 };
 
 /** The method in a frame of type 1. @throws Error for one that no server sends, or that is not whole */

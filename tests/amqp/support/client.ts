@@ -248,6 +248,12 @@ export class AmqpClient implements Disposable {
       const { name } = await this.next();
       if (name === "close-ok") break;
     }
+    await this.hangUp();
+  }
+
+  /** Ends its half of the stream, and expects the broker to end the other. */
+  async hangUp(): Promise<void> {
+    await this.socket.closeWrite();
     await this.expectEnd();
   }
 

@@ -302,8 +302,16 @@ Deno.test("A30 tables are compared without regard to order and to the width of i
 });
 
 Deno.test("A4, A5 properties are walked to their end, and only delivery-mode 2 is persistent", () => {
-  const notes = (of: amqp.Properties) => readProperties(readerOf(amqp.properties(of)));
-  assert.deepEqual(notes({}), { persistent: false, expiration: false, directReply: false });
+  const notes = (of: amqp.Properties) => ({ ...readProperties(readerOf(amqp.properties(of))) });
+  const none = {
+    persistent: false,
+    priority: 0,
+    expiration: undefined,
+    userId: undefined,
+    directReply: false,
+    furtherKeys: false,
+  };
+  assert.deepEqual(notes({}), none);
   assert.deepEqual(
     notes({
       contentType: "a",
@@ -312,10 +320,10 @@ Deno.test("A4, A5 properties are walked to their end, and only delivery-mode 2 i
       priority: 3,
       messageId: "m",
     }),
-    { persistent: true, expiration: false, directReply: false },
+    { ...none, persistent: true, priority: 3 },
   );
   assert.equal(notes({ deliveryMode: 1 }).persistent, false);
-  assert.equal(notes({ expiration: "100" }).expiration, true);
+  assert.equal(notes({ expiration: "100" }).expiration, "100");
   assert.equal(notes({ replyTo: "amq.rabbitmq.reply-to" }).directReply, true);
   assert.equal(notes({ replyTo: "mine" }).directReply, false);
   const code = (bytes: Uint8Array) => {

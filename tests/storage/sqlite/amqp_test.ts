@@ -1,7 +1,7 @@
 /** The AMQP tables of a sqlite provider: rows of publishes, changes of what is declared, and a crash. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import { INDEX_NUMBERS } from "../../../src/storage/amqp.ts";
+import { type AmqpCopyRow, DROPPED, INDEX_NUMBERS, REMOVED } from "../../../src/storage/amqp.ts";
 import type { AmqpStore } from "../../../src/storage/amqp.ts";
 import { type Provider, type PublishRow, StorageFailure } from "../../../src/storage/contract.ts";
 import { openProvider } from "./support/amqp_provider.ts";
@@ -10,10 +10,12 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (content: Uint8Array) => new TextDecoder().decode(content);
 const NO_ARGS = Uint8Array.of(0, 0, 0, 0);
 
-function copy(store: AmqpStore, queue: number, seq: number, body: string): PublishRow {
+function copy(queue: number, seq: number, body: string): AmqpCopyRow {
   return {
     kind: "amqp-copy",
-    store,
+    priority: 0,
+    ttlMs: undefined,
+    enqueuedAt: 0n,
     queue,
     seq,
     exchange: "ex",
@@ -24,8 +26,8 @@ function copy(store: AmqpStore, queue: number, seq: number, body: string): Publi
   };
 }
 
-function drop(store: AmqpStore, queue: number, seq: number): PublishRow {
-  return { kind: "amqp-drop", store, queue, seq, offset: 0 };
+function drop(queue: number, seq: number): PublishRow {
+  return { kind: "amqp-drop", queue, seq, offset: 0 };
 }
 
 function submit(provider: Provider, ...rows: PublishRow[]): Promise<StorageFailure | undefined> {
@@ -35,7 +37,7 @@ function submit(provider: Provider, ...rows: PublishRow[]): Promise<StorageFailu
 function declare(store: AmqpStore, id: number, name: string, autoDelete = false): Promise<void> {
   return store.change({
     change: "declare-queue",
-    queue: { id, name, autoDelete, args: NO_ARGS },
+    queue: { id, name, autoDelete, declaredBy: "ann", args: NO_ARGS },
   });
 }
 
@@ -43,7 +45,7 @@ async function seqs(store: AmqpStore): Promise<number[][]> {
   const index = await store.index({ queue: 0, seq: 0 }, 1_000);
   const found: number[][] = [];
   for (let at = 0; at < index.length; at += INDEX_NUMBERS) {
-    found.push([...index.subarray(at, at + INDEX_NUMBERS)]);
+    found.push([...index.subarray(at, at + 3)]);
   }
   return found;
 }
@@ -60,21 +62,41 @@ Deno.test("T7, A59 what is declared and stored is found again, byte for byte and
   });
   await store.change({
     change: "declare-exchange",
-    exchange: { name: "x", type: "topic", autoDelete: true, args: Uint8Array.of(1) },
+    exchange: {
+      name: "x",
+      type: "topic",
+      autoDelete: true,
+      internal: true,
+      args: Uint8Array.of(1),
+      declaredBy: "ann",
+    },
   });
   await declare(store, 1, "one", true);
   await declare(store, 2, "two");
-  const binding = { exchange: "x", queue: 2, routingKey: "a.*", args: NO_ARGS };
+  const binding = {
+    exchange: "x",
+    destination: 2,
+    boundBy: "ann",
+    routingKey: "a.*",
+    args: NO_ARGS,
+  };
   await store.change({ change: "bind", binding });
   await store.change({ change: "bind", binding });
-  const rows = [copy(store, 2, 5, "five"), copy(store, 1, 6, ""), copy(store, 2, 7, "\0\xff")];
+  const rows = [copy(2, 5, "five"), copy(1, 6, ""), copy(2, 7, "\0\xff")];
   assert.equal(await submit(provider, ...rows), undefined);
   assert.ok(rows.every(({ offset }) => offset === 0));
   await house.again();
   const again = house.store;
   const loaded = await again.load();
   assert.deepEqual(loaded.exchanges, [
-    { name: "x", type: "topic", autoDelete: true, args: Uint8Array.of(1) },
+    {
+      name: "x",
+      type: "topic",
+      autoDelete: true,
+      internal: true,
+      args: Uint8Array.of(1),
+      declaredBy: "ann",
+    },
   ]);
   assert.deepEqual(loaded.queues.map(({ id, name, autoDelete }) => [id, name, autoDelete]), [
     [1, "one", true],
@@ -83,7 +105,7 @@ Deno.test("T7, A59 what is declared and stored is found again, byte for byte and
   assert.deepEqual(loaded.bindings, [binding]);
   assert.equal(loaded.lastSeq, 7);
   assert.deepEqual(await seqs(again), [[1, 6, 0], [2, 5, 4], [2, 7, bytes("\0\xff").length]]);
-  const messages = await again.read(2, 0, 10, 1_000);
+  const messages = await again.read(2, [5, 7]);
   assert.deepEqual(messages.map(({ seq, exchange, routingKey }) => [seq, exchange, routingKey]), [
     [5, "ex", "a.b"],
     [7, "ex", "a.b"],
@@ -92,40 +114,41 @@ Deno.test("T7, A59 what is declared and stored is found again, byte for byte and
   assert.deepEqual(messages[1].content, bytes("\x10\x00\x02\0\xff"));
 });
 
-Deno.test("a read gives at least one message and stops near its bound", async () => {
+Deno.test("a read gives the messages that were asked for, as far as they are there", async () => {
   await using house = await openProvider();
   const { provider, store } = house;
   await declare(store, 1, "q");
   const body = "x".repeat(1_000);
-  await submit(provider, ...[1, 2, 3, 4].map((seq) => copy(store, 1, seq, body)));
-  assert.equal((await store.read(1, 0, 10, 1)).length, 1);
-  assert.deepEqual((await store.read(1, 2, 10, 2_100)).map(({ seq }) => seq), [2, 3]);
-  assert.equal((await store.read(1, 0, 3, 1_000_000)).length, 3);
-  assert.equal((await store.read(1, 5, 3, 1_000_000)).length, 0);
+  await submit(provider, ...[1, 2, 3, 4].map((seq) => copy(1, seq, body)));
+  assert.deepEqual((await store.read(1, [4, 2, 9])).map(({ seq }) => seq).sort(), [2, 4]);
+  assert.deepEqual(await store.read(2, [1]), []);
 });
 
 Deno.test("A46 a copy for a queue that is gone is left out, and its neighbours are kept", async () => {
   await using house = await openProvider();
   const { provider, store } = house;
   await declare(store, 1, "q");
-  const rows = [copy(store, 9, 1, "nowhere"), copy(store, 1, 2, "here")];
+  const rows = [copy(9, 1, "nowhere"), copy(1, 2, "here")];
   assert.equal(await submit(provider, ...rows), undefined);
   assert.deepEqual(await seqs(store), [[1, 2, 4]]);
 });
 
-Deno.test("A42 a drop goes with the publish that causes it, and is counted on its queue", async () => {
+Deno.test("A42 a removal may go with a publish, and what a limit drops is counted once", async () => {
   await using house = await openProvider();
   const { provider, store } = house;
   await declare(store, 1, "q");
-  await submit(provider, copy(store, 1, 1, "a"));
+  await submit(provider, copy(1, 1, "a"));
   const before = provider.statistics().commits;
-  await submit(provider, copy(store, 1, 2, "b"), drop(store, 1, 1));
+  await submit(provider, copy(1, 2, "b"), drop(1, 1));
   assert.equal(provider.statistics().commits, before + 1);
-  await submit(provider, drop(store, 1, 77));
+  await submit(provider, drop(1, 77));
   assert.deepEqual(await seqs(store), [[1, 2, 1]]);
-  await store.remove({ queues: [1], seqs: [2], dropped: true }, "connected");
+  await store.settle(
+    { queues: [1, 1], seqs: [2, 2], fates: [DROPPED, DROPPED], copies: [] },
+    false,
+  );
   await house.again();
-  assert.equal((await house.store.load()).queues[0].dropped, 2);
+  assert.equal((await house.store.load()).queues[0].dropped, 1);
 });
 
 Deno.test("removals and deletions take rows, and a deletion takes bindings and messages along", async () => {
@@ -135,18 +158,25 @@ Deno.test("removals and deletions take rows, and a deletion takes bindings and m
   await declare(store, 2, "r");
   await store.change({
     change: "declare-exchange",
-    exchange: { name: "x", type: "direct", autoDelete: false, args: NO_ARGS },
+    exchange: {
+      name: "x",
+      type: "direct",
+      autoDelete: false,
+      internal: false,
+      declaredBy: null,
+      args: NO_ARGS,
+    },
   });
   for (const queue of [1, 2]) {
     for (const exchange of ["x", "amq.topic"]) {
       await store.change({
         change: "bind",
-        binding: { exchange, queue, routingKey: "k", args: NO_ARGS },
+        binding: { exchange, destination: queue, boundBy: "ann", routingKey: "k", args: NO_ARGS },
       });
     }
   }
-  await submit(provider, ...[1, 2, 3, 4].map((seq) => copy(store, 1 + seq % 2, seq, "m")));
-  await store.remove({ queues: [2, 1], seqs: [1, 2], dropped: false }, "answering");
+  await submit(provider, ...[1, 2, 3, 4].map((seq) => copy(1 + seq % 2, seq, "m")));
+  await store.settle({ queues: [2, 1], seqs: [1, 2], fates: [REMOVED, REMOVED], copies: [] }, true);
   assert.deepEqual(await seqs(store), [[1, 4, 1], [2, 3, 1]]);
   assert.equal(await store.clear(2), false);
   assert.deepEqual(await seqs(store), [[1, 4, 1]]);
@@ -157,7 +187,7 @@ Deno.test("removals and deletions take rows, and a deletion takes bindings and m
   assert.deepEqual(queues.map(({ name }) => name), ["r"]);
   assert.deepEqual(exchanges, []);
   assert.deepEqual(bindings, [
-    { exchange: "amq.topic", queue: 2, routingKey: "k", args: NO_ARGS },
+    { exchange: "amq.topic", destination: 2, boundBy: "ann", routingKey: "k", args: NO_ARGS },
   ]);
   assert.deepEqual(await seqs(house.store), []);
 });
@@ -166,7 +196,7 @@ Deno.test("T8 a queue left over under another number gives way to the one declar
   await using house = await openProvider();
   const { provider, store } = house;
   await declare(store, 1, "q");
-  await submit(provider, copy(store, 1, 1, "old"));
+  await submit(provider, copy(1, 1, "old"));
   await declare(store, 2, "q");
   await declare(store, 2, "q");
   assert.deepEqual(await seqs(store), []);
@@ -176,7 +206,7 @@ Deno.test("T8 a queue left over under another number gives way to the one declar
 Deno.test("A59 a message whose queue was taken away is deleted and counted", async () => {
   await using house = await openProvider();
   await declare(house.store, 1, "q");
-  await submit(house.provider, copy(house.store, 1, 1, "m"), copy(house.store, 1, 2, "n"));
+  await submit(house.provider, copy(1, 1, "m"), copy(1, 2, "n"));
   await house.close();
   const database = new DatabaseSync(house.filePath);
   database.exec("PRAGMA foreign_keys=0; DELETE FROM amqp_queue");
@@ -193,12 +223,17 @@ Deno.test("A17, T3 a probe fails while publishes have no room, and passes once a
   await store.probe(16 * 1024);
   let stored = 0;
   const body = "x".repeat(8_000);
-  while (await submit(provider, copy(store, 1, stored + 1, body)) === undefined) stored++;
+  while (await submit(provider, copy(1, stored + 1, body)) === undefined) stored++;
   await assert.rejects(store.probe(16 * 1024), (error) => {
     return error instanceof StorageFailure && error.kind === "full";
   });
   const taken = Array.from({ length: stored }, (_, i) => i + 1);
-  await store.remove({ queues: taken.map(() => 1), seqs: taken, dropped: false }, "connected");
+  await store.settle({
+    queues: taken.map(() => 1),
+    seqs: taken,
+    fates: taken.map(() => REMOVED),
+    copies: [],
+  }, false);
   await store.probe(16 * 1024);
 });
 
@@ -211,4 +246,44 @@ Deno.test("T1, S198 a file without AMQP has none of its tables, and the version 
   await house.again({ amqp: true });
   assert.ok(names().includes("amqp_msg"));
   assert.equal(house.rows("PRAGMA user_version")[0].user_version, 21);
+});
+
+Deno.test("a settlement removes, counts and copies as a whole or not at all", async () => {
+  await using house = await openProvider();
+  const { provider, store } = house;
+  await declare(store, 1, "q");
+  await declare(store, 2, "dead");
+  const timed = { priority: 255, ttlMs: 315_360_000_000, enqueuedAt: 1_800_000_000_123_456_789n };
+  await submit(provider, copy(1, 1, "a"), { ...copy(1, 2, "b"), ...timed });
+  const settled = { queues: [1, 1], seqs: [1, 2], fates: [REMOVED, 3] };
+  const letter = { ...copy(2, 3, "a"), ttlMs: 0, enqueuedAt: 5_000_000n };
+  await assert.rejects(
+    store.settle({ ...settled, copies: [letter, letter] }, true),
+    StorageFailure,
+  );
+  assert.deepEqual(await seqs(store), [[1, 1, 1], [1, 2, 1]]);
+  await store.settle({ ...settled, copies: [letter] }, true);
+  assert.deepEqual([...await store.index({ queue: 0, seq: 0 }, 10)], [
+    ...[1, 2, 1, 255, timed.ttlMs, 1_800_000_000_123, 3],
+    ...[2, 3, 1, 0, 0, 5, 0],
+  ]);
+});
+
+Deno.test("a binding between exchanges takes its last user, and goes with either end", async () => {
+  await using house = await openProvider();
+  const { store } = house;
+  const between = (exchange: string, destination: string, boundBy = "ann") => ({
+    exchange,
+    destination,
+    routingKey: "k",
+    args: NO_ARGS,
+    boundBy,
+  });
+  for (const [from, to] of ["ab", "bc", "a1", "cd"]) {
+    await store.change({ change: "bind", binding: between(from, to) });
+  }
+  await store.change({ change: "bind", binding: between("a", "1", "bob") });
+  await store.change({ change: "unbind", binding: between("c", "d", "bob") });
+  await store.change({ change: "delete-exchange", name: "b" });
+  assert.deepEqual((await store.load()).bindings, [between("a", "1", "bob")]);
 });

@@ -1,13 +1,12 @@
 import type {
   AmqpChange,
   AmqpPosition,
-  AmqpRemoval,
+  AmqpSettlement,
   AmqpStore,
   StoredAmqpMessage,
   StoredAmqpObjects,
   StoredMessageIndex,
 } from "../../amqp.ts";
-import type { Urgency } from "../../contract.ts";
 import { type AmqpMessagesAnswer, unpackMessages } from "../amqp_messages.ts";
 import type { ReadPool } from "./read_pool.ts";
 import type { WriteQueue } from "./write_queue.ts";
@@ -28,21 +27,17 @@ export class SqliteAmqp implements AmqpStore {
     return this.writes.write("answering", { op: "amqp", write: change });
   }
 
-  remove(removal: AmqpRemoval, urgency: Urgency): Promise<void> {
-    return this.writes.write(urgency, { op: "amqp", write: { change: "remove", removal } });
+  settle(settlement: AmqpSettlement, awaited: boolean): Promise<void> {
+    const write = { change: "settle", settlement } as const;
+    return this.writes.write(awaited ? "answering" : "connected", { op: "amqp", write });
   }
 
   clear(queue: number): Promise<boolean> {
     return this.writes.write("maintenance", { op: "amqp", write: { change: "clear", queue } });
   }
 
-  async read(
-    queue: number,
-    from: number,
-    max: number,
-    maxBytes: number,
-  ): Promise<readonly StoredAmqpMessage[]> {
-    const read = { look: "messages", queue, from, max, maxBytes } as const;
+  async read(queue: number, seqs: readonly number[]): Promise<readonly StoredAmqpMessage[]> {
+    const read = { look: "messages", queue, seqs } as const;
     return unpackMessages(await this.reads.read<AmqpMessagesAnswer>({ op: "amqp", read }));
   }
 

@@ -7,7 +7,8 @@ const NO_BYTES = new Uint8Array(0);
 
 /**
  * Puts a row of a table outside the eleven into a pack. Of an AMQP row the queue is the tag, the length
- * of the properties the extra number, the position the second time, exchange and key are id and topic;
+ * of the properties the extra number, the position the second time, exchange and key are id and topic,
+ * the priority is the size and the time to live, which may pass 32 bits, the client;
  * of an ingest row the table is the tag.
  *
  * @param first `FIRST_OF_ENTRY`, or 0
@@ -18,8 +19,10 @@ export function packExtensionRow(packer: Packer, row: ExtensionRow, first: numbe
       packer.add(carrier("", "", NO_BYTES), RowKind.AmqpDrop | first, row.queue, 0, 0, seqOf(row));
       break;
     case "amqp-copy": {
-      const message = carrier(row.exchange, row.routingKey, row.content);
-      packer.add(message, RowKind.AmqpCopy | first, row.queue, row.propertyBytes, 0, seqOf(row));
+      const { queue, propertyBytes, priority, enqueuedAt, ttlMs } = row;
+      const ttl = ttlMs === undefined ? "" : String(ttlMs);
+      const message = carrier(row.exchange, row.routingKey, row.content, enqueuedAt, ttl);
+      packer.add(message, RowKind.AmqpCopy | first, queue, propertyBytes, priority, seqOf(row));
       break;
     }
     case "ingest": {
@@ -40,6 +43,7 @@ export function carrier(
   topic: string,
   payload: Uint8Array,
   timestamp = 0n,
+  clientId = "",
 ): Message {
   return {
     messageId,
@@ -50,7 +54,7 @@ export function carrier(
     payload,
     retain: false,
     bridge: "",
-    clientId: "",
+    clientId,
     qos: 0,
     groupCopy: false,
     onlyFor: "",

@@ -11,13 +11,14 @@ export class AmqpReads {
   constructor(database: DatabaseSync) {
     this.#index = arraysOf(
       database,
-      "SELECT queue_id, seq, length(body) FROM amqp_msg WHERE (queue_id, seq) > (?, ?) " +
+      "SELECT queue_id, seq, length(body), priority, coalesce(ttl_ms, -1), " +
+        "enqueued_at / 1000000, deliveries FROM amqp_msg WHERE (queue_id, seq) > (?, ?) " +
         "ORDER BY queue_id, seq LIMIT ?",
     );
     this.#messages = arraysOf(
       database,
-      "SELECT seq, exchange, rkey, props, body FROM amqp_msg WHERE queue_id = ? AND seq >= ? " +
-        "ORDER BY seq LIMIT ?",
+      "SELECT seq, exchange, rkey, props, body FROM amqp_msg WHERE queue_id = ? " +
+        "AND seq IN (SELECT value FROM json_each(?))",
     );
   }
 
@@ -32,15 +33,8 @@ export class AmqpReads {
 
   #readMessages(read: Extract<AmqpRead, { look: "messages" }>): AmqpMessagesAnswer {
     type Row = [seq: number, exchange: string, rkey: string, props: Uint8Array, body: Uint8Array];
-    const taken: Row[] = [];
-    let bytes = 0;
-    const rows = this.#messages.iterate(read.queue, read.from, read.max);
-    for (const row of rows as unknown as Iterable<Row>) {
-      const size = row[3].length + row[4].length;
-      if (taken.length > 0 && bytes + size > read.maxBytes) break;
-      bytes += size;
-      taken.push(row);
-    }
+    const taken = this.#messages.all(read.queue, JSON.stringify(read.seqs)) as unknown as Row[];
+    const bytes = taken.reduce((sum, row) => sum + row[3].length + row[4].length, 0);
     const buffer = new ArrayBuffer(bytes);
     const all = new Uint8Array(buffer);
     const numbers: number[] = [];

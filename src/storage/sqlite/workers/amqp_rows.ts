@@ -1,6 +1,9 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import {
-  type AmqpRemoval,
+  type AmqpChange,
+  type AmqpCopy,
+  type AmqpSettlement,
+  DROPPED,
   MESSAGES_PER_REMOVAL,
   type StoredAmqpObjects,
   type StoredAmqpQueue,
@@ -11,79 +14,77 @@ import type { AmqpWrite } from "../amqp_messages.ts";
 import { RowKind } from "../messages.ts";
 import type { Unpacker } from "../packing.ts";
 
+const SQL = {
+  // A queue that was deleted meanwhile takes nothing, and fails nobody else's row.
+  insertCopy: `INSERT INTO amqp_msg
+    (queue_id, seq, exchange, rkey, props, body, priority, ttl_ms, enqueued_at)
+    SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9 WHERE EXISTS (SELECT 1 FROM amqp_queue WHERE id = ?1)`,
+  deleteCopy: "DELETE FROM amqp_msg WHERE queue_id = ? AND seq = ?",
+  countDeliveries: "UPDATE amqp_msg SET deliveries = ? WHERE queue_id = ? AND seq = ?",
+  countDropped: "UPDATE amqp_queue SET dropped = dropped + 1 WHERE id = ?",
+  clear: `DELETE FROM amqp_msg WHERE queue_id = ?1 AND seq <= (SELECT max(seq) FROM
+    (SELECT seq FROM amqp_msg WHERE queue_id = ?1 ORDER BY seq LIMIT ${MESSAGES_PER_REMOVAL}))`,
+  insertExchange: `INSERT OR REPLACE INTO amqp_exchange
+    (name, type, auto_delete, internal, args, declared_by) VALUES (?, ?, ?, ?, ?, ?)`,
+  deleteExchange: "DELETE FROM amqp_exchange WHERE name = ?",
+  unbindAllQueues: "DELETE FROM amqp_bind WHERE exchange = ?",
+  unbindAllExchanges:
+    "DELETE FROM saguin_amqp_exchange_bind WHERE exchange = ?1 OR destination = ?1",
+  deleteStaleQueue: "DELETE FROM amqp_queue WHERE name = ? AND id <> ?",
+  insertQueue: `INSERT INTO amqp_queue (id, name, auto_delete, args, declared_by)
+    VALUES (?, ?, ?, ?, ?) ON CONFLICT(name) DO NOTHING`,
+  deleteQueue: "DELETE FROM amqp_queue WHERE id = ?",
+  bindQueue: `INSERT OR REPLACE INTO amqp_bind (exchange, queue_id, rkey, args, bound_by)
+    SELECT ?1, ?2, ?3, ?4, ?5 WHERE EXISTS (SELECT 1 FROM amqp_queue WHERE id = ?2)`,
+  unbindQueue:
+    "DELETE FROM amqp_bind WHERE exchange = ? AND queue_id = ? AND rkey = ? AND args = ?",
+  bindExchange: `INSERT OR REPLACE INTO saguin_amqp_exchange_bind
+    (exchange, destination, rkey, args, bound_by) VALUES (?, ?, ?, ?, ?)`,
+  unbindExchange: `DELETE FROM saguin_amqp_exchange_bind
+    WHERE exchange = ? AND destination = ? AND rkey = ? AND args = ?`,
+  // No exchange that is stored has an empty name.
+  insertProbe: `INSERT INTO amqp_exchange (name, type, auto_delete, args)
+    VALUES ('', '', 0, zeroblob(?))`,
+};
+
+type Statements = Record<keyof typeof SQL, StatementSync>;
+
 /** Every write to the AMQP tables. The transaction is the caller's. */
 export class AmqpRows {
-  readonly #insertCopy: StatementSync;
-  readonly #deleteCopy: StatementSync;
-  readonly #countDropped: StatementSync;
-  readonly #clear: StatementSync;
-  readonly #insertExchange: StatementSync;
-  readonly #deleteExchange: StatementSync;
-  readonly #unbindExchange: StatementSync;
-  readonly #deleteStaleQueue: StatementSync;
-  readonly #insertQueue: StatementSync;
-  readonly #deleteQueue: StatementSync;
-  readonly #insertBinding: StatementSync;
-  readonly #deleteBinding: StatementSync;
-  readonly #insertProbe: StatementSync;
-  readonly #deleteProbe: StatementSync;
+  readonly #sql: Statements;
 
   constructor(private readonly database: DatabaseSync) {
-    // A queue that was deleted meanwhile takes nothing, and fails nobody else's row.
-    this.#insertCopy = database.prepare(
-      "INSERT INTO amqp_msg (queue_id, seq, exchange, rkey, props, body) " +
-        "SELECT ?1, ?2, ?3, ?4, ?5, ?6 WHERE EXISTS (SELECT 1 FROM amqp_queue WHERE id = ?1)",
-    );
-    this.#deleteCopy = database.prepare("DELETE FROM amqp_msg WHERE queue_id = ? AND seq = ?");
-    this.#countDropped = database.prepare(
-      "UPDATE amqp_queue SET dropped = dropped + ? WHERE id = ?",
-    );
-    this.#clear = database.prepare(
-      "DELETE FROM amqp_msg WHERE queue_id = ?1 AND seq <= (SELECT max(seq) FROM " +
-        `(SELECT seq FROM amqp_msg WHERE queue_id = ?1 ORDER BY seq LIMIT ${MESSAGES_PER_REMOVAL}))`,
-    );
-    this.#insertExchange = database.prepare(
-      "INSERT INTO amqp_exchange (name, type, auto_delete, args) VALUES (?, ?, ?, ?) " +
-        "ON CONFLICT(name) DO NOTHING",
-    );
-    this.#deleteExchange = database.prepare("DELETE FROM amqp_exchange WHERE name = ?");
-    this.#unbindExchange = database.prepare("DELETE FROM amqp_bind WHERE exchange = ?");
-    this.#deleteStaleQueue = database.prepare("DELETE FROM amqp_queue WHERE name = ? AND id <> ?");
-    this.#insertQueue = database.prepare(
-      "INSERT INTO amqp_queue (id, name, auto_delete, args) VALUES (?, ?, ?, ?) " +
-        "ON CONFLICT(name) DO NOTHING",
-    );
-    this.#deleteQueue = database.prepare("DELETE FROM amqp_queue WHERE id = ?");
-    this.#insertBinding = database.prepare(
-      "INSERT INTO amqp_bind (exchange, queue_id, rkey, args) " +
-        "SELECT ?1, ?2, ?3, ?4 WHERE EXISTS (SELECT 1 FROM amqp_queue WHERE id = ?2) " +
-        "ON CONFLICT DO NOTHING",
-    );
-    this.#deleteBinding = database.prepare(
-      "DELETE FROM amqp_bind WHERE exchange = ? AND queue_id = ? AND rkey = ? AND args = ?",
-    );
-    // No exchange that is stored has an empty name.
-    this.#insertProbe = database.prepare(
-      "INSERT INTO amqp_exchange (name, type, auto_delete, args) VALUES ('', '', 0, zeroblob(?))",
-    );
-    this.#deleteProbe = database.prepare("DELETE FROM amqp_exchange WHERE name = ''");
+    const prepared = Object.entries(SQL).map(([name, text]) => [name, database.prepare(text)]);
+    this.#sql = Object.fromEntries(prepared) as Statements;
   }
 
   /** Writes a row of a publish entry. */
   publish(row: Unpacker, kind: number): void {
-    const { tag: queue, heldAt: seq } = row;
-    if (kind === RowKind.AmqpDrop) {
-      if (Number(this.#deleteCopy.run(queue, seq).changes) > 0) this.#countDropped.run(1, queue);
-      return;
-    }
-    const { payload, extra: propertyBytes } = row;
-    this.#insertCopy.run(
-      queue,
-      seq,
-      row.messageId,
-      row.topic,
-      payload.subarray(0, propertyBytes),
-      payload.subarray(propertyBytes),
+    if (kind === RowKind.AmqpDrop) return void this.#sql.deleteCopy.run(row.tag, row.heldAt);
+    this.#insert({
+      queue: row.tag,
+      seq: Number(row.heldAt),
+      exchange: row.messageId,
+      routingKey: row.topic,
+      content: row.payload,
+      propertyBytes: row.extra,
+      priority: row.size,
+      ttlMs: row.client === null ? undefined : Number(row.client),
+      enqueuedAt: row.timestamp,
+    });
+  }
+
+  #insert(copy: AmqpCopy): void {
+    this.#sql.insertCopy.run(
+      copy.queue,
+      copy.seq,
+      copy.exchange,
+      copy.routingKey,
+      copy.content.subarray(0, copy.propertyBytes),
+      copy.content.subarray(copy.propertyBytes),
+      copy.priority,
+      copy.ttlMs ?? null,
+      copy.enqueuedAt,
     );
   }
 
@@ -91,50 +92,63 @@ export class AmqpRows {
     switch (write.change) {
       case "load":
         return this.#load();
-      case "remove":
-        return this.#remove(write.removal);
+      case "settle":
+        return this.#settle(write.settlement);
       case "clear":
-        return Number(this.#clear.run(write.queue).changes) >= MESSAGES_PER_REMOVAL;
+        return Number(this.#sql.clear.run(write.queue).changes) >= MESSAGES_PER_REMOVAL;
       case "probe":
-        this.#insertProbe.run(write.bytes);
-        this.#deleteProbe.run();
-        return undefined;
+        this.#sql.insertProbe.run(write.bytes);
+        return void this.#sql.deleteExchange.run("");
+      default:
+        return this.#change(write);
+    }
+  }
+
+  #change(write: AmqpChange): void {
+    const sql = this.#sql;
+    switch (write.change) {
       case "declare-exchange": {
-        const { name, type, autoDelete, args } = write.exchange;
-        this.#insertExchange.run(name, type, autoDelete ? 1 : 0, args);
-        return undefined;
+        const { name, type, autoDelete, internal, args, declaredBy } = write.exchange;
+        sql.insertExchange.run(name, type, Number(autoDelete), Number(internal), args, declaredBy);
+        break;
       }
       case "delete-exchange":
-        this.#unbindExchange.run(write.name);
-        this.#deleteExchange.run(write.name);
-        return undefined;
+        sql.unbindAllQueues.run(write.name);
+        sql.unbindAllExchanges.run(write.name);
+        sql.deleteExchange.run(write.name);
+        break;
       case "declare-queue": {
-        const { id, name, autoDelete, args } = write.queue;
-        this.#deleteStaleQueue.run(name, id);
-        this.#insertQueue.run(id, name, autoDelete ? 1 : 0, args);
-        return undefined;
+        const { id, name, autoDelete, args, declaredBy } = write.queue;
+        sql.deleteStaleQueue.run(name, id);
+        sql.insertQueue.run(id, name, Number(autoDelete), args, declaredBy);
+        break;
       }
       case "delete-queue":
-        this.#deleteQueue.run(write.id);
-        return undefined;
+        sql.deleteQueue.run(write.id);
+        break;
       case "bind": {
-        const { exchange, queue, routingKey, args } = write.binding;
-        this.#insertBinding.run(exchange, queue, routingKey, args);
-        return undefined;
+        const { exchange, destination, routingKey, args, boundBy } = write.binding;
+        const bind = typeof destination === "number" ? sql.bindQueue : sql.bindExchange;
+        bind.run(exchange, destination, routingKey, args, boundBy);
+        break;
       }
       case "unbind": {
-        const { exchange, queue, routingKey, args } = write.binding;
-        this.#deleteBinding.run(exchange, queue, routingKey, args);
-        return undefined;
+        const { exchange, destination, routingKey, args } = write.binding;
+        const unbind = typeof destination === "number" ? sql.unbindQueue : sql.unbindExchange;
+        unbind.run(exchange, destination, routingKey, args);
       }
     }
   }
 
-  #remove({ queues, seqs, dropped }: AmqpRemoval): void {
+  #settle({ queues, seqs, fates, copies }: AmqpSettlement): void {
+    const sql = this.#sql;
     for (let i = 0; i < queues.length; i++) {
-      const gone = Number(this.#deleteCopy.run(queues[i], seqs[i]).changes) > 0;
-      if (gone && dropped) this.#countDropped.run(1, queues[i]);
+      if (fates[i] > 0) sql.countDeliveries.run(fates[i], queues[i], seqs[i]);
+      else if (sql.deleteCopy.run(queues[i], seqs[i]).changes > 0 && fates[i] === DROPPED) {
+        sql.countDropped.run(queues[i]);
+      }
     }
+    for (const copy of copies) this.#insert(copy);
   }
 
   #load(): StoredAmqpObjects {
@@ -146,14 +160,19 @@ export class AmqpRows {
       "DELETE FROM amqp_bind WHERE queue_id NOT IN (SELECT id FROM amqp_queue)",
     ).run();
     const exchanges = database.prepare(
-      "SELECT name, type, auto_delete AS autoDelete, args FROM amqp_exchange WHERE name <> '' " +
-        "ORDER BY name",
-    ).all().map((row) => ({ ...row, autoDelete: row.autoDelete !== 0 }) as StoredExchange);
+      `SELECT name, type, auto_delete AS autoDelete, internal, args, declared_by AS declaredBy
+       FROM amqp_exchange WHERE name <> '' ORDER BY name`,
+    ).all().map((row) =>
+      ({ ...row, autoDelete: row.autoDelete !== 0, internal: row.internal !== 0 }) as StoredExchange
+    );
     const queues = database.prepare(
-      "SELECT id, name, auto_delete AS autoDelete, args, dropped FROM amqp_queue ORDER BY id",
+      `SELECT id, name, auto_delete AS autoDelete, args, declared_by AS declaredBy, dropped
+       FROM amqp_queue ORDER BY id`,
     ).all().map((row) => ({ ...row, autoDelete: row.autoDelete !== 0 }) as StoredAmqpQueue);
     const bindings = database.prepare(
-      "SELECT exchange, queue_id AS queue, rkey AS routingKey, args FROM amqp_bind",
+      `SELECT exchange, queue_id AS destination, rkey AS routingKey, args, bound_by AS boundBy
+       FROM amqp_bind
+       UNION ALL SELECT exchange, destination, rkey, args, bound_by FROM saguin_amqp_exchange_bind`,
     ).all().map((row) => ({ ...row }) as unknown as StoredBinding);
     const { last } = database.prepare("SELECT coalesce(max(seq), 0) AS last FROM amqp_msg").get()!;
     return {

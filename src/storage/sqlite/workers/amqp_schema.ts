@@ -40,5 +40,37 @@ export const AMQP_TABLES: Part = {
   name: "amqp",
   knownBy: "amqp_queue",
   tables: TABLES,
-  steps: [],
+  steps: [{
+    to: 2,
+    changes: [{
+      what: "expiry, priority and delivery count of AMQP messages",
+      statements: [
+        "ALTER TABLE amqp_msg ADD COLUMN priority INTEGER NOT NULL DEFAULT 0",
+        "ALTER TABLE amqp_msg ADD COLUMN ttl_ms INTEGER",
+        "ALTER TABLE amqp_msg ADD COLUMN enqueued_at INTEGER NOT NULL DEFAULT 0",
+        "ALTER TABLE amqp_msg ADD COLUMN deliveries INTEGER NOT NULL DEFAULT 0",
+      ],
+    }, {
+      what: "who declared AMQP queues, exchanges and bindings",
+      statements: [
+        "ALTER TABLE amqp_queue ADD COLUMN declared_by TEXT",
+        "ALTER TABLE amqp_exchange ADD COLUMN declared_by TEXT",
+        "ALTER TABLE amqp_bind ADD COLUMN bound_by TEXT",
+      ],
+    }, {
+      what: "bindings between AMQP exchanges",
+      statements: [
+        "ALTER TABLE amqp_exchange ADD COLUMN internal INTEGER NOT NULL DEFAULT 0",
+        `CREATE TABLE saguin_amqp_exchange_bind (
+    exchange TEXT NOT NULL,
+    destination TEXT NOT NULL,
+    rkey TEXT NOT NULL,
+    args BLOB NOT NULL,
+    bound_by TEXT,
+    PRIMARY KEY (exchange, destination, rkey, args)
+) STRICT`,
+        "CREATE INDEX saguin_amqp_exchange_bind_to ON saguin_amqp_exchange_bind(destination)",
+      ],
+    }],
+  }],
 };

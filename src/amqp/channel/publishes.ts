@@ -1,0 +1,206 @@
+import { Reason } from "../../broker/reason.ts";
+import { StorageFailure } from "../../storage/contract.ts";
+import type { Outcome, Publication } from "../publishing/publication.ts";
+import type { Sender } from "../publishing/publishing.ts";
+import type { AmqpQueue } from "../queues/queue.ts";
+import { isRefusal, type Refusal, refuse, Reply, storageRefusal } from "../reply.ts";
+import { Confirms } from "./confirms.ts";
+import type { Content } from "./content.ts";
+import type { OpenChannel } from "./link.ts";
+import type { PublishStep, Steps } from "./steps.ts";
+import { Transaction } from "./transaction.ts";
+
+/** What one channel publishes, and how it is answered: not at all, by confirms, or at a commit. */
+export class Publishes implements Sender {
+  /** Where its direct replies wait for the socket. */
+  replyQueue: AmqpQueue | undefined;
+  transaction: Transaction | undefined;
+  #committing = false;
+  #confirms: Confirms | undefined;
+  readonly #decided = () => this.steps.proceed();
+
+  constructor(readonly channel: OpenChannel, private readonly steps: Steps) {}
+
+  get user(): string {
+    return this.channel.link.user;
+  }
+
+  get claimedUser(): string {
+    return this.channel.link.claimedUser;
+  }
+
+  get replyAddress(): string | undefined {
+    return this.replyQueue?.deleted ? undefined : this.replyQueue?.name;
+  }
+
+  /** From now on completed publishes are counted and confirmed; idempotent. */
+  selectConfirms(): Refusal | undefined {
+    const { channel } = this;
+    if (this.transaction) {
+      return refuse(Reply.PreconditionFailed, "cannot switch from tx to confirm mode");
+    }
+    this.#confirms ??= new Confirms(
+      (stored, deliveryTag, multiple) => {
+        if (stored) channel.write("basic.ack", { deliveryTag, multiple });
+        else channel.write("basic.nack", { deliveryTag, multiple, requeue: false });
+      },
+      () => channel.link.outbound.confirmsWait(this),
+    );
+    return undefined;
+  }
+
+  selectTransactions(): Refusal | undefined {
+    if (this.#confirms) {
+      return refuse(Reply.PreconditionFailed, "cannot switch from confirm to tx mode");
+    }
+    this.transaction ??= new Transaction(this.channel.deliveries, this.channel.link.partial);
+    return undefined;
+  }
+
+  flushConfirms(): void {
+    this.#confirms?.flush();
+  }
+
+  /** A content was read whole. */
+  add(content: Content): void {
+    this.channel.link.host.counters.published++;
+    const step = new Publish(content, this);
+    if (!this.steps.idle) {
+      step.waits();
+      return this.steps.add(step);
+    }
+    step.start();
+    if (step.ready) return step.finish();
+    step.waits();
+    this.steps.addStarted(step);
+  }
+
+  /** Routes a publish in its turn, or says why not; undefined when there is nothing to wait for. */
+  start({ message, notes, publish }: Content): Publication | Refusal | undefined {
+    const { channel, transaction } = this;
+    // A connection that is lost has published what it sent whole; a failed channel has not.
+    if (channel.failed) return undefined;
+    const { publishing } = channel.link;
+    const accepted = publishing.accept(message, notes, this);
+    if (isRefusal(accepted) || transaction !== undefined) {
+      const refusal = isRefusal(accepted)
+        ? accepted
+        : transaction!.publish(accepted, publish.mandatory);
+      if (refusal !== undefined) channel.willFail();
+      return refusal;
+    }
+    const publication = publishing.place(accepted);
+    publishing.submit(publication);
+    publication.decided = this.#decided;
+    return publication;
+  }
+
+  /** In publish order: into the queues, then the return, then the confirm. */
+  finish(publication: Publication, mandatory: boolean): void {
+    const { channel } = this;
+    const { outcome, full, notes } = publication;
+    this.#carryOut(publication, mandatory);
+    const refusal = outcome === "stored" ? fullRefusal(publication) : this.#failure(outcome!);
+    if (!channel.link.open) return;
+    const { counters } = channel.link.host;
+    const confirms = this.#confirms;
+    if (refusal?.code === Reply.AccessRefused) channel.fail(refusal, "basic.publish");
+    else if (confirms !== undefined) {
+      if (refusal !== undefined) return confirms.refuse(confirms.next());
+      counters.confirmed++;
+      confirms.acknowledge(confirms.next());
+    } else if (outcome !== "stored" && !(outcome instanceof StorageFailure)) {
+      counters.skippedToMqtt.add("refused");
+    } else if (refusal !== undefined) {
+      // Without confirms an exception is the only way to say that a message to be kept was not.
+      const wasToBeKept = outcome !== "stored" ||
+        full!.bound !== "x-max-length" && full!.queue.stores(notes.persistent);
+      if (wasToBeKept) channel.fail(refusal, "basic.publish");
+    }
+  }
+
+  #carryOut(publication: Publication, mandatory: boolean): void {
+    if (publication.outcome !== "stored") return publication.withdraw();
+    publication.enqueue();
+    const { number, link } = this.channel;
+    if (!mandatory || publication.routed || !link.open) return;
+    link.host.counters.returned++;
+    link.outbound.frames.return(number, Reply.NoRoute, "NO_ROUTE", publication.message);
+    link.outbound.schedule();
+  }
+
+  #failure(outcome: Exclude<Outcome, "stored">): Refusal {
+    if (outcome instanceof StorageFailure) {
+      this.channel.link.host.alarm.raise(outcome);
+      return storageRefusal(outcome);
+    }
+    const denied = outcome.code === Reason.NotAuthorized;
+    return refuse(denied ? Reply.AccessRefused : Reply.PreconditionFailed, outcome.reason);
+  }
+
+  /** tx.commit. A queue without room fails all of it. */
+  async commit(transaction: Transaction): Promise<Refusal | undefined> {
+    const { publishing } = this.channel.link;
+    const { publishes } = transaction;
+    const publications = publishes.map(({ accepted }) => publishing.place(accepted));
+    let refusal = publications.map(fullRefusal).find((each) => each !== undefined);
+    if (refusal === undefined) {
+      this.#committing = true;
+      const failure = await publishing.commit(publications, transaction.drops());
+      this.#committing = false;
+      refusal = failure && this.#failure(failure);
+    }
+    publications.forEach((publication, i) => this.#carryOut(publication, publishes[i].mandatory));
+    transaction.end(refusal === undefined);
+    this.channel.settledSome();
+    return refusal;
+  }
+
+  /** The channel ends. A commit under way ends its transaction itself. */
+  end(): void {
+    if (!this.#committing) this.transaction?.end(false);
+  }
+}
+
+function fullRefusal({ full }: Publication): Refusal | undefined {
+  return full &&
+    refuse(Reply.PreconditionFailed, `queue '${full.queue.name}' is full, by ${full.bound}`);
+}
+
+/** One publish of a channel, from its last byte to its confirm. */
+class Publish implements PublishStep {
+  readonly kind = "publish";
+  #started = false;
+  #publication: Publication | undefined;
+  #refusal: Refusal | undefined;
+  #waits = false;
+
+  constructor(private readonly content: Content, private readonly publishes: Publishes) {}
+
+  get ready(): boolean {
+    return this.#started &&
+      (this.#publication === undefined || this.#publication.outcome !== undefined);
+  }
+
+  /** It is read and not settled: it counts against what the connection may have waiting. */
+  waits(): void {
+    this.#waits = true;
+    this.publishes.channel.link.waits(1, this.content.message.content.length);
+  }
+
+  start(): void {
+    const started = this.publishes.start(this.content);
+    this.#started = true;
+    if (isRefusal(started)) this.#refusal = started;
+    else this.#publication = started;
+  }
+
+  finish(): void {
+    const { content, publishes } = this;
+    if (this.#waits) publishes.channel.link.waits(-1, -content.message.content.length);
+    if (this.#refusal !== undefined) publishes.channel.fail(this.#refusal, "basic.publish");
+    if (this.#publication !== undefined) {
+      publishes.finish(this.#publication, content.publish.mandatory);
+    }
+  }
+}

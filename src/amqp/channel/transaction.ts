@@ -1,0 +1,61 @@
+import type { AmqpDropRow } from "../../storage/amqp.ts";
+import type { Accepted } from "../publishing/publishing.ts";
+import { QueueEntry } from "../queues/entry.ts";
+import { AmqpQueue } from "../queues/queue.ts";
+import { type Refusal, refuse, Reply } from "../reply.ts";
+import type { PartialBytes } from "./content.ts";
+import type { Deliveries, Verdict } from "./deliveries.ts";
+
+/** What a publish that waits for its commit takes beside its content, about. */
+const PUBLISH_BYTES = 512;
+
+/** What a channel in `tx` mode has published and settled since its last commit or rollback. */
+export class Transaction {
+  publishes: { readonly accepted: Accepted; readonly mandatory: boolean }[] = [];
+  #verdicts: { readonly tags: readonly number[]; readonly verdict: Verdict }[] = [];
+  #bytes = 0;
+
+  /** @param partial publishes count as unfinished contents of the connection until their commit */
+  constructor(private readonly deliveries: Deliveries, private readonly partial: PartialBytes) {}
+
+  publish(accepted: Accepted, mandatory: boolean): Refusal | undefined {
+    const { partial } = this;
+    const bytes = accepted.message.content.length + PUBLISH_BYTES;
+    if (partial.bytes + bytes > partial.most) {
+      const detail =
+        `the open transactions of this connection are larger than ${partial.most} bytes`;
+      return refuse(Reply.ResourceError, detail);
+    }
+    partial.bytes += bytes;
+    this.#bytes += bytes;
+    this.publishes.push({ accepted, mandatory });
+    return undefined;
+  }
+
+  settle(tags: readonly number[], verdict: Verdict): void {
+    this.deliveries.promise(tags, true);
+    if (tags.length > 0) this.#verdicts.push({ tags, verdict });
+  }
+
+  /** The rows of what was acknowledged, which go in one transaction with the publishes. */
+  drops(): AmqpDropRow[] {
+    const tags = this.#verdicts.flatMap(({ tags, verdict }) => verdict === "ack" ? tags : []);
+    return tags.map((tag) => this.deliveries.item(tag)).flatMap((item) =>
+      item instanceof QueueEntry && item.durable && item.source instanceof AmqpQueue
+        ? [{ kind: "amqp-drop" as const, queue: item.source.id, seq: item.seq, offset: 0 }]
+        : []
+    );
+  }
+
+  /** Carries the verdicts out, or forgets them. The next transaction begins. */
+  end(committed: boolean): void {
+    for (const { tags, verdict } of this.#verdicts) {
+      if (committed) this.deliveries.settle(tags, verdict);
+      else this.deliveries.promise(tags, false);
+    }
+    this.partial.bytes -= this.#bytes;
+    this.#bytes = 0;
+    this.publishes = [];
+    this.#verdicts = [];
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * The properties of MQTT 5 and of AMQP as each other's:
+ *
+ * ```
+ * Content Type      content_type       Correlation Data   correlation_id, or header x-correlation-id
+ * Response Topic    reply_to           Message Expiry     expiration
+ * User Properties   headers; a name that is repeated is an array
+ * ```
+ * `leftOut` hears of every one that the other protocol cannot carry.
+ */
+import type { PublishRequest } from "../../broker/publishing/publish.ts";
+import type { Limits } from "../../config/configuration.ts";
+import { type Headers, type Message, NO_PROPERTIES, utf8Length } from "../../storage/record.ts";
+import type { AmqpMessage } from "../message.ts";
+import { LONGEST_TTL_MS } from "../queues/arguments.ts";
+import { readHeaders } from "../wire/headers.ts";
+import { LONGEST_SHORT_STRING, type Properties, propertiesOf } from "../wire/properties.ts";
+import {
+  EMPTY_TABLE,
+  encodeTable,
+  type FieldTable,
+  type FieldValue,
+  textField,
+} from "../wire/table.ts";
+import { encodeText, wholeText } from "../wire/text.ts";
+import { isTopic, keyOf, topicOf } from "./names.ts";
+
+/** Carries Correlation Data that is no short text, as with RabbitMQ. */
+const CORRELATION_HEADER = "x-correlation-id";
+
+/** Headers that route, which no MQTT publisher may set. */
+const ROUTING_HEADERS = ["CC", "BCC"];
+
+const LONGEST_MQTT_STRING = 65_535;
+
+/** MQTT clients may hang up on a string with one of these. */
+const NOT_FOR_MQTT = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;
+
+/** @param more headers of the broker's own */
+export function amqpProperties(
+  { properties, headers }: Pick<Message, "properties" | "headers">,
+  leftOut: () => void,
+  more: FieldTable = EMPTY_TABLE,
+): Properties {
+  if (properties === NO_PROPERTIES && headers.length + more.size === 0) return {};
+  const { contentType, responseTopic, correlationData: correlation, messageExpiry } = properties;
+  const short = (text: string | undefined) => {
+    if (text === undefined) return undefined;
+    return utf8Length(text) <= LONGEST_SHORT_STRING ? encodeText(text) : void leftOut();
+  };
+  const table = new Map<string, FieldValue>();
+  for (const [name, same] of Map.groupBy(headers, ([name]) => name)) {
+    const value = same.map(([, text]) => textField(text));
+    if (utf8Length(name) > LONGEST_SHORT_STRING || ROUTING_HEADERS.includes(name)) leftOut();
+    else table.set(name, value.length === 1 ? value[0] : { type: "A", value });
+  }
+  const isId = correlation === undefined ||
+    correlation.length <= LONGEST_SHORT_STRING && wholeText(correlation) !== undefined;
+  if (!isId) table.set(CORRELATION_HEADER, { type: "x", value: correlation });
+  for (const [name, value] of more) table.set(name, value);
+  return {
+    content_type: short(contentType),
+    headers: table.size === 0 ? undefined : encodeTable(table),
+    correlation_id: isId ? correlation : undefined,
+    reply_to: short(responseTopic && keyOf(responseTopic)),
+    expiration: messageExpiry === undefined
+      ? undefined
+      : encodeText(String(Math.min(messageExpiry * 1_000, LONGEST_TTL_MS))),
+  };
+}
+
+export function mqttProperties(
+  message: AmqpMessage,
+  limits: Limits,
+  leftOut: () => void,
+): PublishRequest["properties"] {
+  // The flags and a delivery mode, as most publishers send.
+  if (message.propertyBytes <= 3) return NO_PROPERTIES;
+  const properties = propertiesOf(message);
+  const text = (bytes: Uint8Array | undefined) => bytes && (mqttText(bytes) ?? void leftOut());
+  const headers = new Map(readHeaders(properties.headers));
+  let correlationData = properties.correlation_id;
+  const header = headers.get(CORRELATION_HEADER);
+  if (
+    correlationData === undefined && header?.type === "x" &&
+    header.value.length <= LONGEST_MQTT_STRING
+  ) {
+    correlationData = header.value;
+    headers.delete(CORRELATION_HEADER);
+  }
+  const replyTo = text(properties.reply_to);
+  const expiration = text(properties.expiration);
+  return {
+    contentType: text(properties.content_type),
+    responseTopic: !replyTo ? undefined : isTopic(replyTo) ? topicOf(replyTo) : void leftOut(),
+    correlationData,
+    // Rounded up, so that nothing expires early.
+    messageExpiry: expiration === undefined
+      ? undefined
+      : Math.max(1, Math.ceil(+expiration / 1_000)),
+    userProperties: headers.size === 0 ? undefined : userProperties(headers, limits, leftOut),
+  };
+}
+
+/** The headers that can be written as text, as far as the limits of MQTT reach. */
+function userProperties(headers: FieldTable, limits: Limits, leftOut: () => void): Headers {
+  const pairs: [string, string][] = [];
+  let room = limits.maxHeaderBytes;
+  for (const [name, field] of headers) {
+    for (const item of field.type === "A" ? field.value : [field]) {
+      const value = NOT_FOR_MQTT.test(name) ? undefined : scalarText(item);
+      const bytes = value === undefined ? Infinity : utf8Length(name) + utf8Length(value);
+      if (bytes > room || pairs.length >= limits.maxHeaderCount) leftOut();
+      else {
+        pairs.push([name, value!]);
+        room -= bytes;
+      }
+    }
+  }
+  return pairs;
+}
+
+function scalarText(field: FieldValue): string | undefined {
+  if (field.type === "S" || field.type === "x") return mqttText(field.value);
+  if (field.type === "A" || field.type === "F" || field.type === "V") return undefined;
+  return String(field.type === "D" ? field.value / 10 ** field.scale : field.value);
+}
+
+function mqttText(bytes: Uint8Array): string | undefined {
+  const text = bytes.length > LONGEST_MQTT_STRING ? undefined : wholeText(bytes);
+  return text === undefined || NOT_FOR_MQTT.test(text) ? undefined : text;
+}

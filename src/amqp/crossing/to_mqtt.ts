@@ -1,0 +1,134 @@
+import {
+  mayPublish,
+  NO_GRANT,
+  NOBODY_WAITS,
+  type Publisher,
+} from "../../broker/publishing/publish.ts";
+import type { Limits } from "../../config/configuration.ts";
+import { utf8Length } from "../../storage/record.ts";
+import { levels } from "../../topics/filter.ts";
+import type { SkipCause } from "../counters.ts";
+import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
+import { type AmqpMessage, bodyBytes, bodyOf } from "../message.ts";
+import type { Publication } from "../publishing/publication.ts";
+import type { Accepted, Elsewhere } from "../publishing/publishing.ts";
+import { type Refusal, refuse, Reply } from "../reply.ts";
+import type { VirtualHost } from "../virtual_host.ts";
+import { isTopic, topicOf } from "./names.ts";
+import { mqttProperties } from "./properties.ts";
+import type { ResponseTopics } from "./response_topics.ts";
+
+/**
+ * What AMQP publishes into MQTT: publishes to `amq.topic`, and through the default exchange jobs for a
+ * `queue` channel and answers to MQTT requests. The AMQP copies go along and share the outcome.
+ */
+export class ToMqtt implements Elsewhere {
+  readonly #leftOut = () => void this.host.counters.propertiesLeftOut++;
+
+  constructor(
+    private readonly host: VirtualHost,
+    private readonly responses: ResponseTopics,
+    private readonly publisher: Publisher,
+    private readonly limits: Limits,
+  ) {}
+
+  takes(key: string): boolean {
+    return this.host.jobQueues.has(key) ||
+      this.responses.topicOf(key) !== undefined && this.host.addressed(key) === undefined;
+  }
+
+  objection(publish: Accepted): Refusal | undefined {
+    const { message, keys, user } = publish;
+    const { permissions, settings, jobQueues } = this.host;
+    if (message.exchange === DEFAULT_EXCHANGE) {
+      if (keys.some((key, i) => i > 0 && jobQueues.has(key))) {
+        return refuse(Reply.NotImplemented, "CC and BCC cannot name a queue channel");
+      }
+      if (!this.takes(keys[0])) return undefined;
+      return this.#jobRefusal(keys[0]) ?? this.#topicRefusal(this.#topic(message)!, publish);
+    }
+    if (!settings.crossing) return permissions.to(user, "write", "exchange", CROSSING_EXCHANGE);
+    if (permissions.rulesOf(user) === undefined && !this.#tooLarge(message)) return undefined;
+    for (const key of keys) {
+      const refusal = this.#topicRefusal(topicOf(key), publish);
+      if (refusal !== undefined) return refusal;
+    }
+    return undefined;
+  }
+
+  #jobRefusal(channel: string): Refusal | undefined {
+    if (!this.host.jobQueues.has(channel)) return undefined;
+    const { filters } = this.publisher.destinations.routes.placement(channel)!;
+    if (filters.length === 1 && isTopic(filters[0])) return undefined;
+    return refuse(
+      Reply.AccessRefused,
+      `queue channel '${channel}' takes jobs of more topics than one (${filters.join(", ")}); ` +
+        `publish to one of them through ${CROSSING_EXCHANGE}`,
+    );
+  }
+
+  #topicRefusal(topic: string, { message, user }: Accepted): Refusal | undefined {
+    const { host: { permissions }, publisher } = this;
+    // No rule about topics covers a key that is none.
+    if (this.#skipCause(topic) !== undefined) {
+      return permissions.to(user, "write", "exchange", CROSSING_EXCHANGE);
+    }
+    const rules = permissions.rulesOf(user);
+    const route = publisher.destinations.routes.route(topic);
+    if (rules !== undefined && !mayPublish(rules, { topic, payload: bodyOf(message) }, route)) {
+      publisher.refuse({ topic }, "", { ...NOBODY_WAITS, user: user! }, 0, NO_GRANT);
+      return refuse(Reply.AccessRefused, NO_GRANT.reason);
+    }
+    if (!this.#tooLarge(message) || !this.#isTaken(topic)) return undefined;
+    return refuse(
+      Reply.PreconditionFailed,
+      `message size ${bodyBytes(message)} is larger than limits.max_message_size ` +
+        `(${this.limits.maxMessageSize}), which holds for what MQTT takes`,
+    );
+  }
+
+  claim(publication: Publication, user: string | null): void {
+    const { host, publisher } = this;
+    const { message, notes } = publication;
+    const topic = this.#topic(message);
+    if (topic === undefined) return;
+    const cause = this.#tooLarge(message) ? "too_large" : this.#skipCause(topic);
+    if (cause !== undefined) return host.counters.skippedToMqtt.add(cause);
+    const request = {
+      topic,
+      payload: bodyOf(message),
+      qos: notes.persistent || message.exchange === DEFAULT_EXCHANGE ? 1 : 0,
+      retain: false,
+      properties: mqttProperties(message, this.limits, this.#leftOut),
+    } as const;
+    const rules = host.permissions.rulesOf(user);
+    publication.takenElsewhere = this.#isTaken(topic);
+    publication.handOver = () => publisher.publish(request, "", publication, 0, rules, publication);
+  }
+
+  /** Undefined for a message that stays within AMQP. */
+  #topic({ exchange, routingKey }: AmqpMessage): string | undefined {
+    if (exchange === CROSSING_EXCHANGE && this.host.settings.crossing) return topicOf(routingKey);
+    if (exchange !== DEFAULT_EXCHANGE || !this.takes(routingKey)) return undefined;
+    return this.host.jobQueues.has(routingKey)
+      ? this.publisher.destinations.routes.placement(routingKey)!.filters[0]
+      : this.responses.topicOf(routingKey);
+  }
+
+  #isTaken(topic: string): boolean {
+    const { routes, broadcast, shares } = this.publisher.destinations;
+    return routes.route(topic).kind === "channel" || broadcast.subscribers(topic).length > 0 ||
+      shares.matching(topic).length > 0;
+  }
+
+  #tooLarge(message: AmqpMessage): boolean {
+    return bodyBytes(message) > this.limits.maxMessageSize;
+  }
+
+  #skipCause(topic: string): SkipCause | undefined {
+    const { maxTopicLength, maxTopicLevels } = this.limits;
+    if (topic.startsWith("$")) return "reserved_topic";
+    const fits = utf8Length(topic) <= maxTopicLength && levels(topic) <= maxTopicLevels;
+    return isTopic(topic) && fits ? undefined : "no_topic";
+  }
+}

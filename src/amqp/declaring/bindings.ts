@@ -1,0 +1,101 @@
+/** Binding and unbinding queues and exchanges, and why that is refused. */
+import { type Binding, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
+import { MATCH_MODES, matchMode } from "../exchanges/header_match.ts";
+import { isRefusal, notFound, type ObjectKind, type Refusal, refuse, Reply } from "../reply.ts";
+import type { StoredPart, VirtualHost } from "../virtual_host.ts";
+import { canonicalTable, encodeTable, type FieldTable } from "../wire/table.ts";
+import { type Asker, channelQueue, DEFAULT_IS_FIXED, locked, noRoom, store } from "./common.ts";
+
+export interface BindRequest {
+  readonly source: string;
+  /** What the destination is. */
+  readonly kind: ObjectKind;
+  readonly destination: string;
+  readonly routingKey: string;
+  readonly arguments: FieldTable;
+}
+
+export function bind(
+  host: VirtualHost,
+  request: BindRequest,
+  asker: Asker,
+): Promise<Refusal | undefined> {
+  return host.inTurn(async () => {
+    const binding = bindingOf(host, request, asker);
+    if (isRefusal(binding)) return binding;
+    const { exchange, destination, boundBy } = binding;
+    const found = exchange.find(binding);
+    const refusal = host.permissions.toBind(binding) ?? matchRefusal(binding);
+    if (refusal !== undefined || found?.boundBy === boundBy) return refusal;
+    const failure = (found ? undefined : noRoom(host)) ?? await store(rowOf(host, "bind", binding));
+    // Either end may have gone while the binding was stored, and has taken the row with it.
+    if (failure !== undefined || destination.deleted || exchange.deleted) return failure;
+    if (found === undefined) host.addBinding(binding);
+    // Whoever bound it last answers for it. The ACL file may have been replaced meanwhile.
+    const bound = found ?? binding;
+    bound.boundBy = boundBy;
+    bound.suspended = host.permissions.toBind(bound) !== undefined;
+    return undefined;
+  });
+}
+
+/** What is gone already needs no unbinding. */
+export function unbind(
+  host: VirtualHost,
+  request: BindRequest,
+  asker: Asker,
+): Promise<Refusal | undefined> {
+  return host.inTurn(() => {
+    const like = bindingOf(host, request, asker);
+    if (isRefusal(like)) return like.code === Reply.NotFound ? undefined : like;
+    const refusal = host.permissions.toUnbind(like);
+    const found = like.exchange.find(like);
+    if (refusal !== undefined || found === undefined) return refusal;
+    // Everybody may take back a binding of its own, also one that it could not make again.
+    const denied = found.boundBy === asker.user ? undefined : host.permissions.toBind(like);
+    if (denied !== undefined) return denied;
+    const stored = rowOf(host, "unbind", found);
+    host.removeBindings([found], stored);
+    return store(stored);
+  });
+}
+
+function bindingOf(host: VirtualHost, request: BindRequest, asker: Asker): Binding | Refusal {
+  const { source, kind, destination: name, routingKey } = request;
+  if (source === DEFAULT_EXCHANGE || name === DEFAULT_EXCHANGE) return DEFAULT_IS_FIXED;
+  if (kind === "queue") {
+    const refusal = host.jobQueues.has(name)
+      ? channelQueue(name, "bound")
+      : locked(host, name, asker);
+    if (refusal !== undefined) return refusal;
+  }
+  const destination = (kind === "queue" ? host.queues : host.exchanges).get(name);
+  if (destination === undefined) return notFound(kind, name, host.name);
+  const exchange = host.exchanges.get(source);
+  if (exchange === undefined) return notFound("exchange", source, host.name);
+  const args = canonicalTable(request.arguments);
+  return { exchange, destination, routingKey, args, boundBy: asker.user, suspended: false };
+}
+
+function matchRefusal({ exchange, args }: Binding): Refusal | undefined {
+  if (exchange.type !== "headers" || MATCH_MODES.includes(matchMode(args))) return undefined;
+  return refuse(
+    Reply.PreconditionFailed,
+    `Invalid x-match field value '${matchMode(args)}'; expected one of ${MATCH_MODES.join(", ")}`,
+  );
+}
+
+/** A binding is stored where both of its ends are. */
+function rowOf(host: VirtualHost, change: "bind" | "unbind", of: Binding): StoredPart[] {
+  const { exchange, destination: to, routingKey, boundBy } = of;
+  if (!exchange.durable || !(to instanceof Exchange ? to.durable : to.stored)) return [];
+  const destination = to instanceof Exchange ? to.name : to.id;
+  const binding = {
+    exchange: exchange.name,
+    destination,
+    routingKey,
+    args: encodeTable(of.args),
+    boundBy,
+  };
+  return [() => host.store.change({ change, binding })];
+}

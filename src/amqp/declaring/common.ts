@@ -1,0 +1,93 @@
+/** What declaring queues, exchanges and bindings has in common. */
+import { StorageFailure } from "../../storage/contract.ts";
+import { type ObjectKind, placeOf, type Refusal, refuse, Reply, storageRefusal } from "../reply.ts";
+import type { StoredPart, VirtualHost } from "../virtual_host.ts";
+import { type FieldTable, fieldText } from "../wire/table.ts";
+
+/** Who asks: a connection, which exclusive queues belong to, or an operator, whose user is null. */
+export interface Asker {
+  readonly user: string | null;
+}
+
+const RESERVED_PREFIX = "amq.";
+
+export const DEFAULT_IS_FIXED = refuse(
+  Reply.AccessRefused,
+  "the default exchange takes publishes only; every queue is bound to it by its name",
+);
+
+export function reservedName(kind: ObjectKind, name: string): Refusal | undefined {
+  if (!name.startsWith(RESERVED_PREFIX)) return undefined;
+  const detail = `${kind} name '${name}' begins with the reserved prefix '${RESERVED_PREFIX}'`;
+  return refuse(Reply.AccessRefused, detail);
+}
+
+export function channelQueue(name: string, what: string): Refusal {
+  return refuse(
+    Reply.AccessRefused,
+    `'${name}' is a queue channel of the broker's configuration, which cannot be ${what}`,
+  );
+}
+
+/** Refuses an exclusive queue of another connection. */
+export function locked(host: VirtualHost, name: string, asker: Asker): Refusal | undefined {
+  const owner = host.queues.get(name)?.owner;
+  return owner === undefined || owner === asker ? undefined : lockedQueue(host, name);
+}
+
+export function lockedQueue(host: VirtualHost, name: string): Refusal {
+  return refuse(
+    Reply.ResourceLocked,
+    `${placeOf("queue", name, host.name)} is exclusive to the connection that declared it, ` +
+      "or was declared with another exclusive flag",
+  );
+}
+
+export function invalidArg(place: string, name: string, why: string): Refusal {
+  return refuse(Reply.PreconditionFailed, `invalid arg '${name}' for ${place}: ${why}`);
+}
+
+type Compared = readonly [name: string, received: unknown, current: unknown];
+
+/** Refuses a second declare at the first thing in which it differs. */
+export function inequivalent(place: string, pairs: readonly Compared[]): Refusal | undefined {
+  const [name, received, current] = pairs.find(([, a, b]) => a !== b) ?? [];
+  if (name === undefined) return undefined;
+  const shown = (value: unknown) => value === undefined ? "none" : `'${value}'`;
+  return refuse(
+    Reply.PreconditionFailed,
+    `inequivalent arg '${name}' for ${place}: received ${shown(received)} but current is ${
+      shown(current)
+    }`,
+  );
+}
+
+export function comparedArgument(
+  name: string,
+  received: FieldTable,
+  current: FieldTable,
+): Compared {
+  const valueIn = (args: FieldTable) => args.has(name) ? fieldText(args.get(name)) : undefined;
+  return [name, valueIn(received), valueIn(current)];
+}
+
+export function noRoom(host: VirtualHost): Refusal | undefined {
+  const { maxObjects } = host.settings;
+  if (host.objectCount < maxObjects) return undefined;
+  return refuse(
+    Reply.ResourceError,
+    `there are as many queues, exchanges and bindings as broker.amqp.max_objects allows ` +
+      `(${maxObjects})`,
+  );
+}
+
+/** Durable changes are stored before they are answered. */
+export async function store(parts: readonly StoredPart[]): Promise<Refusal | undefined> {
+  try {
+    for (const part of parts) await part();
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof StorageFailure)) throw error;
+    return storageRefusal(error);
+  }
+}

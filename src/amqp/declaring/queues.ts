@@ -1,0 +1,177 @@
+/** queue.declare, queue.purge and queue.delete, and why they are refused. */
+import { DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
+import { GENERATED_PREFIX, REPLY_PREFIX } from "../permissions.ts";
+import { invalidArgument, policyOf, QUEUE_ARGUMENTS } from "../queues/arguments.ts";
+import type { Source } from "../queues/source.ts";
+import { notFound, placeOf, type Refusal, refuse, Reply } from "../reply.ts";
+import type { StoredPart, VirtualHost } from "../virtual_host.ts";
+import type { Arguments } from "../wire/methods.ts";
+import { DIRECT_REPLY } from "../wire/properties.ts";
+import {
+  canonicalTable,
+  EMPTY_TABLE,
+  encodeTable,
+  type FieldTable,
+  textOf,
+} from "../wire/table.ts";
+import {
+  type Asker,
+  channelQueue,
+  comparedArgument,
+  inequivalent,
+  invalidArg,
+  locked,
+  lockedQueue,
+  noRoom,
+  reservedName,
+  store,
+} from "./common.ts";
+
+/** Random bytes of a name we make. */
+const GENERATED_NAME_BYTES = 16;
+
+/** What queue.declare-ok tells. */
+export type DeclaredQueue = Pick<Source, "name" | "messageCount" | "consumerCount">;
+
+type Declare = Omit<Arguments<"queue.declare">, "noWait">;
+
+/** What a `queue` channel has to be declared as. */
+const JOB_QUEUE = { exclusive: false, durable: true, autoDelete: false, args: EMPTY_TABLE };
+
+export function declareQueue(
+  host: VirtualHost,
+  request: Declare,
+  asker: Asker,
+): Promise<DeclaredQueue | Refusal> {
+  return host.inTurn(async () => {
+    const name = request.queue || GENERATED_PREFIX + host.ids.token(GENERATED_NAME_BYTES);
+    if (name === DIRECT_REPLY) return { name, messageCount: 0, consumerCount: 1 };
+    if (name.startsWith(REPLY_PREFIX)) {
+      return host.addressed(name) ?? notFound("queue", name, host.name);
+    }
+    const refusal = request.passive
+      ? host.permissions.toCount(asker.user, name) ?? locked(host, name, asker)
+      : argumentRefusal(host, name, request) ?? denied(host, name, request.arguments, asker) ??
+        (host.source(name) === undefined
+          ? await create(host, name, request, asker)
+          : difference(host, name, request, asker));
+    if (refusal !== undefined) return refusal;
+    host.queues.get(name)?.used();
+    return host.source(name) ?? notFound("queue", name, host.name);
+  });
+}
+
+function argumentRefusal(host: VirtualHost, name: string, request: Declare): Refusal | undefined {
+  const { arguments: args } = request;
+  const place = placeOf("queue", name, host.name);
+  if (textOf(args.get("x-queue-type")) === "stream") {
+    const detail = "x-queue-type stream is not supported; supported: classic, quorum";
+    return refuse(Reply.NotImplemented, detail);
+  }
+  const invalid = invalidArgument(args);
+  if (invalid !== undefined) return invalidArg(place, ...invalid);
+  const { quorum, deadLetterExchange, deadLetterKey = "" } = policyOf(args);
+  if (deadLetterExchange === DEFAULT_EXCHANGE && host.jobQueues.has(deadLetterKey)) {
+    return channelQueue(deadLetterKey, "sent dead letters");
+  }
+  const notOfQuorum = Object.entries({
+    "auto-delete": request.autoDelete,
+    "exclusive-owner": request.exclusive,
+    "non-durable": !request.durable,
+    "server-named": request.queue === "",
+  }).find(([, asked]) => quorum && asked);
+  return notOfQuorum &&
+    refuse(Reply.PreconditionFailed, `invalid property '${notOfQuorum[0]}' for ${place}`);
+}
+
+/** Who names a dead-letter exchange reads from the queue and writes there. */
+function denied(host: VirtualHost, name: string, args: FieldTable, { user }: Asker) {
+  const { permissions } = host;
+  if (host.jobQueues.has(name)) return permissions.toCount(user, name);
+  const { deadLetterExchange: exchange, deadLetterKey: key } = policyOf(args);
+  const refusal = permissions.to(user, "configure", "queue", name);
+  if (refusal !== undefined || exchange === undefined) return refusal;
+  return permissions.to(user, "read", "queue", name) ??
+    (exchange === DEFAULT_EXCHANGE && key !== undefined
+      ? permissions.toSendTo(user, key)
+      : permissions.to(user, "write", "exchange", exchange));
+}
+
+/** `x-queue-type: classic` is the same as no type. */
+function keptArguments(request: Declare): FieldTable {
+  const args = new Map(request.arguments);
+  if (textOf(args.get("x-queue-type")) === "classic") args.delete("x-queue-type");
+  return canonicalTable(args);
+}
+
+async function create(host: VirtualHost, name: string, request: Declare, asker: Asker) {
+  const refusal = reservedName("queue", request.queue) ?? noRoom(host);
+  if (refusal !== undefined) return refusal;
+  const { durable, autoDelete, exclusive } = request;
+  const args = keptArguments(request);
+  const id = durable && !exclusive ? host.nextQueueId() : 0;
+  const queue = { id, name, autoDelete, args: encodeTable(args), declaredBy: asker.user };
+  const failure = await store(
+    id === 0 ? [] : [() => host.store.change({ change: "declare-queue", queue })],
+  );
+  if (failure !== undefined) return failure;
+  host.addQueue(name, { ...queue, durable, args, owner: exclusive ? asker : undefined });
+  return undefined;
+}
+
+function difference(host: VirtualHost, name: string, request: Declare, asker: Asker) {
+  const queue = host.queues.get(name);
+  if (queue !== undefined && queue.exclusive !== request.exclusive) return lockedQueue(host, name);
+  const current = queue ?? JOB_QUEUE;
+  const args = keptArguments(request);
+  return locked(host, name, asker) ?? inequivalent(placeOf("queue", name, host.name), [
+    ["exclusive", request.exclusive, current.exclusive],
+    ["durable", request.durable, current.durable],
+    ["auto_delete", request.autoDelete, current.autoDelete],
+    ...QUEUE_ARGUMENTS.map((argument) => comparedArgument(argument, args, current.args)),
+  ]);
+}
+
+/** Answers how many messages were ready. */
+export function deleteQueue(
+  host: VirtualHost,
+  { queue: name, ifUnused, ifEmpty }: Omit<Arguments<"queue.delete">, "noWait">,
+  asker: Asker,
+): Promise<number | Refusal> {
+  return host.inTurn(async () => {
+    if (host.jobQueues.has(name)) return channelQueue(name, "deleted");
+    const refusal = host.permissions.to(asker.user, "configure", "queue", name) ??
+      locked(host, name, asker);
+    const queue = host.queues.get(name);
+    if (refusal !== undefined || queue === undefined) return refusal ?? 0;
+    const place = placeOf("queue", name, host.name);
+    if (ifUnused && queue.consumerCount > 0) {
+      return refuse(Reply.PreconditionFailed, `${place} in use`);
+    }
+    if (ifEmpty && queue.messageCount + queue.dying.count > 0) {
+      return refuse(Reply.PreconditionFailed, `${place} is not empty`);
+    }
+    const stored: StoredPart[] = [];
+    const count = host.removeQueue(queue, stored);
+    return await store(stored) ?? count;
+  });
+}
+
+/** The rows are gone once `removals` has written them, for which the caller waits. */
+export function purgeQueue(
+  host: VirtualHost,
+  name: string,
+  asker: Asker,
+): Promise<number | Refusal> {
+  return host.inTurn(() => {
+    if (host.jobQueues.has(name)) return channelQueue(name, "purged");
+    return host.permissions.toConsume(asker.user, name) ?? locked(host, name, asker) ??
+      host.queues.get(name)?.purge() ?? notFound("queue", name, host.name);
+  });
+}
+
+/** The source of a consume or a get. */
+export function sourceFor(host: VirtualHost, name: string, asker: Asker): Source | Refusal {
+  return host.permissions.toConsume(asker.user, name) ?? locked(host, name, asker) ??
+    host.source(name) ?? notFound("queue", name, host.name);
+}

@@ -1,0 +1,145 @@
+import type { AccessControl } from "../auth/acl/access.ts";
+import type { AmqpGrant } from "../auth/acl/amqp_rules.ts";
+import type { ClientRules } from "../auth/acl/client_rules.ts";
+import type { AmqpVerb } from "../auth/acl/document.ts";
+import type { Routes } from "../broker/routes.ts";
+import { filterOf, topicOf } from "./crossing/names.ts";
+import {
+  type Binding,
+  CROSSING_EXCHANGE,
+  DEFAULT_EXCHANGE,
+  Exchange,
+} from "./exchanges/exchange.ts";
+import { type ObjectKind, placeOf, type Refusal, refuse, Reply } from "./reply.ts";
+import { DIRECT_REPLY } from "./wire/properties.ts";
+
+export const GENERATED_PREFIX = "amq.gen-";
+export const REPLY_PREFIX = `${DIRECT_REPLY}.`;
+
+/** The default exchange where an empty name cannot stand: in rules and in paths. */
+export const DEFAULT_EXCHANGE_ALIAS = "amq.default";
+
+/** Logins whose permissions are kept at hand. */
+const KNOWN_LOGINS = 16_384;
+
+/** Such a name cannot be guessed, so whoever was told it may send there. */
+export function isServerNamed(name: string): boolean {
+  return name.startsWith(GENERATED_PREFIX) || name.startsWith(REPLY_PREFIX);
+}
+
+type Declared = ReadonlyMap<string, { readonly declaredBy: string | null }>;
+
+interface Objects {
+  readonly settings: { readonly name: string; readonly crossing: boolean };
+  readonly queues: Declared;
+  readonly exchanges: Declared;
+  readonly jobQueues: ReadonlyMap<string, unknown>;
+}
+
+/**
+ * What the ACL file lets a login do with queues and exchanges. A method `to...` answers why not, or
+ * undefined. The user null is nobody whom the file is about, and is asked nothing.
+ */
+export class Permissions {
+  readonly #logins = new Map<string, { readonly rules: ClientRules; readonly may: AmqpGrant }>();
+
+  constructor(
+    private readonly objects: Objects,
+    private readonly access: AccessControl,
+    private readonly routes: Routes,
+  ) {
+    access.onReplaced(() => this.#logins.clear());
+  }
+
+  #login(user: string | null) {
+    const { acl } = this.access;
+    if (acl === undefined || user === null) return undefined;
+    let login = this.#logins.get(user);
+    if (login === undefined) {
+      if (this.#logins.size >= KNOWN_LOGINS) this.#logins.clear();
+      login = { rules: this.access.rules(user, ""), may: acl.amqp.grant(acl.entry(user), user) };
+      this.#logins.set(user, login);
+    }
+    return login;
+  }
+
+  /** Its rules about topics and channels; undefined where nothing is asked. */
+  rulesOf(user: string | null): ClientRules | undefined {
+    return this.#login(user)?.rules;
+  }
+
+  to(user: string | null, verb: AmqpVerb, kind: ObjectKind, name: string): Refusal | undefined {
+    const login = this.#login(user);
+    if (login === undefined) return undefined;
+    const { queues, exchanges, settings } = this.objects;
+    const isDefault = kind === "exchange" && name === DEFAULT_EXCHANGE;
+    if (isDefault) name = DEFAULT_EXCHANGE_ALIAS;
+    const found = (kind === "queue" ? queues : exchanges).get(name);
+    const own = found === undefined ? !isDefault : found.declaredBy === user;
+    if (own && isServerNamed(name) || login.may(verb, name, own)) return undefined;
+    const place = placeOf(kind, name, settings.name);
+    return refuse(
+      Reply.AccessRefused,
+      `access to ${place} refused for user '${user}': no amqp rule grants ${verb}`,
+    );
+  }
+
+  /** Publishing to a queue through the default exchange. */
+  toSendTo(user: string | null, queue: string): Refusal | undefined {
+    const refusal = this.to(user, "write", "queue", queue);
+    if (refusal === undefined || isServerNamed(queue)) return undefined;
+    return this.to(user, "write", "exchange", DEFAULT_EXCHANGE) && refusal;
+  }
+
+  toConsume(user: string | null, name: string): Refusal | undefined {
+    if (!this.objects.jobQueues.has(name)) return this.to(user, "read", "queue", name);
+    if (this.rulesOf(user)?.mayConsume(name) ?? true) return undefined;
+    return refuse(
+      Reply.AccessRefused,
+      `user '${user}' may not take jobs of queue channel '${name}'`,
+    );
+  }
+
+  /** Learning how much a queue holds, which takes any right on it. */
+  toCount(user: string | null, name: string): Refusal | undefined {
+    if (this.objects.jobQueues.has(name)) {
+      return this.rulesOf(user)?.verbs(name).length === 0 ? this.toConsume(user, name) : undefined;
+    }
+    return this.toSendTo(user, name) && this.to(user, "configure", "queue", name) &&
+      this.to(user, "read", "queue", name);
+  }
+
+  /** Changing what flows into a queue or an exchange. */
+  toUnbind({ destination, boundBy }: Binding): Refusal | undefined {
+    const kind = destination instanceof Exchange ? "exchange" : "queue";
+    return this.to(boundBy, "write", kind, destination.name);
+  }
+
+  /** A binding to `amq.topic` is asked as the MQTT subscription that it amounts to. */
+  toBind(binding: Binding): Refusal | undefined {
+    const { exchange: { name }, routingKey, boundBy: user } = binding;
+    const { settings } = this.objects;
+    if (name !== CROSSING_EXCHANGE || !settings.crossing) {
+      return this.toUnbind(binding) ?? this.to(user, "read", "exchange", name);
+    }
+    const filter = filterOf(routingKey);
+    if (this.rulesOf(user)?.maySubscribe(filter) ?? true) return this.toUnbind(binding);
+    return refuse(
+      Reply.AccessRefused,
+      `access to topic '${routingKey}' in ${
+        placeOf("exchange", name, settings.name)
+      } refused for ` +
+        `user '${user}': no rule grants reading ${filter}`,
+    );
+  }
+
+  /** Asked of each message, since `a.#` takes the topic `a.b/c` too, which `a/#` does not grant. */
+  hears({ boundBy }: Binding, key: string, topic: string | undefined): boolean {
+    const rules = this.rulesOf(boundBy);
+    if (rules === undefined || !this.objects.settings.crossing) return true;
+    topic ??= topicOf(key);
+    const route = this.routes.route(topic);
+    if (route.kind !== "channel") return rules.mayRead(topic, undefined);
+    return rules.mayRead(topic, route.channel.name) || rules.mayConsume(route.channel.name);
+  }
+}

@@ -1,0 +1,228 @@
+import { Fifo } from "../../platform/fifo.ts";
+import { errorText } from "../../platform/log.ts";
+import type { Timer, Timers } from "../../platform/timers.ts";
+import type { AmqpStore } from "../../storage/amqp.ts";
+import type { Alarm } from "../alarm.ts";
+import type { DeathReason } from "../counters.ts";
+import { route, type Topology } from "../exchanges/router.ts";
+import { fitsBatch } from "../queues/contents.ts";
+import type { QueueEntry } from "../queues/entry.ts";
+import { type AmqpQueue, fateOf } from "../queues/queue.ts";
+import { notesOf } from "../wire/properties.ts";
+import { deadLetterOf } from "./death.ts";
+import { Publication, type PublicationHost } from "./publication.ts";
+
+/** Letters that could not go are tried again after this long, and a millisecond more for each. */
+const RETRY_MS = 1_000;
+const LONGEST_RETRY_MS = 60_000;
+
+/**
+ * Dead letters may fill a queue to twice the broker's bound. A work queue and its retry queue that
+ * publishers have filled would otherwise wait for each other for ever.
+ */
+const SLACK = 2;
+
+/** Letters moved in memory alone before the event loop is given a turn. */
+const PER_TURN = 1_024;
+
+export interface DeadLetterHost extends PublicationHost, Topology {
+  readonly store: AmqpStore;
+  readonly timers: Timers;
+  readonly alarm: Alarm;
+}
+
+interface Letter {
+  readonly entry: QueueEntry;
+  readonly reason: DeathReason;
+}
+
+/**
+ * Moves what has died in a queue to its dead-letter exchange. The copies and the removal are one
+ * transaction, so that after a crash a stored message is in the one place or in the other.
+ */
+export class DeadLetters {
+  readonly #lines = new Map<AmqpQueue, Line>();
+
+  constructor(private readonly host: DeadLetterHost) {}
+
+  add(queue: AmqpQueue, entry: QueueEntry, reason: DeathReason): void {
+    let line = this.#lines.get(queue);
+    if (line === undefined) {
+      this.#lines.set(queue, line = new Line(queue, this.host, () => this.#lines.delete(queue)));
+    }
+    line.add({ entry, reason });
+  }
+
+  /** What to wait for until every letter that clients have caused so far has had its try. */
+  caused(): Promise<void>[] {
+    return [...this.#lines.values()].flatMap((line) => line.tried(line.caused) ?? []);
+  }
+
+  /** The same for every letter of one queue. */
+  of(queue: AmqpQueue): Promise<void> | undefined {
+    const line = this.#lines.get(queue);
+    return line?.tried(line.added);
+  }
+
+  /** Ends the moves under way. What has expired and was not moved expires again at the next start. */
+  async stop(): Promise<void> {
+    for (const line of this.#lines.values()) await line.stop();
+  }
+}
+
+/** The dead letters of one queue, in the order of their deaths, one batch at a time. */
+class Line {
+  readonly #waiting = new Fifo<Letter>();
+  /** Letters that could not go. They keep their rows, and hold nobody up. */
+  #held: Letter[] = [];
+  #retry: Timer | undefined;
+  /** Letters added, how many that were at the last one that did not expire, and how many were tried. */
+  added = 0;
+  caused = 0;
+  #tried = 0;
+  #batch: Promise<void> | undefined;
+  /** After a failure batches begin with one letter, since a full store may take a small one. */
+  #most = Infinity;
+  #sinceTurn = 0;
+  #stopped = false;
+
+  constructor(
+    private readonly queue: AmqpQueue,
+    private readonly host: DeadLetterHost,
+    private readonly emptied: () => void,
+  ) {}
+
+  add(letter: Letter, again = false): void {
+    this.#waiting.push(letter);
+    this.added++;
+    if (letter.reason !== "expired" && !again) this.caused = this.added;
+    if (this.#batch === undefined) this.#proceed();
+  }
+
+  /** Resolves once the first `mark` letters were tried; undefined when they were. */
+  tried(mark: number): Promise<void> | undefined {
+    return this.#tried >= mark ? undefined : this.#batch?.then(() => this.tried(mark));
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#retry?.cancel();
+    await this.#batch;
+  }
+
+  #proceed(): void {
+    this.#batch = undefined;
+    if (this.#stopped) return;
+    if (this.#waiting.length > 0) {
+      // Whatever dies in this turn goes in one batch.
+      this.#batch = this.#pause().then(() => this.#moveBatch()).then(() => this.#proceed());
+    } else if (this.#held.length === 0) this.emptied();
+    if (this.#held.length === 0) return;
+    const delayMs = Math.min(RETRY_MS + this.#held.length, LONGEST_RETRY_MS);
+    this.#retry ??= this.host.timers.after(delayMs, () => {
+      this.#retry = undefined;
+      for (const letter of this.#held.splice(0)) this.add(letter, true);
+    });
+  }
+
+  #pause(): Promise<void> {
+    if (this.#sinceTurn < PER_TURN) return Promise.resolve();
+    this.#sinceTurn = 0;
+    return new Promise((resolve) => setTimeout(resolve));
+  }
+
+  #take(): Letter[] {
+    const letters: Letter[] = [];
+    let bytes = 0;
+    while (this.#waiting.length > 0 && letters.length < this.#most) {
+      if (!fitsBatch(letters.length + 1, bytes += this.#waiting.peek()!.entry.bytes)) break;
+      letters.push(this.#waiting.shift()!);
+    }
+    this.#sinceTurn += letters.length;
+    return letters;
+  }
+
+  async #moveBatch(): Promise<void> {
+    const { queue, host } = this;
+    const letters = this.#take();
+    const going: Letter[] = [];
+    const publications: Publication[] = [];
+    try {
+      const missing = await queue.contents.load(letters.map(({ entry }) => entry));
+      if (!queue.deleted) missing.forEach((entry) => queue.reportMissing(entry));
+      for (const letter of letters) {
+        if (letter.entry.message === undefined || this.#post(letter, publications)) {
+          going.push(letter);
+        }
+      }
+      await this.#store(going, publications);
+      this.#most *= 2;
+    } catch (error) {
+      host.log.error("cannot store dead letters of an AMQP queue; it is tried again", {
+        queue: queue.name,
+        error: errorText(error),
+      });
+      for (const publication of publications.splice(0)) publication.withdraw();
+      going.length = 0;
+      while (this.#waiting.length > 0) letters.push(this.#waiting.shift()!);
+      this.#most = 1;
+    }
+    for (const { entry } of going) queue.buried(entry);
+    for (const publication of publications) publication.enqueue();
+    for (const letter of letters) if (letter.entry.state === "dying") this.#hold(letter);
+    this.#tried += letters.length;
+  }
+
+  #hold(letter: Letter): void {
+    if (this.queue.deleted) return this.queue.buried(letter.entry);
+    if (letter.entry.durable) this.queue.contents.release(letter.entry);
+    this.#held.push(letter);
+  }
+
+  /** Routes a letter and takes its places. False: it has to wait. */
+  #post({ entry, reason }: Letter, publications: Publication[]): boolean {
+    const { queue, host } = this;
+    const now = host.clock.wall() / 1_000_000_000n;
+    const { message, keys, circle } = deadLetterOf(entry.message!, queue, reason, now);
+    const notes = notesOf(message);
+    notes.persistent ||= entry.durable;
+    const routed = route(host, message, keys);
+    const targets = routed.filter(({ name }) => !circle.includes(name));
+    const bounds = targets.map((target) =>
+      target.boundReached(entry.bytes, notes.persistent, SLACK)
+    );
+    const { keepsDeadLetters } = queue.policy;
+    const fields = { queue: queue.name, exchange: message.exchange };
+    if (
+      keepsDeadLetters && routed.length === 0 ||
+      bounds.some((bound) => bound !== undefined && (keepsDeadLetters || bound !== "x-max-length"))
+    ) {
+      if (this.#held.length === 0) {
+        host.log.warn("dead letters of an AMQP queue wait for a queue that takes them", fields);
+      }
+      return false;
+    }
+    if (!bounds.includes(undefined)) {
+      host.counters.deadLettersDropped++;
+      host.log.warn("dropped a dead letter of an AMQP queue that no queue takes", fields);
+    }
+    const publication = new Publication(message, notes, host);
+    for (const target of targets) publication.offer(target, SLACK);
+    publications.push(publication);
+    return true;
+  }
+
+  async #store(letters: readonly Letter[], publications: readonly Publication[]): Promise<void> {
+    const stored = letters.filter(({ entry }) => entry.durable);
+    const copies = publications.flatMap(({ rows }) => rows);
+    if (stored.length + copies.length === 0) return;
+    await this.host.store.settle({
+      queues: stored.map(() => this.queue.id),
+      seqs: stored.map(({ entry }) => entry.seq),
+      fates: stored.map(({ reason }) => fateOf(reason)),
+      copies,
+    }, true);
+    this.#sinceTurn = 0;
+    if (copies.length < stored.length) this.host.alarm.roomMade();
+  }
+}

@@ -1,0 +1,80 @@
+/** What a message looks like as a dead letter: RabbitMQ's `x-death` and `x-first-death-*` headers. */
+import type { DeathReason } from "../counters.ts";
+import { type AmqpMessage, bodyOf } from "../message.ts";
+import type { AmqpQueue } from "../queues/queue.ts";
+import { changeHeaders, readHeaders } from "../wire/headers.ts";
+import { composeMessage, propertiesOf } from "../wire/properties.ts";
+import {
+  type FieldTable,
+  type FieldValue,
+  integerField,
+  integerOf,
+  textField,
+  textOf,
+} from "../wire/table.ts";
+import { furtherKeys } from "./further_keys.ts";
+
+export interface DeadLetter {
+  readonly message: AmqpMessage;
+  readonly keys: readonly string[];
+  /** Queues it has died in since a client last had a hand in it. Going there again would never end. */
+  readonly circle: readonly (string | undefined)[];
+}
+
+/** @param nowSeconds Unix time */
+export function deadLetterOf(
+  original: AmqpMessage,
+  { name, policy }: Pick<AmqpQueue, "name" | "policy">,
+  reason: DeathReason,
+  nowSeconds: bigint,
+): DeadLetter {
+  const properties = propertiesOf(original);
+  const headers = readHeaders(properties.headers);
+  const ownKeys = [original.routingKey, ...furtherKeys(headers.get("CC"))];
+  const death = new Map<string, FieldValue>([
+    ["count", integerField(1)],
+    ["reason", textField(reason)],
+    ["queue", textField(name)],
+    ["time", { type: "T", value: nowSeconds }],
+    ["exchange", textField(original.exchange)],
+    ["routing-keys", { type: "A", value: ownKeys.map(textField) }],
+  ]);
+  const { expiration } = properties;
+  if (expiration !== undefined) death.set("original-expiration", { type: "S", value: expiration });
+  const deaths = history(headers.get("x-death"), death);
+  const changes = new Map<string, FieldValue | undefined>();
+  changes.set("x-death", { type: "A", value: deaths.map((value) => ({ type: "F", value })) });
+  if (!headers.has("x-first-death-reason")) {
+    for (const part of ["exchange", "queue", "reason"]) {
+      changes.set(`x-first-death-${part}`, death.get(part));
+    }
+  }
+  if (policy.deadLetterKey !== undefined) changes.set("CC", undefined);
+  properties.headers = changeHeaders(properties.headers, changes);
+  properties.expiration = undefined;
+  const keys = policy.deadLetterKey === undefined ? ownKeys : [policy.deadLetterKey];
+  const address = { exchange: policy.deadLetterExchange!, routingKey: keys[0] };
+  const byClient = deaths.findIndex((each) =>
+    ["rejected", "delivery_limit"].includes(textOf(each.get("reason"))!)
+  );
+  return {
+    message: composeMessage(address, properties, bodyOf(original)),
+    keys,
+    circle: (byClient < 0 ? deaths : deaths.slice(0, byClient)).map((each) =>
+      textOf(each.get("queue"))
+    ),
+  };
+}
+
+/** The newest first. A death in the same queue for the same reason is counted instead of added. */
+function history(header: FieldValue | undefined, death: FieldTable): FieldTable[] {
+  const before = header?.type === "A"
+    ? header.value.flatMap((item) => item.type === "F" ? [item.value] : [])
+    : [];
+  const same = before.find((each) =>
+    ["queue", "reason"].every((part) => textOf(each.get(part)) === textOf(death.get(part)))
+  );
+  if (same === undefined) return [death, ...before];
+  const count = integerField((integerOf(same.get("count")) ?? 1) + 1);
+  return [new Map(same).set("count", count), ...before.filter((each) => each !== same)];
+}

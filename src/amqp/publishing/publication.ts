@@ -1,0 +1,145 @@
+import type { Copies } from "../../broker/publishing/copies.ts";
+import type { Answerer } from "../../broker/publishing/publish.ts";
+import type { Refusal as MqttRefusal } from "../../broker/reason.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { Log } from "../../platform/log.ts";
+import type { AmqpCopyRow } from "../../storage/amqp.ts";
+import type { Provider, PublishEntry, StorageFailure } from "../../storage/contract.ts";
+import type { AmqpCounters } from "../counters.ts";
+import { type AmqpMessage, bodyBytes } from "../message.ts";
+import type { QueueEntry } from "../queues/entry.ts";
+import type { AmqpQueue, Bound } from "../queues/queue.ts";
+import type { PropertyNotes } from "../wire/properties.ts";
+
+/** Bytes of a row beside its message, for the provider's bound on what waits. */
+const ROW_BYTES = 64;
+
+const NO_ROWS: readonly AmqpCopyRow[] = [];
+
+/** What became of a publish: kept, not kept, or turned away by the rules of MQTT. */
+export type Outcome = "stored" | StorageFailure | MqttRefusal;
+
+export interface PublicationHost {
+  readonly provider: Provider;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly counters: AmqpCounters;
+  nextSeq(): number;
+}
+
+/**
+ * One message on its way into the queues it was routed to: stored first where it has to be, then ready
+ * in memory, or nothing of it at all.
+ */
+export class Publication implements PublishEntry, Copies, Answerer {
+  /** Empty when nothing has to be stored. */
+  rows = NO_ROWS;
+  bytes = 0;
+  /** Undefined until it is known. */
+  outcome: Outcome | undefined;
+  /** Runs once, in the turn in which the outcome is known. */
+  decided: (() => void) | undefined;
+  /** Where it is published into MQTT as well, which then decides the outcome. */
+  handOver: (() => void) | undefined;
+  /** Somebody takes it who is no AMQP queue: a subscriber, a channel. */
+  takenElsewhere = false;
+  /** A queue that had no room. The others keep their copies. */
+  full: { readonly queue: AmqpQueue; readonly bound: Bound } | undefined;
+  readonly #entries: QueueEntry<AmqpQueue>[] = [];
+  #written = false;
+
+  /** @param notes its `expiration` is valid */
+  constructor(
+    readonly message: AmqpMessage,
+    readonly notes: PropertyNotes,
+    private readonly host: PublicationHost,
+  ) {}
+
+  get provider(): Provider {
+    return this.host.provider;
+  }
+
+  /** Whether it was addressed to anybody. */
+  get routed(): boolean {
+    return this.#entries.length > 0 || this.takenElsewhere || this.full !== undefined;
+  }
+
+  /** Takes a place in `queue` if it has room. Before the publish is submitted. */
+  offer(queue: AmqpQueue, slack?: number): void {
+    const bound = queue.boundReached(bodyBytes(this.message), this.notes.persistent, slack);
+    if (bound === undefined) return this.enter(queue);
+    if (this.full === undefined || bound !== "x-max-length") this.full = { queue, bound };
+    reportFull(this.host, queue, bound);
+    if (bound === "x-max-length" && queue.policy.deadLettersRefused) queue.turnAway(this.message);
+  }
+
+  /** Takes a place in `queue` whatever its bounds say. */
+  enter(queue: AmqpQueue): void {
+    const { message, notes, host } = this;
+    const entry = queue.admit(message, host.nextSeq(), notes.persistent, notes.priority);
+    this.#entries.push(entry);
+    if (!entry.durable) return;
+    const ttlMs = this.#ttlIn(queue);
+    const row: AmqpCopyRow = {
+      kind: "amqp-copy",
+      queue: queue.id,
+      seq: entry.seq,
+      exchange: message.exchange,
+      routingKey: message.routingKey,
+      content: message.content,
+      propertyBytes: message.propertyBytes,
+      priority: entry.priority,
+      ttlMs: ttlMs === Infinity ? undefined : ttlMs,
+      enqueuedAt: ttlMs === Infinity ? 0n : host.clock.wall(),
+      offset: 0,
+    };
+    if (this.rows === NO_ROWS) this.rows = [row];
+    else (this.rows as AmqpCopyRow[]).push(row);
+    this.bytes += message.content.length + ROW_BYTES;
+  }
+
+  #ttlIn({ policy: { messageTtlMs } }: AmqpQueue): number {
+    const { expiration } = this.notes;
+    return expiration === undefined ? messageTtlMs : Math.min(Number(expiration), messageTtlMs);
+  }
+
+  settled(failure: StorageFailure | undefined): void {
+    this.#decide(failure ?? "stored");
+  }
+
+  #decide(outcome: Outcome): void {
+    this.outcome = outcome;
+    this.decided?.();
+  }
+
+  // --------------------------------------------------- where it crosses over into MQTT
+
+  accepted(): void {}
+
+  refused(written: boolean): void {
+    this.#written = written;
+  }
+
+  answered(_token: number, refusal: MqttRefusal | undefined): void {
+    this.#decide(refusal ?? "stored");
+  }
+
+  // ------------------------------------------------------------------------------ the outcome
+
+  /** Makes the copies ready; the caller keeps the order of publishes. */
+  enqueue(): void {
+    for (const entry of this.#entries) entry.source.enqueue(entry, this.#ttlIn(entry.source));
+  }
+
+  /** Nothing was published. What a provider has stored that could not know goes again. */
+  withdraw(): void {
+    for (const entry of this.#entries) entry.source.withdraw(entry, this.#written);
+  }
+}
+
+/** A bound that nobody declared is news to the operator. */
+export function reportFull(host: PublicationHost, { name: queue }: AmqpQueue, bound: Bound): void {
+  host.counters.queueFull++;
+  if (bound === "x-max-length") return;
+  host.log.warn("an AMQP queue is full and refuses messages", { queue, bound });
+}

@@ -1,0 +1,157 @@
+import type { AmqpDropRow } from "../../storage/amqp.ts";
+import type { StorageFailure } from "../../storage/contract.ts";
+import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
+import { route } from "../exchanges/router.ts";
+import { type AmqpMessage, bodyOf } from "../message.ts";
+import { LONGEST_TTL_MS } from "../queues/arguments.ts";
+import { isRefusal, notFound, placeOf, type Refusal, refuse, Reply } from "../reply.ts";
+import type { VirtualHost } from "../virtual_host.ts";
+import { headersOf, withHeader } from "../wire/headers.ts";
+import { composeMessage, propertiesOf, type PropertyNotes } from "../wire/properties.ts";
+import { encodeText } from "../wire/text.ts";
+import { furtherKeys, MOST_FURTHER_KEYS } from "./further_keys.ts";
+import { Publication } from "./publication.ts";
+
+/** Who publishes. */
+export interface Sender {
+  /** The login whose rights are asked; null for an operator, who is asked none. */
+  readonly user: string | null;
+  /** The name it gave, which is the login wherever the door checks names. */
+  readonly claimedUser: string;
+  /** Where direct replies reach it; undefined while it consumes none. */
+  readonly replyAddress: string | undefined;
+}
+
+/** A publish that was found in order, as it is to be routed. */
+export interface Accepted {
+  readonly message: AmqpMessage;
+  readonly notes: PropertyNotes;
+  readonly keys: readonly string[];
+  readonly user: string | null;
+}
+
+/** The rest of the broker, which takes some publishes too, or alone. */
+export interface Elsewhere {
+  /** Why a publish to `amq.topic` or to the default exchange may not go there. */
+  objection(publish: Accepted): Refusal | undefined;
+  /** Whether this key of the default exchange leads out of AMQP. */
+  takes(key: string): boolean;
+  /** Sets `handOver` of a publication that goes there. */
+  claim(publication: Publication, user: string | null): void;
+}
+
+/** The way of a message into the virtual host: accepted, given places, stored. */
+export class Publishing {
+  /** The provider stopped accepting at the last publish: connections that publish are read no further. */
+  saturated = false;
+
+  constructor(private readonly host: VirtualHost, private readonly elsewhere: Elsewhere) {}
+
+  /** Checks a publish, and changes nothing. */
+  accept(message: AmqpMessage, notes: PropertyNotes, sender: Sender): Accepted | Refusal {
+    const refusal = propertyRefusal(notes, sender);
+    if (refusal !== undefined) return refusal;
+    const keys = notes.furtherKeys ? keysOf(message) : [message.routingKey];
+    if (isRefusal(keys)) return keys;
+    if (notes.furtherKeys) message = withHeader(message, "BCC", undefined);
+    if (notes.directReply) {
+      const properties = { ...propertiesOf(message), reply_to: encodeText(sender.replyAddress!) };
+      message = composeMessage(message, properties, bodyOf(message));
+    }
+    const accepted = { message, notes, keys, user: sender.user };
+    return this.#addressRefusal(accepted) ?? accepted;
+  }
+
+  #addressRefusal(publish: Accepted): Refusal | undefined {
+    const { host, elsewhere } = this;
+    const { message: { exchange: name }, keys, user } = publish;
+    if (name === CROSSING_EXCHANGE) return elsewhere.objection(publish);
+    if (name === DEFAULT_EXCHANGE) {
+      for (const key of keys) {
+        const refusal = elsewhere.takes(key)
+          ? elsewhere.objection(publish)
+          : host.permissions.toSendTo(user, key);
+        if (refusal !== undefined) return refusal;
+      }
+      return undefined;
+    }
+    const exchange = host.exchanges.get(name);
+    if (exchange === undefined) return notFound("exchange", name, host.name);
+    if (!exchange.internal) return host.permissions.to(user, "write", "exchange", name);
+    const place = placeOf("exchange", name, host.name);
+    return refuse(Reply.AccessRefused, `cannot publish to internal ${place}`);
+  }
+
+  /** Routes a publish and takes its places; `enqueue` or `withdraw` of the publication has to follow. */
+  place({ message, notes, keys, user }: Accepted): Publication {
+    const publication = new Publication(message, notes, this.host);
+    for (const queue of route(this.host, message, keys)) publication.offer(queue);
+    this.elsewhere.claim(publication, user);
+    return publication;
+  }
+
+  /** Stores a publication. Its outcome may be known before this returns. */
+  submit(publication: Publication): void {
+    const { provider } = this.host;
+    if (publication.handOver !== undefined) publication.handOver();
+    else if (publication.rows.length === 0) publication.settled(undefined);
+    else provider.submit(publication);
+    if (!provider.accepting) this.saturated = true;
+  }
+
+  /**
+   * Stores publications and removals in one transaction, and answers why not. Those that go into MQTT
+   * as well are transactions of their own, ahead of it: if one of them fails, the rest is not tried.
+   */
+  async commit(publications: readonly Publication[], drops: readonly AmqpDropRow[]) {
+    const crossing = publications.filter(({ handOver }) => handOver !== undefined);
+    await Promise.all(crossing.map((publication) =>
+      new Promise<void>((decided) => {
+        publication.decided = decided;
+        this.submit(publication);
+      })
+    ));
+    for (const { outcome } of crossing) if (outcome !== "stored") return outcome;
+    const own = publications.filter(({ handOver }) => handOver === undefined);
+    const rows = [...drops, ...own.flatMap(({ rows }) => rows)];
+    const bytes = own.reduce((sum, { bytes }) => sum + bytes, 0);
+    const failure = await new Promise<StorageFailure | undefined>((settled) => {
+      if (bytes === 0) settled(undefined);
+      else this.host.provider.submit({ rows, bytes, settled });
+    });
+    for (const publication of own) publication.settled(failure);
+    return failure;
+  }
+}
+
+function propertyRefusal(notes: PropertyNotes, sender: Sender): Refusal | undefined {
+  const { expiration, userId } = notes;
+  let detail: string | undefined;
+  if (expiration !== undefined && !(/^\d+$/.test(expiration) && +expiration <= LONGEST_TTL_MS)) {
+    detail =
+      `invalid expiration '${expiration}': not 0 to ${LONGEST_TTL_MS} milliseconds in digits`;
+  } else if (userId !== undefined && userId !== sender.claimedUser) {
+    detail =
+      `user_id property set to '${userId}' but authenticated user was '${sender.claimedUser}'`;
+  } else if (notes.directReply && sender.replyAddress === undefined) {
+    detail = "fast reply consumer does not exist";
+  }
+  return detail === undefined ? undefined : refuse(Reply.PreconditionFailed, detail);
+}
+
+function keysOf(message: AmqpMessage): string[] | Refusal {
+  const headers = headersOf(message);
+  const keys = [message.routingKey];
+  for (const name of ["CC", "BCC"]) {
+    const header = headers.get(name);
+    if (header !== undefined && (header.type !== "A" || header.value.length > MOST_FURTHER_KEYS)) {
+      return refuse(
+        Reply.PreconditionFailed,
+        `invalid message: unacceptable_type_in_header ${name}, which takes an array of up to ` +
+          `${MOST_FURTHER_KEYS} routing keys`,
+      );
+    }
+    keys.push(...furtherKeys(header));
+  }
+  return [...new Set(keys)];
+}

@@ -1,0 +1,98 @@
+/** The arguments of queue.declare: which there are, what each may be, and what they come to. */
+import { type FieldTable, fieldText, type FieldValue, integerOf, textOf } from "../wire/table.ts";
+import { LONGEST_SHORT_STRING } from "../wire/properties.ts";
+
+/** Ten years, the longest time that RabbitMQ takes. */
+export const LONGEST_TTL_MS = 315_360_000_000;
+
+export interface Form {
+  readonly wanted: string;
+  fits(field: FieldValue): boolean;
+  /** The one type of queue that has it. */
+  readonly only?: "classic" | "quorum";
+}
+
+function integer(least: number, most = Infinity): Form {
+  return {
+    wanted: `an integer from ${least}${most === Infinity ? "" : ` to ${most}`}`,
+    fits(field) {
+      const value = integerOf(field);
+      return value !== undefined && value >= least && value <= most;
+    },
+  };
+}
+
+function oneOf(...words: string[]): Form {
+  return { wanted: `one of ${words.join(", ")}`, fits: (field) => words.includes(textOf(field)!) };
+}
+
+/** The name of an exchange, or a routing key. */
+export const NAME: Form = {
+  wanted: `a text of up to ${LONGEST_SHORT_STRING} bytes`,
+  fits: (field) =>
+    field.type === "S" && field.value.length <= LONGEST_SHORT_STRING && textOf(field) !== undefined,
+};
+
+const FORMS: Readonly<Record<string, Form>> = {
+  "x-queue-type": oneOf("classic", "quorum"),
+  "x-expires": integer(1, LONGEST_TTL_MS),
+  "x-message-ttl": integer(0, LONGEST_TTL_MS),
+  "x-dead-letter-exchange": NAME,
+  "x-dead-letter-routing-key": NAME,
+  "x-dead-letter-strategy": { ...oneOf("at-most-once", "at-least-once"), only: "quorum" },
+  "x-max-length": integer(0),
+  "x-max-length-bytes": integer(0),
+  "x-overflow": oneOf("drop-head", "reject-publish", "reject-publish-dlx"),
+  "x-max-priority": { ...integer(0, 255), only: "classic" },
+  "x-single-active-consumer": { wanted: "a boolean", fits: ({ type }) => type === "t" },
+  "x-delivery-limit": { ...integer(-1), only: "quorum" },
+  // These tune RabbitMQ's storage and replication, and change nothing here.
+  "x-queue-mode": { ...oneOf("default", "lazy"), only: "classic" },
+  "x-queue-version": integer(1, 2),
+  "x-quorum-initial-group-size": { ...integer(1), only: "quorum" },
+};
+
+/** Those that a second declare has to repeat. Any other argument is kept and ignored. */
+export const QUEUE_ARGUMENTS = Object.keys(FORMS);
+
+/** The first argument that cannot be, and why. */
+export function invalidArgument(args: FieldTable): [name: string, why: string] | undefined {
+  const type = textOf(args.get("x-queue-type")) ?? "classic";
+  for (const [name, { fits, wanted, only = type }] of Object.entries(FORMS)) {
+    const field = args.get(name);
+    if (field === undefined) continue;
+    if (!fits(field)) return [name, `'${fieldText(field)}' is not ${wanted}`];
+    if (only !== type) return [name, `only a ${only} queue has it`];
+  }
+  if (args.has("x-dead-letter-routing-key") && !args.has("x-dead-letter-exchange")) {
+    return ["x-dead-letter-routing-key", "there is no x-dead-letter-exchange"];
+  }
+  return undefined;
+}
+
+export type QueuePolicy = Readonly<ReturnType<typeof policyOf>>;
+
+/** What valid arguments ask of a queue. A bound that is absent is `Infinity`. */
+export function policyOf(args: FieldTable) {
+  const bound = (name: string) => {
+    const value = integerOf(args.get(name));
+    return value === undefined || value < 0 ? Infinity : value;
+  };
+  const overflow = textOf(args.get("x-overflow")) ?? "drop-head";
+  return {
+    quorum: textOf(args.get("x-queue-type")) === "quorum",
+    expiresMs: bound("x-expires"),
+    messageTtlMs: bound("x-message-ttl"),
+    deadLetterExchange: textOf(args.get("x-dead-letter-exchange")),
+    deadLetterKey: textOf(args.get("x-dead-letter-routing-key")),
+    /** A dead letter that nobody takes waits instead of being dropped. */
+    keepsDeadLetters: textOf(args.get("x-dead-letter-strategy")) === "at-least-once",
+    maxLength: bound("x-max-length"),
+    maxLengthBytes: bound("x-max-length-bytes"),
+    dropsHead: overflow === "drop-head",
+    deadLettersRefused: overflow === "reject-publish-dlx",
+    maxPriority: integerOf(args.get("x-max-priority")) ?? 0,
+    singleActiveConsumer: fieldText(args.get("x-single-active-consumer")) === "true",
+    deliveryLimit: bound("x-delivery-limit"),
+  };
+}

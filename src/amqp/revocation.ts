@@ -1,0 +1,29 @@
+import type { VirtualHost } from "./virtual_host.ts";
+
+/**
+ * Asks every consumer and binding for its right again, at a start and after a reload. A consumer that
+ * lost it is cancelled. A binding is only suspended, so that a slip in the ACL file deletes nothing.
+ */
+export function applyRights(host: VirtualHost): void {
+  const { permissions, log } = host;
+  for (const source of [...host.queues.values(), ...host.jobQueues.values()]) {
+    for (const taker of source.takers) {
+      const { user } = taker;
+      if (permissions.toConsume(user, source.name) === undefined) continue;
+      log.warn("cancelled an AMQP consumer that lost its right", { user, queue: source.name });
+      taker.sourceGone();
+      source.leave(taker);
+    }
+  }
+  for (const binding of host.bindings()) {
+    const refusal = permissions.toBind(binding);
+    if (refusal !== undefined && !binding.suspended) {
+      log.warn("an AMQP binding routes nothing while its user lacks the right", {
+        exchange: binding.exchange.name,
+        destination: binding.destination.name,
+        reason: refusal.detail,
+      });
+    }
+    binding.suspended = refusal !== undefined;
+  }
+}
