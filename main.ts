@@ -4,6 +4,7 @@
  * what it needs and no more: a worker that loads the whole broker costs twice the memory.
  */
 import { isStorageWorker } from "./src/storage/sqlite/worker_name.ts";
+import { DOCUMENT_WORKER } from "./src/config/worker_name.ts";
 
 const role = (globalThis as { readonly name?: string }).name ?? "";
 
@@ -15,6 +16,12 @@ if (isStorageWorker(role)) {
   scope.onmessage = (event) => early.push(event);
   const { runStorageWorker } = await import("./src/storage/sqlite/workers/worker.ts");
   runStorageWorker(early);
+} else if (role === DOCUMENT_WORKER) {
+  const scope = globalThis as unknown as Worker;
+  scope.onmessage = async ({ data }) => {
+    const { answerDocument } = await import("./src/config/document_worker.ts");
+    scope.postMessage(answerDocument(data));
+  };
 } else {
   const { run } = await import("./src/cli/run.ts");
   const spawn = (name: string) => new Worker(import.meta.url, { type: "module", name });

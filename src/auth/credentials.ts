@@ -6,10 +6,11 @@ import type { Configuration, MqttDoor } from "../config/configuration.ts";
 import type { Findings } from "../config/finding.ts";
 import type { NamedFiles, ReadFile } from "../config/named_files.ts";
 import { Acl } from "./acl/acl.ts";
-import { readAcl } from "./acl/read.ts";
+import { readingAcl } from "./acl/read.ts";
 import type { DoorAccess } from "./identity.ts";
 import { loadOperators, type Operators } from "./operators.ts";
-import { type PasswordFile, readPasswordFile } from "./password_file.ts";
+import { type PasswordFile, readingPasswordFile } from "./password_file.ts";
+import { atOnce, type Steps } from "../platform/steps.ts";
 
 export interface Credentials {
   /** By the name of the MQTT door. */
@@ -29,13 +30,23 @@ export function loadCredentials(
   readFile: ReadFile,
   findings: Findings,
 ): Credentials {
+  return atOnce(loadingCredentials(configuration, readFile, findings));
+}
+
+/** `loadCredentials` in steps. With `spawn`, a large ACL file is parsed on another thread. */
+export function* loadingCredentials(
+  configuration: Configuration,
+  readFile: ReadFile,
+  findings: Findings,
+  spawn?: () => Worker,
+): Steps<Credentials> {
   const { mqtt, amqp, operations, files } = configuration;
   const doors = [...mqtt.doors, ...amqp?.doors ?? []];
   const users = new Map<string, PasswordFile | undefined>();
   for (const { passwordFile } of doors) {
     if (passwordFile === undefined || users.has(passwordFile)) continue;
     const of = doors.filter((door) => door.passwordFile === passwordFile);
-    users.set(passwordFile, readUsers(passwordFile, of, files, readFile, findings));
+    users.set(passwordFile, yield* readUsers(passwordFile, of, files, readFile, findings));
   }
   const access = ({ name, passwordFile, allowAnonymous }: MqttDoor): [string, DoorAccess] => {
     const passwords = passwordFile === undefined ? undefined : users.get(passwordFile);
@@ -44,22 +55,22 @@ export function loadCredentials(
   return {
     doors: new Map(mqtt.doors.map(access)),
     amqpDoors: new Map(amqp?.doors.map(access)),
-    acl: readPermissions(configuration, readFile, findings),
+    acl: yield* readPermissions(configuration, readFile, findings, spawn),
     operators: loadOperators(operations, files, readFile, findings),
   };
 }
 
 /** The password file of `doors`; a file of nobody is refused where a door admits nobody else. */
-function readUsers(
+function* readUsers(
   path: string,
   doors: readonly MqttDoor[],
   files: NamedFiles,
   readFile: ReadFile,
   findings: Findings,
-): PasswordFile | undefined {
+): Steps<PasswordFile | undefined> {
   const bytes = files.read(path, readFile, findings);
   if (bytes === undefined) return undefined;
-  const own = readPasswordFile(bytes, path, "clients", findings);
+  const own = yield* readingPasswordFile(bytes, path, "clients", findings);
   const closed = doors.filter((door) => !door.allowAnonymous && !provesOtherwise(door));
   if (own.credentials.size === 0 && !own.faulty && closed.length > 0) {
     const says = `names no user, and nobody else is admitted at ` +
@@ -74,26 +85,37 @@ function provesOtherwise(door: MqttDoor): boolean {
   return door.kind === "unix" ? door.proxyProtocol : door.tls?.clientCaFile !== undefined;
 }
 
-function readPermissions(
+function* readPermissions(
   configuration: Configuration,
   readFile: ReadFile,
   findings: Findings,
-): Acl | undefined {
+  spawn: (() => Worker) | undefined,
+): Steps<Acl | undefined> {
   const path = configuration.mqtt.aclFile;
   if (path === undefined) return undefined;
   const bytes = configuration.files.read(path, readFile, findings);
   if (bytes === undefined) return undefined;
-  return new Acl(readAcl(bytes, path, configuration, findings), configuration);
+  const document = yield* readingAcl(bytes, path, configuration, findings, spawn);
+  const acl = yield* Acl.compile(document, configuration);
+  const unprovided = configuration.mqtt.doors
+    .filter((door) => door.allowAnonymous && acl.at(door.name).document.anonymous === undefined)
+    .flatMap((door) => door.anonymousKey ?? []);
+  for (const key of findings.empty ? new Set(unprovided) : []) {
+    const says = "cannot stand beside acl_file, whose * would grant to clients without a name; " +
+      "write their roles under anonymous: in that file, or remove one of the two";
+    findings.add(key.place, key.path, says, "true");
+  }
+  return acl;
 }
 
 /**
  * Doors at which, beside an ACL file, a client that nobody knows is served as what the pattern `*`
  * grants: each is worth a warning at the start and from `--check-config`.
  */
-export function doorsWithoutIdentity({ mqtt }: Configuration): readonly MqttDoor[] {
+export function doorsWithoutIdentity({ mqtt }: Configuration, acl?: Acl): readonly MqttDoor[] {
   if (mqtt.aclFile === undefined) return [];
   return mqtt.doors.filter((door) =>
-    door.passwordFile === undefined &&
+    door.passwordFile === undefined && acl?.at(door.name).document.anonymous === undefined &&
     !(door.kind !== "unix" && door.tls?.requireCertificate === true)
   );
 }

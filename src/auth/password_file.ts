@@ -3,6 +3,7 @@ import type { Findings } from "../config/finding.ts";
 import { readHash } from "./hash.ts";
 import { type PasswordLine, readLine, userNameFault } from "./password_lines.ts";
 import { readScopes } from "./scopes.ts";
+import { atOnce, type Steps } from "../platform/steps.ts";
 
 /** Largest file that is read: some 200,000 users. */
 export const LARGEST_PASSWORD_FILE_BYTES = 32 * 1024 * 1024;
@@ -39,12 +40,17 @@ export class PasswordFile {
 /**
  * Reads a file; what is wrong with it goes to `findings` with its line, and nothing of a hash does.
  */
-export function readPasswordFile(
+export function readPasswordFile(...what: Parameters<typeof readingPasswordFile>): PasswordFile {
+  return atOnce(readingPasswordFile(...what));
+}
+
+/** `readPasswordFile` in steps. */
+export function* readingPasswordFile(
   bytes: Uint8Array,
   file: string,
   kind: PasswordFileKind,
   findings: Findings,
-): PasswordFile {
+): Steps<PasswordFile> {
   const credentials = new Map<string, Credential>();
   const top = { file, line: 1, column: 1 };
   if (bytes.length > LARGEST_PASSWORD_FILE_BYTES) {
@@ -66,6 +72,7 @@ export function readPasswordFile(
     findings.add({ file, line, column: 1 }, key, says, user);
   };
   for (const [i, written] of text.split("\n").entries()) {
+    yield;
     const line = i + 1;
     const read = readLine(written);
     if (read === undefined) continue;

@@ -16,6 +16,8 @@ import { loadConfiguration } from "../config/load.ts";
 import { writeSize } from "../config/units.ts";
 import { reason, type Surroundings } from "../config/walk.ts";
 import { type Input, LineTooLong } from "./input.ts";
+import { visibleJson } from "../platform/visible.ts";
+import { atOnce } from "../platform/steps.ts";
 
 export interface AclCommand {
   readonly kind: "acl";
@@ -49,7 +51,7 @@ export async function aclCommand(command: AclCommand, on: AclStreams): Promise<n
   if (aclFile === undefined) {
     on.stdout(
       command.json
-        ? `${JSON.stringify(EVERYTHING_ALLOWED_BODY)}\n`
+        ? `${visibleJson(EVERYTHING_ALLOWED_BODY)}\n`
         : `${plain(command.file)}: names no acl_file, so whoever is admitted may do everything\n`,
     );
     return DONE;
@@ -67,12 +69,23 @@ export async function aclCommand(command: AclCommand, on: AclStreams): Promise<n
     on.stderr(findings.report(aclFile));
     return REFUSED;
   }
-  const acl = new Acl(document, configuration);
+  const acl = atOnce(Acl.compile(document, configuration));
   if (command.user === undefined) return await answerLines(acl, command.json, on);
-  const explanation = explain(acl, command.user, command.clientId);
-  on.stdout(
-    command.json ? `${JSON.stringify(explanationBody(explanation))}\n` : readable(explanation),
-  );
+  const { user, clientId } = command;
+  const explanation = explain(acl, user, clientId);
+  const others = [...document.listeners.keys()]
+    .map((name) => [name, explain(acl.at(name), user, clientId)] as const);
+  if (command.json) {
+    const listeners = others.length === 0
+      ? undefined
+      : Object.fromEntries(others.map(([name, there]) => [name, explanationBody(there)]));
+    on.stdout(`${visibleJson({ ...explanationBody(explanation), listeners })}\n`);
+    return DONE;
+  }
+  on.stdout(readable(explanation));
+  for (const [name, there] of others) {
+    on.stdout(`\nat listener ${quoted(name)}: ${readable(there)}`);
+  }
   return DONE;
 }
 
@@ -145,7 +158,7 @@ function jsonLines({ user, grants, rates }: Explanation): string {
   const rows = grants.length === 0
     ? [{ user, role: null, kind: null, subject: null, verbs: [], denies: [], ...figures }]
     : grants.map((grant) => ({ user, ...grant, ...figures }));
-  return rows.map((row) => `${JSON.stringify(row)}\n`).join("");
+  return rows.map((row) => `${visibleJson(row)}\n`).join("");
 }
 
 // ------------------------------------------------------------------------------------ one user
@@ -181,7 +194,7 @@ function readable(explanation: Explanation): string {
         "not from each other",
     );
   }
-  return lines.map((line) => `${line}\n`).join("");
+  return lines.map((line) => `${plain(line)}\n`).join("");
 }
 
 function entryText({ pattern, place, roles }: UserEntry): string {

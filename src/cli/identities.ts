@@ -1,5 +1,5 @@
 import { AccessControl } from "../auth/acl/access.ts";
-import { type Credentials, doorsWithoutIdentity, loadCredentials } from "../auth/credentials.ts";
+import { type Credentials, doorsWithoutIdentity, loadingCredentials } from "../auth/credentials.ts";
 import { identify } from "../auth/identity.ts";
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { Configuration } from "../config/configuration.ts";
@@ -8,6 +8,8 @@ import { REAL_SURROUNDINGS } from "../config/walk.ts";
 import type { Identify } from "../mqtt/connection.ts";
 import type { Log } from "../platform/log.ts";
 import type { Change } from "./reload.ts";
+import { inSlices } from "../platform/steps.ts";
+import { DOCUMENT_WORKER } from "../config/worker_name.ts";
 
 /** Who clients are and what they may do, by the files that were read last. One for the process. */
 export class Identities {
@@ -35,7 +37,7 @@ export class Identities {
 
   /** Says at which doors an ACL file meets clients that nobody asks who they are. */
   warn(log: Log): void {
-    for (const { name } of doorsWithoutIdentity(this.configuration)) {
+    for (const { name } of doorsWithoutIdentity(this.configuration, this.access.acl)) {
       log.warn(
         "clients of a listener are not asked who they are; they get what acl_file grants to *",
         {
@@ -46,13 +48,19 @@ export class Identities {
   }
 
   /**
-   * Reads every file again, by its path at the start. Passwords are asked for at the next
-   * CONNECT, permissions at the next publish or delivery.
+   * Reads every file again, by its path at the start. Clients are served meanwhile.
    * @throws Error with every finding in one sentence each
    */
-  reread(): Change {
+  async reread(spawn: (name: string) => Worker): Promise<Change> {
     const findings = new Findings();
-    const fresh = loadCredentials(this.configuration, REAL_SURROUNDINGS.readFile, findings);
+    const fresh = await inSlices(
+      loadingCredentials(
+        this.configuration,
+        REAL_SURROUNDINGS.readFile,
+        findings,
+        () => spawn(DOCUMENT_WORKER),
+      ),
+    );
     if (!findings.empty) throw new Error(inOneLine(findings.report(this.configuration.file)));
     return {
       apply: () => {

@@ -123,7 +123,7 @@ function checkConfig(file: string, output: boolean, on: Dependencies): number {
   const { configuration, settings, findings } = loaded;
   const good = findings === "";
   const summary = good ? summaryOf(file, configuration) : "";
-  if (good) warn(configuration, on);
+  if (good) warn(loaded, on);
   else on.stderr(findings);
   if (output) {
     on.stderr(summary);
@@ -148,11 +148,11 @@ function summaryOf(file: string, configuration: Configuration): string {
 }
 
 /** What a start logs as a warning, and a check says beside its summary. */
-function warn(configuration: Configuration, on: Dependencies): void {
+function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
   for (const sentence of on.missingFolders?.(configuration) ?? []) {
     on.stderr(`warning: ${plain(sentence)}\n`);
   }
-  for (const door of doorsWithoutIdentity(configuration)) {
+  for (const door of doorsWithoutIdentity(configuration, credentials.acl)) {
     on.stderr(
       `warning: ${door.path} asks nobody who they are; what acl_file grants to * is granted to ` +
         "whoever comes in there\n",

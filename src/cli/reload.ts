@@ -14,6 +14,8 @@ const MOST_KEYS = 5;
 export interface Change {
   /** Cannot fail. */
   apply(): void;
+  /** Ends what leaned on the old state, after all changes were applied. */
+  enforce?(): Promise<void>;
   /** Says what is in force now, after all changes were applied. */
   report(log: Log): void;
 }
@@ -24,19 +26,19 @@ export interface Change {
  *
  * @throws Error with one sentence naming the file or the door; the part is as it was
  */
-export type Prepare = (now: Configuration) => Change;
+export type Prepare = (now: Configuration) => Change | Promise<Change>;
 
 /**
  * A reload is all or nothing: everything is read first, and only when all of it is good
  * does any of it change. What the file says now and only a restart takes over is named, `started` being
  * what is in force. Never throws.
  */
-export function reload(
+export async function reload(
   file: string,
   started: Settings,
   parts: readonly Prepare[],
   log: Log,
-): void {
+): Promise<void> {
   const surroundings = {
     ...REAL_SURROUNDINGS,
     emptyDatabaseBytes: EMPTY_FILE_PAGES * PAGE_SIZE,
@@ -50,14 +52,15 @@ export function reload(
     log.error("nothing was reloaded: the configuration is invalid", { file });
     return;
   }
-  let changes: readonly Change[];
+  const changes: Change[] = [];
   try {
-    changes = parts.map((prepare) => prepare(loading.configuration));
+    for (const prepare of parts) changes.push(await prepare(loading.configuration));
   } catch (error) {
     log.error("nothing was reloaded", { error: errorText(error) });
     return;
   }
   for (const change of changes) change.apply();
+  await Promise.all(changes.map((change) => change.enforce?.()));
   log.info("reloaded; addresses, channels, routes, limits and storage change with a restart only", {
     file,
   });
@@ -69,6 +72,24 @@ export function reload(
     });
   }
   for (const change of changes) change.report(log);
+}
+
+/** Starts `run`; however often it is asked for while it runs, it then runs once more. */
+export function oneAtATime(run: () => Promise<void>, log: Log): () => void {
+  let running = false;
+  let asked = false;
+  return async () => {
+    asked = true;
+    if (running) return;
+    running = true;
+    while (asked) {
+      asked = false;
+      await run().catch((error) =>
+        log.error("a reload failed on an internal error", { error: errorText(error) })
+      );
+    }
+    running = false;
+  };
 }
 
 const LEVELS = ["debug", "info", "warn", "error"] as const;

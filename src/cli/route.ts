@@ -7,6 +7,7 @@ import { filterFault, isSystem } from "../topics/filter.ts";
 import { TopicHolders } from "../topics/holder.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 import { type Input, LineTooLong } from "./input.ts";
+import { visibleJson } from "../platform/visible.ts";
 
 export interface RouteCommand {
   readonly kind: "route";
@@ -110,7 +111,7 @@ export async function routeCommand(command: RouteCommand, on: RouteStreams): Pro
   const tables = loading.configuration.ingest && { tables: table.tables(subject) };
   on.stdout(
     command.json
-      ? `${JSON.stringify({ subject, answers: rows, ...tables, routes: table.routes() })}\n`
+      ? `${visibleJson({ subject, answers: rows, ...tables, routes: table.routes() })}\n`
       : readable(subject, rows, table),
   );
   return DONE;
@@ -155,7 +156,7 @@ async function answerLines(table: RouteTable, json: boolean, on: RouteStreams): 
 }
 
 function jsonLine({ subject, channel, type, why }: Row): string {
-  return `${JSON.stringify({ subject, channel, type, why })}\n`;
+  return `${visibleJson({ subject, channel, type, why })}\n`;
 }
 
 function tabLine({ subject, channel, type, why }: Row): string {

@@ -20,8 +20,8 @@ import { MadeFolders } from "./folders.ts";
 import { FAILED, Signals } from "./signals.ts";
 import { Identities } from "./identities.ts";
 import { makeProviders, stopProgress } from "./providers.ts";
-import { reload, reloadDoor, reloadLogLevel } from "./reload.ts";
 import { Bursts } from "../broker/bursts.ts";
+import { oneAtATime, reload, reloadDoor, reloadLogLevel } from "./reload.ts";
 
 /** How long connections have to take their last packet when the broker stops. */
 const GOODBYE_MS = 2_000;
@@ -85,11 +85,14 @@ export async function startBroker(
   const parts = [
     ...doors.map(reloadDoor),
     ...operations === undefined ? [] : [() => operations.reread()],
-    () => identities.reread(),
+    () => identities.reread(spawn),
     ...amqp === undefined ? [] : [() => amqp.reread()],
     reloadLogLevel(lines, configuration),
   ];
-  const stop = new Signals(log, () => reload(configuration.file, settings, parts, log));
+  const stop = new Signals(
+    log,
+    oneAtATime(() => reload(configuration.file, settings, parts, log), log),
+  );
   stop.listen();
   if (readyFile !== undefined) writeReadyFile(readyFile, log);
   const folders = new MadeFolders();

@@ -47,6 +47,8 @@ export interface MqttConfiguration {
   readonly doors: readonly MqttDoor[];
   /** Protocol level: 4 is MQTT 3.1.1, 5 is MQTT 5. */
   readonly minProtocolVersion: 3 | 4 | 5;
+  /** How often the `$SYS` topics are brought up to date; undefined: there are none. */
+  readonly sysIntervalMs: number | undefined;
   readonly aclFile: string | undefined;
 }
 
@@ -61,6 +63,8 @@ interface DoorBase {
   readonly passwordFile: string | undefined;
   /** The door's own setting, or else what follows from its password file and from `broker.mqtt`. */
   readonly allowAnonymous: boolean;
+  /** The `allow_anonymous: true` that holds here, where one is written. */
+  readonly anonymousKey?: { readonly place: Place; readonly path: string };
 }
 
 export interface TcpDoor extends DoorBase {

@@ -1,4 +1,5 @@
 import { slipsIn } from "./slips.ts";
+import { visible } from "../platform/visible.ts";
 
 /**
  * Where something is written: one-based, columns in UTF-16 code units; line 0 is a file of which nothing
@@ -46,6 +47,10 @@ export class Findings {
     return slips.map(({ message, ...at }) => ({ place: { file, ...at }, key: undefined, message }));
   }
 
+  get all(): readonly Finding[] {
+    return this.#found;
+  }
+
   get empty(): boolean {
     return this.#found.length === 0;
   }
@@ -78,7 +83,7 @@ function sentence(finding: Finding): string {
   const parts = place.line === 0 ? [] : [`${place.line}:${place.column}`];
   if (key !== undefined) parts.push(plain(key));
   if (value !== undefined) parts.push(quoted(value));
-  parts.push(message);
+  parts.push(plain(message));
   return parts.join(" ");
 }
 
@@ -90,14 +95,9 @@ export function quoted(text: string): string {
   return `"${plain(shown)}"`;
 }
 
-/** Without anything that a terminal acts on. */
+/** Without anything that a terminal acts on or does not show. */
 export function plain(text: string): string {
-  // deno-lint-ignore no-control-regex
-  return text.replace(/[\x00-\x1f\x7f-\x9f\u2028\u2029]/g, (c) => {
-    if (c === "\n") return "\\n";
-    if (c === "\t") return "\\t";
-    return `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  });
+  return visible(text);
 }
 
 /** `the place` as it stands in a sentence about another one: file and line. */

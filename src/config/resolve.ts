@@ -84,6 +84,7 @@ function resolveMqtt(mqtt: Block): MqttConfiguration {
       ...credentials(undefined, mqtt),
     }],
     minProtocolVersion: protocolLevel(mqtt.text("min_protocol_version")),
+    sysIntervalMs: mqtt.number("sys_interval"),
     aclFile: mqtt.text("acl_file"),
   };
 }
@@ -181,12 +182,17 @@ function resolveIngest(ingest: Block | undefined, storage: Block): IngestConfigu
 function credentials(
   door: Block | undefined,
   mqtt: Block,
-): { readonly passwordFile: string | undefined; readonly allowAnonymous: boolean } {
+): Pick<MqttDoor, "passwordFile" | "allowAnonymous" | "anonymousKey"> {
   const own = door?.text("password_file");
   const passwordFile = own ?? mqtt.text("password_file");
   const written = door?.flag("allow_anonymous") ??
     (own === undefined ? mqtt.flag("allow_anonymous") : undefined);
-  return { passwordFile, allowAnonymous: written ?? passwordFile === undefined };
+  if (written !== true) {
+    return { passwordFile, allowAnonymous: written ?? passwordFile === undefined };
+  }
+  const anonymousKey = door?.settings.get("allow_anonymous") ??
+    mqtt.settings.get("allow_anonymous");
+  return { passwordFile, allowAnonymous: true, anonymousKey };
 }
 
 function resolveOperations(operations: Block | undefined): OperationsConfiguration | undefined {

@@ -1,4 +1,5 @@
 import { type Clock, toMilliseconds } from "./clock.ts";
+import { visible } from "./visible.ts";
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
@@ -106,19 +107,8 @@ function cut(text: string): string {
   return new TextDecoder().decode(bytes.subarray(0, end)) + "...";
 }
 
-/** Quotes, control characters, and what a terminal does not show or reorders the line by. */
-// deno-lint-ignore no-control-regex
-const ESCAPED = /[\\"\x00-\x1f\x7f-\x9f\u200b-\u200f\u2028-\u202e\u2066-\u2069]/g;
-
 function quoted(text: string): string {
-  const escaped = text.replace(ESCAPED, (c) => {
-    if (c === '"' || c === "\\") return "\\" + c;
-    if (c === "\n") return "\\n";
-    if (c === "\r") return "\\r";
-    if (c === "\t") return "\\t";
-    return "\\u" + c.charCodeAt(0).toString(16).padStart(4, "0");
-  });
-  return `"${escaped}"`;
+  return `"${visible(text.replace(/[\\"]/g, "\\$&").replaceAll("\r", "\\r"))}"`;
 }
 
 /**

@@ -7,6 +7,7 @@ import { until } from "../support/wait.ts";
 import * as amqp from "./support/amqp_bytes.ts";
 import { type AmqpClient, text } from "./support/client.ts";
 import { AmqpHouse } from "./support/house.ts";
+import { atOnce } from "../../src/platform/steps.ts";
 
 const PERSISTENT: amqp.Publish = { properties: amqp.PERSISTENT };
 
@@ -330,7 +331,7 @@ Deno.test("B3 the ACL is asked for the AMQP login: a crossing it denies is 403, 
   const { configuration, broker } = house.house;
   const document = readAcl(file, "acl.yaml", configuration, findings);
   assert.ok(findings.empty, findings.report("acl.yaml"));
-  broker.access.replace(new Acl(document, configuration));
+  broker.access.replace(atOnce(Acl.compile(document, configuration)));
   using worker = await house.client({ user: "anna" });
   await worker.declare("all", { durable: true });
   await worker.call(amqp.queueBind(1, "all", "amq.topic", "#"), "bind-ok");

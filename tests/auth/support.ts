@@ -5,6 +5,7 @@ import { accepted, ALL_BUILT, channels, load } from "../config/support.ts";
 import { Acl } from "../../src/auth/acl/acl.ts";
 import { readAcl } from "../../src/auth/acl/read.ts";
 import assert from "node:assert/strict";
+import { atOnce } from "../../src/platform/steps.ts";
 
 export const ACL_FILE = "/etc/saguin/acl.yaml";
 
@@ -44,7 +45,7 @@ export function acl(text: string, world: Configuration = PLANT): Acl {
   const findings = new Findings();
   const document = readAcl(utf8(text), ACL_FILE, world, findings);
   assert.ok(findings.empty, findings.report(ACL_FILE));
-  return new Acl(document, world);
+  return atOnce(Acl.compile(document, world));
 }
 
 /** An ACL of one role, whose rules are given one a line, for everybody. */

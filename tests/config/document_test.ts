@@ -119,7 +119,7 @@ Deno.test("bytes that are not UTF-8 are refused", () => {
 Deno.test("half a surrogate pair is refused, so that every text can be encoded", () => {
   refused(
     channels('a: {type: append, filter: "x/\\ud800"}'),
-    '11:29 channels.a.filter "x/\ud800" holds half of a character; write valid Unicode',
+    '11:29 channels.a.filter "x/\\ud800" holds half of a character; write valid Unicode',
   );
   refused(
     channels('"\\ud800": {type: append}'),

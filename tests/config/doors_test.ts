@@ -278,7 +278,7 @@ Deno.test("02b 6, 19 allow_anonymous false where nobody can be known is refused"
   );
 });
 
-Deno.test("02b 7.1 an ACL file needs names, and no anonymous clients", () => {
+Deno.test("02b 7.1 an ACL file needs names, or anonymous clients that are asked for", () => {
   assert.match(
     found(mqtt("acl_file: /acl"))[0],
     /^11:15 broker\.mqtt\.acl_file "\/acl" grants by user name, and no door proves one; write /,
@@ -288,10 +288,7 @@ Deno.test("02b 7.1 an ACL file needs names, and no anonymous clients", () => {
     /no door proves one/,
   );
   assert.deepEqual(found(mqtt("acl_file: /acl", "password_file: /p")), []);
-  assert.match(
-    found(mqtt("acl_file: /acl", "password_file: /p", "allow_anonymous: true"))[0],
-    /^13:22 broker\.mqtt\.allow_anonymous "true" cannot stand beside acl_file/,
-  );
+  assert.deepEqual(found(mqtt("acl_file: /acl", "allow_anonymous: true")), []);
 });
 
 Deno.test("02b 9 operations beyond this machine must authenticate, and must open something", () => {

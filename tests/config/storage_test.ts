@@ -36,6 +36,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
       }],
       minProtocolVersion: 3,
       aclFile: undefined,
+      sysIntervalMs: undefined,
     },
     storage: {
       default: "disk",

@@ -44,17 +44,17 @@ export class AccessControl {
   }
 
   /** Whether the user may connect under that client id: the one in the CONNECT, even if it is empty. */
-  admits(user: string, clientId: string): boolean {
-    return this.#acl === undefined || this.#acl.admits(user, clientId);
+  admits(user: string, clientId: string, listener?: string): boolean {
+    return this.#acl === undefined || this.#acl.at(listener).admits(user, clientId);
   }
 
   /** What the client may do now. For a client that asks more than once, `client` is cheaper. */
-  rules(user: string, clientId: string): ClientRules {
-    return this.#acl?.rules(user, clientId) ?? this.#open;
+  rules(user: string, clientId: string, listener?: string): ClientRules {
+    return this.#acl?.at(listener).rules(user, clientId) ?? this.#open;
   }
 
-  client(user: string, clientId: string): ClientAccess {
-    return new ClientAccess(this, user, clientId);
+  client(user: string, clientId: string, listener?: string): ClientAccess {
+    return new ClientAccess(this, user, clientId, listener);
   }
 }
 
@@ -68,14 +68,16 @@ export class ClientAccess {
     readonly user: string,
     /** The one in use: assigned by the broker if the client sent none. */
     readonly clientId: string,
+    /** The MQTT listener that it came in by. */
+    private readonly listener?: string,
   ) {
-    this.#rules = control.rules(user, clientId);
+    this.#rules = control.rules(user, clientId, listener);
     this.#version = control.version;
   }
 
   get rules(): ClientRules {
     if (this.#version !== this.control.version) {
-      this.#rules = this.control.rules(this.user, this.clientId);
+      this.#rules = this.control.rules(this.user, this.clientId, this.listener);
       this.#version = this.control.version;
     }
     return this.#rules;

@@ -3,10 +3,14 @@ import type { Channel } from "../../config/configuration.ts";
 import type { PublishRates } from "../publish_rates.ts";
 import { AmqpRules } from "./amqp_rules.ts";
 import { type Channels, type ClientRules, GrantedRules } from "./client_rules.ts";
-import type { AclDocument, UserEntry } from "./document.ts";
-import { EntryGrants } from "./grants.ts";
-import { Pattern } from "./pattern.ts";
+import type { AclDocument, Role, UserEntry } from "./document.ts";
+import { Grants, RoleGrants } from "./grants.ts";
+import { Pattern, PatternIndex } from "./pattern.ts";
 import type { AclWorld } from "./read.ts";
+import { atOnce, type Steps } from "../../platform/steps.ts";
+
+/** A role of no more rules is compiled for its first client: a file may have one for every device. */
+const FEW_RULES = 64;
 
 export class Acl {
   readonly amqp: AmqpRules;
@@ -14,28 +18,65 @@ export class Acl {
   /** Figures of everybody whose entry has none of its own. */
   readonly broadRates: PublishRates;
   readonly #exact = new Map<string, UserEntry>();
-  /** Entries with a star, the most literal first. */
-  readonly #open: readonly UserEntry[];
-  /** Of the entries that some client has needed; a file may have one for every device. */
-  readonly #grants = new Map<UserEntry, EntryGrants>();
+  /** Entries with a star. */
+  readonly #open = new PatternIndex<UserEntry>();
+  readonly #listeners = new Map<string, Acl>();
 
-  /** `document` was read against the same world without a finding. */
-  constructor(readonly document: AclDocument, world: AclWorld) {
+  private constructor(
+    readonly document: AclDocument,
+    world: AclWorld,
+    private readonly roles: Map<Role, RoleGrants>,
+  ) {
     this.amqp = new AmqpRules(document);
     this.#channels = channelsByName(world.channels);
     this.broadRates = broadRates(world);
+  }
+
+  /** `document` was read against the same world without a finding. */
+  static *compile(
+    document: AclDocument,
+    world: AclWorld,
+    roles = new Map<Role, RoleGrants>(),
+  ): Steps<Acl> {
+    const acl = new Acl(document, world, roles);
     for (const entry of document.entries) {
-      if (entry.pattern.exact) this.#exact.set(entry.pattern.text, entry);
+      const { pattern } = entry;
+      if (pattern.exact) acl.#exact.set(pattern.text, entry);
+      else acl.#open.add(pattern.beginning, pattern.end, entry);
+      yield;
     }
-    this.#open = document.entries
-      .filter(({ pattern }) => !pattern.exact)
-      .sort((a, b) => b.pattern.literals - a.pattern.literals);
+    for (const role of [...document.roles.values(), ...document.anonymous?.roles ?? []]) {
+      if (role.rules.length > FEW_RULES) yield* acl.#grantsOf(role);
+    }
+    for (const [name, assignments] of document.listeners) {
+      const own = { ...document, ...assignments, listeners: new Map() };
+      acl.#listeners.set(name, yield* Acl.compile(own, world, roles));
+    }
+    return acl;
+  }
+
+  *#grantsOf(role: Role): Steps<RoleGrants> {
+    let grants = this.roles.get(role);
+    if (grants === undefined) {
+      this.roles.set(role, grants = new RoleGrants(role.name));
+      for (const rule of role.rules) yield grants.add(rule);
+    }
+    return grants;
+  }
+
+  /** The file as it reads for clients of one MQTT listener. */
+  at(listener: string | undefined): Acl {
+    return listener === undefined ? this : this.#listeners.get(listener) ?? this;
   }
 
   /** Every entry that matches, the one in force first, the others from most to least literal. */
   matching(user: string): readonly UserEntry[] {
+    const { anonymous } = this.document;
+    if (user === "" && anonymous !== undefined) return [anonymous];
     const exact = this.#exact.get(user);
-    const open = this.#open.filter(({ pattern }) => pattern.matches(user));
+    const open = [...this.#open.within(user, user)]
+      .filter(({ pattern }) => pattern.matches(user))
+      .sort((a, b) => b.pattern.literals - a.pattern.literals);
     return exact === undefined ? open : [exact, ...open];
   }
 
@@ -44,21 +85,20 @@ export class Acl {
    * is as literal as anything that matches it, and a tie is no ACL file.
    */
   entry(user: string): UserEntry | undefined {
-    return this.#exact.get(user) ?? this.#open.find(({ pattern }) => pattern.matches(user));
+    return this.#exact.get(user) ?? this.matching(user)[0];
   }
 
   /** What the client may do; made at a CONNECT and after a reload, asked from then on. */
   rules(user: string, clientId: string): ClientRules {
     const entry = this.entry(user);
-    const subject = { user, clientId };
-    const grants = entry && this.#grantsOf(entry).for(subject);
-    return new GrantedRules(this.#channels, grants, this.rates(entry), entry, subject);
+    const roles = entry?.roles.map((role) => atOnce(this.#grantsOf(role)));
+    const grants = roles && new Grants(roles, { user, clientId });
+    return new GrantedRules(this.#channels, grants, this.rates(entry), this.document.narrows);
   }
 
-  #grantsOf(entry: UserEntry): EntryGrants {
-    let grants = this.#grants.get(entry);
-    if (grants === undefined) this.#grants.set(entry, grants = new EntryGrants(entry));
-    return grants;
+  /** Whether one user may take over the session that another has under this id. */
+  shares(clientId: string): boolean {
+    return this.document.sharedClientIds.some((pattern) => pattern.matches(clientId));
   }
 
   rates(entry: UserEntry | undefined): PublishRates {

@@ -18,9 +18,11 @@ export class AmqpRules {
   readonly #claimed: readonly Pattern[];
 
   constructor(private readonly document: AclDocument) {
-    this.#silent = rulesOf(document.roles.values()).length === 0;
+    // Many users may have one large role, which is looked through once.
+    const byRole = new Map(document.roles.values().map((role) => [role, rulesOf([role])]));
+    this.#silent = byRole.values().every((rules) => rules.length === 0);
     const names = document.entries.flatMap(({ roles, pattern }) =>
-      rulesOf(roles).map((rule) => amqpNames(rule, pattern.text))
+      roles.flatMap((role) => byRole.get(role)!).map((rule) => amqpNames(rule, pattern.text))
     );
     this.#claimed = [...new Set(names)].map((text) => new Pattern(text))
       .filter(({ literals }) => literals > 0);

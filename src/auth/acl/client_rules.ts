@@ -2,9 +2,8 @@
 import type { Channel } from "../../config/configuration.ts";
 import { covers } from "../../topics/filter.ts";
 import type { PublishRates } from "../publish_rates.ts";
-import { CHANNEL_VERBS, type Feature, type Rule, type UserEntry, type Verb } from "./document.ts";
-import { type Grants, touched } from "./grants.ts";
-import { type Subject, withheld } from "./substitution.ts";
+import { CHANNEL_VERBS, type Feature, type Verb } from "./document.ts";
+import { type Grants, touched, type WithheldRule } from "./grants.ts";
 
 const QUEUE_FORM = "$saguin/queue/";
 const SEEK_REPLY = /^\$saguin\/consumer\/([^/]+)\/seek\/reply$/;
@@ -15,9 +14,12 @@ export interface ClientRules {
   mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean;
   /**
    * A filter that passed every structural rule: an ordinary one, the inner one of a shared
-   * subscription, `$saguin/queue/<queue>`, or a seek reply. Granted whole or not at all.
+   * subscription, `$saguin/queue/<queue>`, or a seek reply. Granted whole or not at all, unless
+   * the file `narrows`.
    */
   maySubscribe(filter: string): boolean;
+  /** Every filter is granted, and delivers only what the client may read. */
+  readonly narrows: boolean;
   /** One delivery, one current value, one point read. */
   mayRead(topic: string, channel: string | undefined): boolean;
   /** Being a worker of a queue, and answering its jobs. */
@@ -34,11 +36,6 @@ export interface ClientRules {
   readonly withheld: readonly WithheldRule[];
 }
 
-export interface WithheldRule {
-  readonly role: string;
-  readonly rule: Rule;
-}
-
 /** Every configured channel by name, derived dead-letter channels included. */
 export type Channels = ReadonlyMap<string, Channel>;
 
@@ -46,6 +43,7 @@ export type Channels = ReadonlyMap<string, Channel>;
 export class EverythingAllowed implements ClientRules {
   readonly mayDisconnect = true;
   readonly mayConnectAmqp = true;
+  readonly narrows = false;
   readonly withheld = [];
 
   constructor(
@@ -91,10 +89,9 @@ export class GrantedRules implements ClientRules {
     private readonly channels: Channels,
     private readonly grants: Grants | undefined,
     readonly rates: PublishRates,
-    entry: UserEntry | undefined,
-    subject: Subject,
+    readonly narrows: boolean,
   ) {
-    this.withheld = entry === undefined ? NONE_WITHHELD : withheldRules(entry, subject);
+    this.withheld = grants?.withheld ?? [];
   }
 
   mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean {
@@ -105,10 +102,11 @@ export class GrantedRules implements ClientRules {
 
   maySubscribe(filter: string): boolean {
     const { grants } = this;
-    if (grants === undefined) return false;
     if (filter.startsWith(QUEUE_FORM)) return this.mayConsume(filter.slice(QUEUE_FORM.length));
     const reply = SEEK_REPLY.exec(filter);
     if (reply !== null) return this.maySeek(reply[1]);
+    if (this.narrows) return true;
+    if (grants === undefined || grants.deniesPartOf(filter)) return false;
     const reached = touched(this.channels, filter);
     // The records of a queue that is crossed are left out anyway, so nothing is asked of it.
     const readable = reached.every((channel) =>
@@ -141,28 +139,14 @@ export class GrantedRules implements ClientRules {
   }
 
   denies(feature: Feature): boolean {
-    return this.grants !== undefined && this.grants.entry.denies(feature);
+    return this.grants !== undefined && this.grants.roles.some((role) => role.denies(feature));
   }
 
   get mayDisconnect(): boolean {
-    return this.grants !== undefined && this.grants.entry.mayDisconnect;
+    return this.grants !== undefined && this.grants.roles.some((role) => role.mayDisconnect);
   }
 
   get mayConnectAmqp(): boolean {
-    return this.grants !== undefined && this.grants.entry.mayConnectAmqp;
+    return this.grants !== undefined && this.grants.roles.some((role) => role.mayConnectAmqp);
   }
-}
-
-/** Most entries have none: nothing is made for them. */
-const NONE_WITHHELD: readonly WithheldRule[] = [];
-
-function withheldRules(entry: UserEntry, subject: Subject): readonly WithheldRule[] {
-  let found: WithheldRule[] | undefined;
-  for (const { name, rules } of entry.roles) {
-    for (const rule of rules) {
-      if (!("filters" in rule) || withheld(rule.filters, subject) === undefined) continue;
-      (found ??= []).push({ role: name, rule });
-    }
-  }
-  return found ?? NONE_WITHHELD;
 }

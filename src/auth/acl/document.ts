@@ -44,6 +44,8 @@ export interface ChannelRule {
 
 export interface TopicRule {
   readonly kind: "topic";
+  /** The verbs are taken away, whatever grants them, on the topics of channels too. */
+  readonly deny: boolean;
   readonly place: Place;
   readonly written: string;
   readonly filters: readonly string[];
@@ -87,10 +89,22 @@ export interface UserEntry {
   readonly limits: PublishRates | undefined;
 }
 
-export interface AclDocument {
+/** Who has which roles: at one listener, or at all that the file does not name. */
+export interface Assignments {
+  /** In the order of the file. */
+  readonly entries: readonly UserEntry[];
+  /** Of clients without a name; undefined: the pattern `*` is about them too. */
+  readonly anonymous: UserEntry | undefined;
+}
+
+export interface AclDocument extends Assignments {
   /** Its path. */
   readonly file: string;
   readonly roles: ReadonlyMap<string, Role>;
-  /** In the order of the file. */
-  readonly entries: readonly UserEntry[];
+  /** By the name of an MQTT listener: these stand in place of the file's own there. */
+  readonly listeners: ReadonlyMap<string, Assignments>;
+  /** `wide_filters: narrow`. */
+  readonly narrows: boolean;
+  /** Client ids whose session one user may take over from another. */
+  readonly sharedClientIds: readonly Pattern[];
 }

@@ -2,8 +2,15 @@
 import type { PublishRates } from "../publish_rates.ts";
 import type { Acl } from "./acl.ts";
 import { amqpNames, amqpRuleWithheld } from "./amqp_rules.ts";
-import type { Feature, Rule, UserEntry } from "./document.ts";
-import { type Subject, substitute, usesClientId, type Withheld, withheld } from "./substitution.ts";
+import type { Feature, Rule, TopicRule, UserEntry, Verb } from "./document.ts";
+import {
+  forEveryName,
+  type Subject,
+  substitute,
+  usesClientId,
+  type Withheld,
+  withheld,
+} from "./substitution.ts";
 
 /** One grant: a rule under one spelling of its filter. */
 export interface GrantRow {
@@ -12,7 +19,7 @@ export interface GrantRow {
   /** `<channel>`, `<channel> (<filter>)`, `<filter>`, or `sessions`, `features` and `amqp`. */
   readonly subject: string;
   readonly verbs: readonly string[];
-  readonly denies: readonly Feature[];
+  readonly denies: readonly (Feature | Verb)[];
 }
 
 /** A rule that grants nothing, as the file writes it. */
@@ -48,7 +55,9 @@ export function explain(acl: Acl, user: string, clientId: string | undefined): E
     for (const rule of rules) {
       const because = whyWithheld(rule, subject);
       if (because === undefined) grants.push(...rows(name, rule, subject));
-      else held.push({ ...row(name, rule, written(rule)), because });
+      else if (isDenial(rule) && because === "wildcard") {
+        grants.push(...rule.filters.map((filter) => row(name, rule, forEveryName(filter))));
+      } else held.push({ ...row(name, rule, written(rule)), because });
     }
   }
   return {
@@ -64,6 +73,10 @@ export function explain(acl: Acl, user: string, clientId: string | undefined): E
     rates: acl.rates(entry),
     usesClientId: fileUsesClientId(acl),
   };
+}
+
+function isDenial(rule: Rule): rule is TopicRule & { deny: true } {
+  return rule.kind === "topic" && rule.deny;
 }
 
 function whyWithheld(rule: Rule, subject: Subject): Withheld | undefined {
@@ -86,6 +99,7 @@ function rows(role: string, rule: Rule, subject: Subject): GrantRow[] {
 
 function row(role: string, rule: Rule, subject: string): GrantRow {
   const kind = rule.kind === "features" ? "broker" : rule.kind;
+  if (isDenial(rule)) return { role, kind, subject, verbs: [], denies: rule.verbs };
   return rule.kind === "features"
     ? { role, kind, subject, verbs: [], denies: rule.denies }
     : { role, kind, subject, verbs: rule.verbs, denies: [] };

@@ -1,8 +1,8 @@
 /**
- * What is granted, compiled from the rules of an entry's roles: for each channel and verb the filters
- * under which it may be done, and the same for broadcast topics. Everything is a union; nothing here
- * refuses. What reads alike for all clients of an entry is kept once; a client has of its own only the
- * filters with its names in them, since there may be as many clients as the broker has connections.
+ * What is granted, compiled once for each role: for each channel and verb the filters under which it may
+ * be done, and the same for broadcast topics. A client has the union of its roles, less what any of them
+ * denies. It has of its own only the filters with its names in them, since there may be as many clients
+ * as the broker has connections.
  */
 import type { Channel } from "../../config/configuration.ts";
 import { covers, intersects, matches } from "../../topics/filter.ts";
@@ -14,34 +14,29 @@ import {
   type Feature,
   type Rule,
   type TopicRule,
-  type UserEntry,
   type Verb,
 } from "./document.ts";
 import { Reach } from "./reach.ts";
-import { isTemplate, type Subject, substitute, withheld } from "./substitution.ts";
+import { forEveryName, isTemplate, type Subject, substitute, withheld } from "./substitution.ts";
 
 type Reaches = Map<Verb, Reach>;
 type NarrowedRule = ChannelRule | TopicRule;
 
-/** What an entry of `users:` grants to everybody it is about, and what it grants by name. */
-export class EntryGrants {
+/** What a role grants to everybody who has it, and what it grants by name. */
+export class RoleGrants {
   readonly #channels = new Map<string, Reaches>();
   readonly #topics: Reaches = new Map();
   readonly #denied = new Set<Feature>();
+  /** Undefined where the role denies no topic, as most do not. */
+  deniedTopics: Reaches | undefined;
   /** Rules with `%u` or `%c`. */
-  readonly #templates: NarrowedRule[] = [];
-  readonly #forEverybody: Grants | undefined;
+  readonly templates: NarrowedRule[] = [];
   mayDisconnect = false;
   mayConnectAmqp = false;
 
-  constructor(entry: UserEntry) {
-    for (const role of entry.roles) {
-      for (const rule of role.rules) this.#add(rule);
-    }
-    this.#forEverybody = this.#templates.length === 0 ? new Grants(this, NOTHING_OWN) : undefined;
-  }
+  constructor(readonly name: string) {}
 
-  #add(rule: Rule): void {
+  add(rule: Rule): void {
     switch (rule.kind) {
       case "features":
         for (const feature of rule.denies) this.#denied.add(feature);
@@ -52,7 +47,7 @@ export class EntryGrants {
         return;
       case "topic":
       case "channel":
-        if (rule.filters.some(isTemplate)) this.#templates.push(rule);
+        if (rule.filters.some(isTemplate)) this.templates.push(rule);
         else for (const verb of rule.verbs) this.#open(rule, verb);
     }
   }
@@ -62,27 +57,14 @@ export class EntryGrants {
     let reach = reaches.get(verb);
     if (reach === undefined) reaches.set(verb, reach = new Reach());
     if (rule.kind === "channel" && rule.written === undefined) reach.whole = true;
-    for (const filter of rule.filters) {
-      if (!reach.filters.includes(filter)) reach.filters.push(filter);
-    }
+    for (const filter of rule.filters) reach.add(filter);
   }
 
   #reaches(rule: NarrowedRule): Reaches {
-    if (rule.kind === "topic") return this.#topics;
+    if (rule.kind === "topic") return rule.deny ? this.deniedTopics ??= new Map() : this.#topics;
     let reaches = this.#channels.get(rule.channel);
     if (reaches === undefined) this.#channels.set(rule.channel, reaches = new Map());
     return reaches;
-  }
-
-  /** The grants as they read for `subject`; a rule withheld from it grants nothing. */
-  for(subject: Subject): Grants {
-    if (this.#forEverybody !== undefined) return this.#forEverybody;
-    const own: OwnGrant[] = [];
-    for (const rule of this.#templates) {
-      if (withheld(rule.filters, subject) !== undefined) continue;
-      for (const filter of rule.filters) own.push({ rule, filter: substitute(filter, subject) });
-    }
-    return new Grants(this, own);
   }
 
   reach(verb: Verb, channel: string | undefined): Reach | undefined {
@@ -100,16 +82,54 @@ interface OwnGrant {
   readonly filter: string;
 }
 
-const NOTHING_OWN: readonly OwnGrant[] = [];
+/** A rule that grants a client nothing for what its names hold. */
+export interface WithheldRule {
+  readonly role: string;
+  readonly rule: Rule;
+}
 
 /** One client's. */
 export class Grants {
-  constructor(readonly entry: EntryGrants, private readonly own: readonly OwnGrant[]) {}
+  readonly withheld: WithheldRule[] = [];
+  readonly #own: OwnGrant[] = [];
+  readonly #denied: Reaches[];
+
+  constructor(readonly roles: readonly RoleGrants[], subject: Subject) {
+    this.#denied = roles.flatMap(({ deniedTopics }) => deniedTopics ?? []);
+    for (const { name, templates } of roles) {
+      for (const rule of templates) {
+        const unusable = withheld(rule.filters, subject) !== undefined;
+        // A name that cannot be put in must not lift a denial: that then holds for every name.
+        const filters = rule.filters.map((filter) =>
+          unusable ? forEveryName(filter) : substitute(filter, subject)
+        );
+        if (rule.kind === "topic" && rule.deny) this.#deny(rule.verbs, filters);
+        else if (unusable) this.withheld.push({ role: name, rule });
+        else for (const filter of filters) this.#own.push({ rule, filter });
+      }
+    }
+  }
+
+  #deny(verbs: readonly Verb[], filters: readonly string[]): void {
+    const reach = new Reach();
+    for (const filter of filters) reach.add(filter);
+    this.#denied.push(new Map(verbs.map((verb) => [verb, reach])));
+  }
+
+  /** Whether reading is denied for any topic that `filter` matches. */
+  deniesPartOf(filter: string): boolean {
+    return this.#denied.some((denied) => denied.get("read")?.touches(filter));
+  }
 
   /** Whether `verb` is granted for `topic` of `channel`; of broadcast where `channel` is undefined. */
   includes(verb: Verb, topic: string, channel: string | undefined): boolean {
-    if (this.entry.reach(verb, channel)?.includes(topic) === true) return true;
-    for (const { rule, filter } of this.own) {
+    for (const denied of this.#denied) {
+      if (denied.get(verb === "delete" ? "write" : verb)?.includes(topic)) return false;
+    }
+    for (const role of this.roles) {
+      if (role.reach(verb, channel)?.includes(topic)) return true;
+    }
+    for (const { rule, filter } of this.#own) {
       if (isAbout(rule, verb, channel) && matches(filter, topic)) return true;
     }
     return false;
@@ -117,13 +137,13 @@ export class Grants {
 
   /** Whether `verb` is granted on any part of `channel`. */
   #some(verb: Verb, channel: string): boolean {
-    return this.entry.reach(verb, channel) !== undefined ||
-      this.own.some(({ rule }) => isAbout(rule, verb, channel));
+    return this.roles.some((role) => role.reach(verb, channel) !== undefined) ||
+      this.#own.some(({ rule }) => isAbout(rule, verb, channel));
   }
 
   /** Whether `verb` is granted on all of `channel`, or on all of its part that `filter` matches. */
   all(verb: Verb, channel: Channel, filter: string | undefined): boolean {
-    if (this.entry.reach(verb, channel.name)?.whole === true) return true;
+    if (this.roles.some((role) => role.reach(verb, channel.name)?.whole)) return true;
     return channel.filters.every((claimed) => {
       const part = filter === undefined ? claimed : intersection(claimed, filter);
       return part === undefined || this.#cover(verb, channel.name, part);
@@ -136,15 +156,18 @@ export class Grants {
   }
 
   #cover(verb: Verb, channel: string | undefined, filter: string): boolean {
-    return this.entry.reach(verb, channel)?.covers(filter) === true ||
-      this.own.some((grant) => isAbout(grant.rule, verb, channel) && covers(grant.filter, filter));
+    return this.roles.some((role) => role.reach(verb, channel)?.covers(filter)) ||
+      this.#own.some((grant) => isAbout(grant.rule, verb, channel) && covers(grant.filter, filter));
   }
 
   /** In the order of the catalogue. */
   verbs(channel: Channel): readonly Verb[] {
     return CHANNEL_VERBS[channel.type].filter((verb) =>
       // A queue's job goes to whoever is free, so that half a queue cannot be consumed.
-      verb === "consume" ? this.all(verb, channel, undefined) : this.#some(verb, channel.name)
+      verb === "consume"
+        ? this.all(verb, channel, undefined) &&
+          !channel.filters.some((claimed) => this.deniesPartOf(claimed))
+        : this.#some(verb, channel.name)
     );
   }
 }

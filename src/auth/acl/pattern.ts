@@ -1,4 +1,5 @@
 /** Patterns over names, where `*` is any run of characters, none included. */
+import type { Steps } from "../../platform/steps.ts";
 
 /** Longest pattern, in UTF-16 code units: far above any naming scheme. */
 export const LONGEST_PATTERN = 1_024;
@@ -57,45 +58,85 @@ export interface Tie {
   readonly second: Pattern;
 }
 
+/** Values under texts that are looked up by the beginning, or the end, of a longer text. */
+class Affixes<T> {
+  readonly #values = new Map<string, T>();
+  readonly #lengths = new Set<number>();
+
+  at(affix: string, make: () => T): T {
+    if (!this.#values.has(affix)) this.#values.set(affix, make());
+    this.#lengths.add(affix.length);
+    return this.#values.get(affix)!;
+  }
+
+  *of(text: string, side: "beginning" | "end"): Generator<T> {
+    for (const length of this.#lengths) {
+      if (length > text.length) continue;
+      const affix = side === "end" ? text.slice(text.length - length) : text.slice(0, length);
+      if (this.#values.has(affix)) yield this.#values.get(affix)!;
+    }
+  }
+}
+
+/** Finds patterns by what stands before their first and behind their last star, without a scan. */
+export class PatternIndex<T> {
+  readonly #beginnings = new Affixes<Affixes<T[]>>();
+
+  add(beginning: string, end: string, value: T): void {
+    this.#beginnings.at(beginning, () => new Affixes()).at(end, () => []).push(value);
+  }
+
+  /** Those added under a beginning that `first` begins with and an end that `last` ends with. */
+  *within(first: string, last: string): Generator<T> {
+    for (const ends of this.#beginnings.of(first, "beginning")) {
+      for (const values of ends.of(last, "end")) yield* values;
+    }
+  }
+}
+
+/** Rivals of one pattern that are looked at; a file in which all tie is wrong enough by then. */
+const MOST_RIVALS = 64;
+
 /**
  * The ties among `patterns`, whose texts differ: at most one for each pattern, with an earlier
- * one in the order given. Grows with the number of patterns and of those that begin alike.
+ * one in the order given.
  */
-export function ties(patterns: readonly Pattern[]): Tie[] {
+export function* ties(patterns: readonly Pattern[]): Steps<Tie[]> {
   const order = new Map(patterns.map((pattern, i) => [pattern, i]));
-  const byLiterals = new Map<number, Pattern[]>();
-  for (const pattern of patterns) {
-    const group = byLiterals.get(pattern.literals);
-    if (group === undefined) byLiterals.set(pattern.literals, [pattern]);
-    else group.push(pattern);
-  }
   const found = new Map<Pattern, Pattern>();
   const note = (a: Pattern, b: Pattern) => {
     const [first, second] = order.get(a)! < order.get(b)! ? [a, b] : [b, a];
-    if (!found.has(second)) found.set(second, first);
+    if (a !== b && !found.has(second)) found.set(second, first);
   };
-  for (const group of byLiterals.values()) {
-    const exact = new Map(group.filter((one) => one.exact).map((one) => [one.text, one]));
+  for (const group of Map.groupBy(patterns, ({ literals }) => literals).values()) {
     const open = group.filter((one) => !one.exact);
-    for (const pattern of open) {
-      const name = exact.get(pattern.shortest);
-      if (name !== undefined) note(name, pattern);
+    if (open.length === 0) continue;
+    const exact = new Map(group.filter((one) => one.exact).map((one) => [one.text, one]));
+    // Stars take up whatever stands between, so two patterns share a name where one beginning
+    // continues the other and one end does. Longer ends are found cut to each length there is.
+    const whole = new PatternIndex<Pattern>();
+    const cut = new Map<number, PatternIndex<Pattern>>();
+    for (const length of new Set(open.map(({ end }) => end.length))) {
+      cut.set(length, new PatternIndex());
     }
-    // One beginning continues the other where some name has both: such patterns are neighbours.
-    open.sort((a, b) => a.beginning < b.beginning ? -1 : a.beginning > b.beginning ? 1 : 0);
-    for (let i = 0; i < open.length; i++) {
-      for (let j = i + 1; j < open.length; j++) {
-        if (!open[j].beginning.startsWith(open[i].beginning)) break;
-        if (endAlike(open[i], open[j])) note(open[i], open[j]);
+    for (const pattern of open) {
+      const { beginning, end } = pattern;
+      whole.add(beginning, end, pattern);
+      for (const [length, index] of cut) {
+        if (length < end.length) index.add(beginning, end.slice(end.length - length), pattern);
       }
+      yield;
+    }
+    for (const pattern of open) {
+      const { beginning, end, shortest } = pattern;
+      if (exact.has(shortest)) note(exact.get(shortest)!, pattern);
+      for (const index of [whole, cut.get(end.length)!]) {
+        for (const rival of index.within(beginning, end).take(MOST_RIVALS)) note(rival, pattern);
+      }
+      yield;
     }
   }
   return [...found]
     .map(([second, first]) => ({ first, second }))
     .sort((a, b) => order.get(a.second)! - order.get(b.second)!);
-}
-
-/** Stars take up whatever stands between, so beyond the beginnings only the ends decide. */
-function endAlike(a: Pattern, b: Pattern): boolean {
-  return a.end.endsWith(b.end) || b.end.endsWith(a.end);
 }

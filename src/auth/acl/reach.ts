@@ -1,14 +1,19 @@
-import { covers, matches } from "../../topics/filter.ts";
+import { covers, intersects, matches } from "../../topics/filter.ts";
+import { SubscriptionTree } from "../../topics/tree.ts";
 
 /** Fewer filters than these are compared anew each time: looking an answer up would not be faster. */
 const FILTERS_WORTH_REMEMBERING = 4;
 export const REMEMBERED_TOPICS = 1_024;
 
+/** More filters than these are found through a tree. */
+const SCANNED_FILTERS = 32;
+
 /** Topics of one verb on one channel, or of one verb on broadcast. */
 export class Reach {
   /** The whole channel. */
   whole = false;
-  readonly filters: string[] = [];
+  readonly #filters: string[] = [];
+  #tree: SubscriptionTree<true> | undefined;
   readonly #remembered = new Map<string, boolean>();
 
   /** Answers kept. */
@@ -16,9 +21,31 @@ export class Reach {
     return this.#remembered.size;
   }
 
+  add(filter: string): void {
+    this.#filters.push(filter);
+    if (this.#tree !== undefined) this.#tree.add(filter, "", true);
+    else if (this.#filters.length > SCANNED_FILTERS) {
+      this.#tree = new SubscriptionTree();
+      for (const each of this.#filters) this.#tree.add(each, "", true);
+    }
+  }
+
+  /** The filters that may match a topic, or cover a filter that is read as one. */
+  #near(topic: string): readonly string[] {
+    if (this.#tree === undefined) return this.#filters;
+    const near: string[] = [];
+    this.#tree.match(topic, (_, filter) => near.push(filter));
+    return near;
+  }
+
+  /** Whether it has any topic that `filter` matches. */
+  touches(filter: string): boolean {
+    return this.whole || this.#filters.some((own) => intersects(own, filter));
+  }
+
   includes(topic: string): boolean {
     if (this.whole) return true;
-    if (this.filters.length < FILTERS_WORTH_REMEMBERING) return this.#compare(topic);
+    if (this.#filters.length < FILTERS_WORTH_REMEMBERING) return this.#compare(topic);
     let found = this.#remembered.get(topic);
     if (found === undefined) {
       found = this.#compare(topic);
@@ -29,7 +56,7 @@ export class Reach {
   }
 
   #compare(topic: string): boolean {
-    for (const filter of this.filters) {
+    for (const filter of this.#near(topic)) {
       if (matches(filter, topic)) return true;
     }
     return false;
@@ -37,6 +64,6 @@ export class Reach {
 
   /** Whether one grant reaches everything that `filter` matches. */
   covers(filter: string): boolean {
-    return this.whole || this.filters.some((granted) => covers(granted, filter));
+    return this.whole || this.#near(filter).some((granted) => covers(granted, filter));
   }
 }

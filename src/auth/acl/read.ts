@@ -1,16 +1,19 @@
 /** Reads an ACL file: roles, users, and everything that is wrong with either, at once. */
 import type { Configuration } from "../../config/configuration.ts";
-import { type Entry, type Node, readDocument } from "../../config/document.ts";
+import type { Entry, Node } from "../../config/document.ts";
 import { at, type Findings, quoted } from "../../config/finding.ts";
 import { read as readValue } from "../../config/kinds.ts";
 import type { Key } from "../../config/table/key.ts";
 import { count, size } from "../../config/table/kinds.ts";
 import { hasControlCharacter } from "../password_lines.ts";
 import type { PublishRates } from "../publish_rates.ts";
-import type { AclDocument, Role, Rule, UserEntry } from "./document.ts";
-import { below, entriesOf, fieldsOf, refuseForm, suggestion, textsOf } from "./nodes.ts";
+import type { AclDocument, Assignments, Role, Rule, UserEntry } from "./document.ts";
+import { below, entriesOf, fieldsOf, refuseForm, suggestion, textOf, textsOf } from "./nodes.ts";
 import { LONGEST_PATTERN, Pattern, ties } from "./pattern.ts";
 import { RuleReader } from "./read_rule.ts";
+import { readDocumentAside } from "../../config/document_worker.ts";
+import { atOnce, type Steps } from "../../platform/steps.ts";
+import { isTemplate } from "./substitution.ts";
 
 const WHY_NOT_ZERO = '0 is not "unbounded", which a user is whose limits: leave the key out';
 
@@ -30,8 +33,16 @@ const LIMIT_KEYS = {
   },
 } as const satisfies Record<string, Key>;
 
+/** Roles that a misspelt one is compared with: every user of a large file may have the mistake. */
+const COMPARED_ROLES = 200;
+
+const ASSIGNMENT_KEYS = ["users", "anonymous"];
+const KEYS = ["roles", ...ASSIGNMENT_KEYS, "listeners", "wide_filters", "shared_client_ids"];
+
+const NOBODY: Assignments = { entries: [], anonymous: undefined };
+
 /** What an ACL file is read against. */
-export type AclWorld = Pick<Configuration, "channels" | "limits">;
+export type AclWorld = Pick<Configuration, "channels" | "limits" | "mqtt">;
 
 /**
  * Reads the bytes of `file`. What is wrong goes to `findings`, each with line and column; what is returned
@@ -43,10 +54,19 @@ export function readAcl(
   world: AclWorld,
   findings: Findings,
 ): AclDocument {
-  const root = readDocument(bytes, file, findings);
-  return root === undefined
-    ? { file, roles: new Map(), entries: [] }
-    : new AclReader(file, world, findings).read(root);
+  return atOnce(readingAcl(bytes, file, world, findings));
+}
+
+/** `readAcl` in steps. With `spawn`, a large file is parsed on another thread. */
+export function* readingAcl(
+  bytes: Uint8Array,
+  file: string,
+  world: AclWorld,
+  findings: Findings,
+  spawn?: () => Worker,
+): Steps<AclDocument> {
+  const root = yield* readDocumentAside({ bytes, file }, findings, spawn);
+  return yield* new AclReader(file, world, findings).read(root);
 }
 
 class AclReader {
@@ -55,39 +75,97 @@ class AclReader {
 
   constructor(
     private readonly file: string,
-    world: AclWorld,
+    private readonly world: AclWorld,
     private readonly findings: Findings,
   ) {
-    const { channels, limits } = world;
-    this.#rules = new RuleReader({ channels, maxTopicLevels: limits.maxTopicLevels }, findings);
+    const { channels, limits, mqtt } = world;
+    const systemTopics = mqtt.sysIntervalMs !== undefined;
+    this.#rules = new RuleReader(
+      { channels, maxTopicLevels: limits.maxTopicLevels, systemTopics },
+      findings,
+    );
   }
 
-  read(root: Node): AclDocument {
+  *read(root: Node | undefined): Steps<AclDocument> {
     const { file, findings } = this;
-    const top = entriesOf(root, "", "roles: and users:", findings);
-    if (top === undefined) return { file, roles: this.#roles, entries: [] };
+    const written = root && entriesOf(root, "", "roles: and users:", findings);
+    const top = written ?? [];
     const clients = top.find(({ key }) => key === "clients");
     if (clients !== undefined) {
       const says = "is not how users are granted roles; write users:, by user name";
       findings.add(clients.place, "clients", says);
     }
     const known = top.filter((entry) => entry !== clients);
-    const fields = fieldsOf(known, "", ["roles", "users"], findings);
+    const fields = fieldsOf(known, "", KEYS, findings);
     const roles = fields.get("roles");
-    if (roles !== undefined) this.#readRoles(roles);
-    const users = fields.get("users");
-    if (users !== undefined) return { file, roles: this.#roles, entries: this.#readUsers(users) };
-    if (clients === undefined) {
+    if (roles !== undefined) yield* this.#readRoles(roles);
+    const assigns = [...ASSIGNMENT_KEYS, "listeners"].some((key) => fields.has(key));
+    if (written !== undefined && !assigns && clients === undefined) {
       const says = "is missing, and nobody is granted anything without it; " +
         "write user names and their roles, or users: {}";
-      findings.add(root.place, "users", says);
+      findings.add(root!.place, "users", says);
     }
-    return { file, roles: this.#roles, entries: [] };
+    return {
+      file,
+      roles: this.#roles,
+      ...yield* this.#readAssignments(fields, ""),
+      listeners: yield* this.#readListeners(fields.get("listeners")),
+      narrows: this.#readWideFilters(fields.get("wide_filters")),
+      sharedClientIds: this.#readSharedIds(fields.get("shared_client_ids")),
+    };
+  }
+
+  *#readAssignments(fields: ReadonlyMap<string, Entry>, path: string): Steps<Assignments> {
+    const users = fields.get("users");
+    const anonymous = fields.get("anonymous");
+    return {
+      entries: users === undefined ? [] : yield* this.#readUsers(users, below(path, "users")),
+      anonymous: anonymous && withoutName(this.#readUser(anonymous, path)),
+    };
+  }
+
+  *#readListeners(listeners: Entry | undefined): Steps<Map<string, Assignments>> {
+    const { findings } = this;
+    const names = this.world.mqtt.doors.map(({ name }) => name);
+    const wanted = "names of MQTT listeners, each with users: and anonymous:";
+    const read = new Map<string, Assignments>();
+    const entries = listeners && entriesOf(listeners.value, "listeners", wanted, findings);
+    for (const { key, place, value } of entries ?? []) {
+      const path = `listeners.${key}`;
+      if (!names.includes(key)) {
+        findings.add(place, path, `is no MQTT listener; ${suggestion(key, names, "listener")}`);
+      }
+      const own = entriesOf(value, path, "users: and anonymous:", findings);
+      const fields = own && fieldsOf(own, path, ASSIGNMENT_KEYS, findings);
+      read.set(key, fields === undefined ? NOBODY : yield* this.#readAssignments(fields, path));
+    }
+    return read;
+  }
+
+  #readWideFilters(entry: Entry | undefined): boolean {
+    const word = entry && textOf(entry.value, entry.key, "refuse or narrow", this.findings);
+    if (word !== undefined && word.text !== "refuse" && word.text !== "narrow") {
+      const says = "is nothing that is done with a filter; write refuse or narrow";
+      this.findings.add(word.place, "wide_filters", says, word.text);
+    }
+    return word?.text === "narrow";
+  }
+
+  #readSharedIds(entry: Entry | undefined): readonly Pattern[] {
+    if (entry === undefined) return [];
+    const wanted = 'a list of patterns of client ids, such as ["panel-*"]';
+    return (textsOf(entry.value, entry.key, wanted, this.findings) ?? []).map(({ text, place }) => {
+      const fault = isTemplate(text)
+        ? "holds %u or %c, and a shared id is no one user's; write * for any part"
+        : patternFault(text, "client id");
+      if (fault !== undefined) this.findings.add(place, entry.key, fault, text);
+      return new Pattern(text);
+    });
   }
 
   // ---------------------------------------------------------------------------------------- roles
 
-  #readRoles(roles: Entry): void {
+  *#readRoles(roles: Entry): Steps<void> {
     const entries = entriesOf(roles.value, "roles", "role names and their rules", this.findings);
     for (const { key: name, place, value } of entries ?? []) {
       const path = `roles.${name}`;
@@ -95,43 +173,48 @@ class AclReader {
         const says = "is no role name; write one without control characters";
         this.findings.add(place, path, says);
       }
-      this.#roles.set(name, { name, rules: this.#readRules(value, path) });
+      this.#roles.set(name, { name, rules: yield* this.#readRules(value, path) });
     }
   }
 
-  #readRules(node: Node, path: string): readonly Rule[] {
+  *#readRules(node: Node, path: string): Steps<readonly Rule[]> {
     if (node.form !== "list") {
       refuseForm(node, path, "a list of rules, or [] for none", this.findings);
       return [];
     }
-    return node.items
-      .map((item, i) => this.#rules.read(item, `${path}[${i + 1}]`))
-      .filter((rule) => rule !== undefined);
+    const rules: Rule[] = [];
+    for (const [i, item] of node.items.entries()) {
+      const rule = this.#rules.read(item, `${path}[${i + 1}]`);
+      if (rule !== undefined) rules.push(rule);
+      yield;
+    }
+    return rules;
   }
 
   // ---------------------------------------------------------------------------------------- users
 
-  #readUsers(users: Entry): readonly UserEntry[] {
+  *#readUsers(users: Entry, path: string): Steps<readonly UserEntry[]> {
     const wanted = "user names or patterns and their roles";
-    const entries = entriesOf(users.value, "users", wanted, this.findings) ?? [];
+    const entries = entriesOf(users.value, path, wanted, this.findings) ?? [];
     const read: UserEntry[] = [];
     for (const entry of entries) {
       const fault = patternFault(entry.key, "user name");
-      if (fault !== undefined) this.findings.add(entry.place, `users.${entry.key}`, fault);
-      else read.push(this.#readUser(entry));
+      if (fault !== undefined) this.findings.add(entry.place, below(path, entry.key), fault);
+      else read.push(this.#readUser(entry, path));
+      yield;
     }
     const places = new Map(read.map(({ pattern, place }) => [pattern, place]));
-    for (const { first, second } of ties(read.map(({ pattern }) => pattern))) {
+    for (const { first, second } of yield* ties(read.map(({ pattern }) => pattern))) {
       const says = `can match a name that ${quoted(first.text)} at ${at(places.get(first)!)} ` +
         "matches too, and has as many literal characters, so that neither would be in force; " +
         "make one of them longer";
-      this.findings.add(places.get(second)!, `users.${second.text}`, says);
+      this.findings.add(places.get(second)!, below(path, second.text), says);
     }
     return read;
   }
 
-  #readUser({ key, place, value }: Entry): UserEntry {
-    const path = `users.${key}`;
+  #readUser({ key, place, value }: Entry, above: string): UserEntry {
+    const path = below(above, key);
     const pattern = new Pattern(key);
     const nothing = { pattern, place, roles: [], clientIds: undefined, limits: undefined };
     if (value.form === "list") return { ...nothing, roles: this.#readUserRoles(value, path) };
@@ -165,7 +248,7 @@ class AclReader {
       if (role !== undefined) roles.push(role);
       else {
         const says = `is a role that the file does not have; ` +
-          suggestion(text, [...this.#roles.keys()], "role");
+          suggestion(text, [...this.#roles.keys().take(COMPARED_ROLES)], "role");
         this.findings.add(place, path, says, text);
       }
     }
@@ -220,6 +303,13 @@ class AclReader {
     this.findings.add(value.place, below(path, entry.key), reading.fault, value.text);
     return undefined;
   }
+}
+
+/** A rule with `%u` says nothing of a client that has no name. */
+function withoutName(entry: UserEntry): UserEntry {
+  const applies = (rule: Rule) => !("written" in rule && rule.written?.includes("%u"));
+  const roles = entry.roles.map(({ name, rules }) => ({ name, rules: rules.filter(applies) }));
+  return { ...entry, roles };
 }
 
 function patternFault(pattern: string, noun: string): string | undefined {

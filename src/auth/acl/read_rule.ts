@@ -36,14 +36,18 @@ export interface World {
   /** As configured, derived dead-letter channels included. */
   readonly channels: readonly Channel[];
   readonly maxTopicLevels: number;
+  /** The broker publishes under `$SYS`, so that there is something to grant. */
+  readonly systemTopics: boolean;
 }
 
 export class RuleReader {
   readonly #channels: ReadonlyMap<string, Channel>;
   readonly #holders: TopicHolders<Channel>;
   readonly #maxTopicLevels: number;
+  readonly #systemTopics: boolean;
 
   constructor(world: World, private readonly findings: Findings) {
+    this.#systemTopics = world.systemTopics;
     this.#maxTopicLevels = world.maxTopicLevels;
     this.#channels = new Map(world.channels.map((channel) => [channel.name, channel]));
     this.#holders = new TopicHolders(
@@ -149,30 +153,32 @@ export class RuleReader {
     place: Place,
     path: string,
   ): TopicRule | undefined {
-    this.#refuseDeny(fields, path);
+    const deny = fields.has("deny") && !fields.has("allow");
+    if (!deny) this.#refuseDeny(fields, path);
     this.#refuseFilter(fields, path);
-    const verbs = this.#verbs(fields, path, TOPIC_VERBS, undefined);
+    const verbs = this.#verbs(fields, path, TOPIC_VERBS, undefined, deny ? "deny" : "allow");
     const written = this.#text(subject, path, "a topic filter");
     if (written === undefined) return undefined;
     const filters = this.#filters(written, subject, path);
     if (filters === undefined) return undefined;
     for (const filter of filters) {
-      const fault = this.#topicFault(filter, written);
+      const fault = this.#topicFault(filter, written, deny);
       if (fault === undefined) continue;
       this.findings.add(subject.value.place, below(path, "topic"), fault, written);
       return undefined;
     }
-    return { kind: "topic", place, written, filters, verbs };
+    return { kind: "topic", deny, place, written, filters, verbs };
   }
 
-  #topicFault(filter: string, written: string): string | undefined {
+  #topicFault(filter: string, written: string, deny: boolean): string | undefined {
     const first = filter.slice(0, levelEnd(filter, 0));
+    if (first === "$SYS" && this.#systemTopics) return undefined;
     if (RESERVED.includes(first)) {
       return `is under ${first}, which no topic rule opens; what is done there is granted by the ` +
         "verbs of a channel or of broker: sessions";
     }
     const inside = this.#holders.inside(filter);
-    if (inside === undefined) return undefined;
+    if (inside === undefined || deny) return undefined;
     const which = filter === written ? "" : ` as ${quoted(filter)}`;
     return `lies${which} inside the filter ${quoted(inside.value.filter)} of channel ` +
       `${quoted(inside.value.name)}, whose topics no topic rule is asked about; ` +
@@ -282,12 +288,13 @@ export class RuleReader {
     path: string,
     valid: readonly Verb[],
     channel: Channel | undefined,
+    key = "allow",
   ): readonly Verb[] {
     const noun = channel === undefined ? "a broadcast topic" : `a channel of type ${channel.type}`;
     const texts = this.#words(
       fields,
       path,
-      "allow",
+      key,
       valid,
       noun,
       (verb) =>
@@ -317,7 +324,11 @@ export class RuleReader {
     const wanted = `a list of ${list(valid)}`;
     const texts = textsOf(entry.value, key, wanted, this.findings);
     if (entry.value.form === "list" && entry.value.items.length === 0) {
-      this.findings.add(entry.value.place, key, `grants nothing; write ${wanted}`);
+      this.findings.add(
+        entry.value.place,
+        key,
+        `${name === "deny" ? "denies" : "grants"} nothing; write ${wanted}`,
+      );
     }
     for (const { text, place } of texts ?? []) {
       if (valid.includes(text)) continue;
@@ -330,7 +341,7 @@ export class RuleReader {
   #refuseDeny(fields: ReadonlyMap<string, Entry>, path: string): void {
     const entry = fields.get("deny");
     if (entry === undefined) return;
-    const says = "goes with broker: features only: what is not granted here is refused as it is";
+    const says = "goes with broker: features, or with topic: in a rule without allow:";
     this.findings.add(entry.place, below(path, "deny"), `${says}; remove it`);
   }
 

@@ -42,3 +42,8 @@ function reachesBeyondLevel(value: string): boolean {
 export function substitute(filter: string, { user, clientId }: Subject): string {
   return filter.replaceAll(SUBSTITUTED, (mark) => mark === "%u" ? user : clientId ?? "");
 }
+
+/** A filter that covers whatever `filter` could come to, for names of several levels too. */
+export function forEveryName(filter: string): string {
+  return filter.replace(/[^/]*%[uc].*/s, "#");
+}

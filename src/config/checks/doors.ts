@@ -161,17 +161,12 @@ function checkAccess(mqtt: Block, doors: readonly Door[], findings: Findings): v
       block.text("password_file") !== undefined || block.refused("password_file") ||
       block.blocks.get("tls")?.text("client_ca_file") !== undefined
     );
-  if (!named) {
+  const anonymous = [mqtt, ...doors.map((door) => door.block)]
+    .some((block) => block.flag("allow_anonymous") === true);
+  if (!named && !anonymous) {
     const says = "grants by user name, and no door proves one; write a password_file, or a " +
       "client_ca_file of a door";
     findings.add(acl.place, acl.path, says, acl.text);
-  }
-  for (const block of [mqtt, ...doors.map((door) => door.block)]) {
-    const anonymous = block.settings.get("allow_anonymous");
-    if (anonymous?.value !== true) continue;
-    const says = "cannot stand beside acl_file, whose * would grant to clients without a name; " +
-      "remove one of the two";
-    findings.add(anonymous.place, anonymous.path, says, anonymous.text);
   }
 }
 

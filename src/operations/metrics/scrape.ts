@@ -2,7 +2,7 @@ import { createGzip } from "node:zlib";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { HttpResponse } from "../http/message.ts";
-import { Pace } from "../pace.ts";
+import { Pace } from "../../platform/pace.ts";
 import type { Surveyor } from "../survey.ts";
 import { CATALOGUE } from "./catalogue.ts";
 import { CONTENT_TYPE, type Family, familyText } from "./exposition.ts";

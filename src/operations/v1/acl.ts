@@ -2,7 +2,7 @@ import type { Acl } from "../../auth/acl/acl.ts";
 import { EVERYTHING_ALLOWED_BODY, explain, explanationBody } from "../../auth/acl/explain.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../http/message.ts";
 
-/** `acl?user=&client_id=`: what a user may do, and which line of the file says so. */
+/** `acl?user=&client_id=&listener=`: what a user may do, and which line of the file says so. */
 export function acl(inForce: Acl | undefined, query: URLSearchParams): HttpResponse {
   const user = query.get("user");
   if (user === null) {
@@ -10,5 +10,8 @@ export function acl(inForce: Acl | undefined, query: URLSearchParams): HttpRespo
   }
   if (inForce === undefined) return jsonResponse(200, EVERYTHING_ALLOWED_BODY);
   const clientId = query.get("client_id") ?? undefined;
-  return jsonResponse(200, explanationBody(explain(inForce, user, clientId)));
+  return jsonResponse(
+    200,
+    explanationBody(explain(inForce.at(query.get("listener") ?? undefined), user, clientId)),
+  );
 }

@@ -5,7 +5,7 @@
 import type { Clock } from "../../platform/clock.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
-import { Pace } from "../pace.ts";
+import { Pace } from "../../platform/pace.ts";
 import type {
   ChannelSurvey,
   CountersCopy,

@@ -9,6 +9,7 @@ import { type Random, seeded } from "../../support/random.ts";
 import { everyFilter, everySequence } from "../../topics/oracle.ts";
 import { ACL_FILE, utf8 } from "../support.ts";
 import { Oracle, Universe, type WrittenAcl, type WrittenRule, type WrittenUser } from "./oracle.ts";
+import { atOnce } from "../../../src/platform/steps.ts";
 
 const WORLD = accepted(load(
   channels(
@@ -81,7 +82,7 @@ function generate(random: Random): { written: WrittenAcl; acl: Acl } {
     const found = findings(written);
     if (!found.empty) continue;
     const document = readAcl(utf8(JSON.stringify(written)), ACL_FILE, WORLD, found);
-    return { written, acl: new Acl(document, WORLD) };
+    return { written, acl: atOnce(Acl.compile(document, WORLD)) };
   }
 }
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Pattern, ties } from "../../../src/auth/acl/pattern.ts";
 import { seeded } from "../../support/random.ts";
+import { atOnce } from "../../../src/platform/steps.ts";
 
 /** The same by a regular expression. */
 function plainMatches(pattern: string, name: string): boolean {
@@ -57,7 +58,7 @@ Deno.test("02b 7.4 literal characters are counted, stars are not", () => {
 });
 
 function pairs(...patterns: readonly string[]): string[] {
-  return ties(patterns.map((text) => new Pattern(text))).map(({ first, second }) =>
+  return atOnce(ties(patterns.map((text) => new Pattern(text)))).map(({ first, second }) =>
     `${first.text} ${second.text}`
   );
 }
@@ -95,7 +96,7 @@ Deno.test("02b 7.2 ties are those that trying every name finds", () => {
       )
     );
     assert.deepEqual(
-      ties(patterns).map(({ second }) => second.text),
+      atOnce(ties(patterns)).map(({ second }) => second.text),
       tied.map(({ text }) => text),
       [
         ...texts,
@@ -115,7 +116,7 @@ Deno.test("ties among many patterns are found in looks that grow with their numb
     const { beginning } = pattern;
     Object.defineProperty(pattern, "beginning", { get: () => (looks++, beginning) });
   }
-  assert.deepEqual(ties(patterns).map(({ second }) => second.text), ["*site-00017-"]);
+  assert.deepEqual(atOnce(ties(patterns)).map(({ second }) => second.text), ["*site-00017-"]);
   // Each with each other would be eight million pairs; sorting them takes a dozen looks a pattern or two.
   assert.ok(looks < 100 * patterns.length, `${looks} looks at ${patterns.length} patterns`);
   assert.ok(looks > patterns.length, "the looks are counted");

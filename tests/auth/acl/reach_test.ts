@@ -3,7 +3,7 @@ import { Reach, REMEMBERED_TOPICS } from "../../../src/auth/acl/reach.ts";
 
 function reach(...filters: readonly string[]): Reach {
   const made = new Reach();
-  made.filters.push(...filters);
+  for (const filter of filters) made.add(filter);
   return made;
 }
 

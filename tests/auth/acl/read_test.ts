@@ -151,11 +151,17 @@ const REFUSED_RULES: readonly Refusal[] = [
   ["{broker: sessions, filter: a, allow: [disconnect]}", ".filter goes with channel: only"],
   ["{broker: __proto__, allow: [x]}", '.broker "__proto__" is nothing of the broker\'s'],
   // Features.
-  ["{channel: welds, allow: [write], deny: [will]}", ".deny goes with broker: features only"],
-  ["{topic: x, allow: [write], deny: [will]}", ".deny goes with broker: features only"],
+  [
+    "{channel: welds, allow: [write], deny: [will]}",
+    ".deny goes with broker: features, or with topic: in a rule without allow:",
+  ],
+  [
+    "{topic: x, allow: [write], deny: [will]}",
+    ".deny goes with broker: features, or with topic: in a rule without allow:",
+  ],
   [
     "{broker: sessions, allow: [disconnect], deny: [will]}",
-    ".deny goes with broker: features only",
+    ".deny goes with broker: features, or with topic: in a rule without allow:",
   ],
   [
     "{broker: features, allow: [will]}",

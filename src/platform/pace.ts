@@ -1,6 +1,6 @@
-import type { Clock } from "../platform/clock.ts";
+import type { Clock } from "./clock.ts";
 
-/** How long work for operators may hold the event loop before others have a turn. */
+/** How long work in the background may hold the event loop before others have a turn. */
 const STRETCH_MS = 4;
 
 /** Divides long work into stretches: `await pace.breathe()` between its steps. */

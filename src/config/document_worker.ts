@@ -1,0 +1,105 @@
+/** Parses a large YAML file on a thread of its own: the parser cannot be interrupted. */
+import { type Steps, waitFor } from "../platform/steps.ts";
+import { type Entry, type Node, readDocument } from "./document.ts";
+import { type Finding, Findings } from "./finding.ts";
+
+/** A smaller file is parsed in less time than a thread takes to start. */
+const LARGE_BYTES = 16 * 1024;
+
+/** The event loop takes in one piece at a time, in about a millisecond. */
+const NODES_A_PIECE = 1_000;
+
+export interface DocumentRequest {
+  readonly bytes: Uint8Array;
+  readonly file: string;
+}
+
+interface DocumentAnswer {
+  /** Lists of `Flat` in JSON, parents before their children; none where the file is not YAML. */
+  readonly pieces: readonly string[];
+  readonly found: readonly Finding[];
+}
+
+/** A node or a key. `content` is its text, or how many children follow. */
+type Flat = [
+  form: Node["form"] | "key",
+  line: number,
+  column: number,
+  content: string | number,
+  quoted?: boolean,
+  include?: boolean,
+];
+
+/** As `readDocument`. `spawn` starts a thread that answers with `answerDocument`. */
+export function* readDocumentAside(
+  request: DocumentRequest,
+  findings: Findings,
+  spawn: (() => Worker) | undefined,
+): Steps<Node | undefined> {
+  const { bytes, file } = request;
+  if (spawn === undefined || bytes.length < LARGE_BYTES) return readDocument(bytes, file, findings);
+  const worker = spawn();
+  const answer = new Promise<DocumentAnswer>((resolve, reject) => {
+    worker.onmessage = ({ data }) => resolve(data);
+    worker.onerror = (event) => {
+      event.preventDefault();
+      reject(new Error(`${file} could not be parsed: ${event.message}`));
+    };
+    worker.postMessage(request);
+  });
+  const { pieces, found } = yield* waitFor(answer.finally(() => worker.terminate()));
+  findings.read(file, new TextDecoder().decode(bytes));
+  for (const { place, key, message, value } of found) findings.add(place, key, message, value);
+  return pieces.length === 0 ? undefined : yield* rebuild(unpack(pieces), file);
+}
+
+export function answerDocument({ bytes, file }: DocumentRequest): DocumentAnswer {
+  const findings = new Findings();
+  const root = readDocument(bytes, file, findings);
+  const flat: Flat[] = [];
+  if (root !== undefined) flatten(root, flat);
+  const pieces: string[] = [];
+  for (let at = 0; at < flat.length; at += NODES_A_PIECE) {
+    pieces.push(JSON.stringify(flat.slice(at, at + NODES_A_PIECE)));
+  }
+  return { pieces, found: findings.all };
+}
+
+function flatten(node: Node, flat: Flat[]): void {
+  const head = [node.form, node.place.line, node.place.column] as const;
+  if (node.form === "empty") flat.push([...head, 0]);
+  else if (node.form === "scalar") flat.push([...head, node.text, node.quoted, node.include]);
+  else if (node.form === "list") {
+    flat.push([...head, node.items.length]);
+    for (const item of node.items) flatten(item, flat);
+  } else {
+    flat.push([...head, node.entries.length]);
+    for (const { key, place, value } of node.entries) {
+      flat.push(["key", place.line, place.column, key]);
+      flatten(value, flat);
+    }
+  }
+}
+
+function* unpack(pieces: readonly string[]): Generator<Flat> {
+  for (const piece of pieces) yield* JSON.parse(piece);
+}
+
+function* rebuild(flat: Iterator<Flat>, file: string): Steps<Node> {
+  const [form, line, column, content, quoted, include] = flat.next().value;
+  const place = { file, line, column };
+  yield;
+  if (form === "empty") return { form, place };
+  if (form === "scalar") return { form, place, text: content, quoted, include };
+  if (form === "list") {
+    const items: Node[] = [];
+    while (items.length < content) items.push(yield* rebuild(flat, file));
+    return { form, place, items };
+  }
+  const entries: Entry[] = [];
+  while (entries.length < content) {
+    const [, line, column, key] = flat.next().value;
+    entries.push({ key, place: { file, line, column }, value: yield* rebuild(flat, file) });
+  }
+  return { form: "map", place, entries };
+}
