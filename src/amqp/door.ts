@@ -15,6 +15,8 @@ export class AmqpDoor {
   readonly #listener: Listener;
   #handshakes: Handshakes | undefined;
   readonly #connections = new Set<AmqpConnection>();
+  /** Of each connection, why it would not be let in now. */
+  readonly #lapses = new WeakMap<AmqpConnection, () => string | undefined>();
 
   /** @throws Error with one sentence naming the door, the key and the file */
   constructor(readonly configuration: TcpDoor, private readonly access: Access) {
@@ -75,10 +77,21 @@ export class AmqpDoor {
         carried.link.close();
         return;
       }
+      let lapsed: (() => string | undefined) | undefined;
+      const login: Access["login"] = async (credentials, gone) => {
+        const outcome = await this.access.login(credentials, gone);
+        if (outcome.admitted) lapsed = outcome.lapsed;
+        return outcome;
+      };
       const connection = new AmqpConnection(
-        amqp.connectionContext(this.configuration.name, this.access),
+        amqp.connectionContext(this.configuration.name, { login }),
         carried.link,
         carried,
+      );
+      const { certificate } = carried;
+      this.#lapses.set(
+        connection,
+        () => (certificate && this.#listener.trust?.withdrawn(certificate)) ?? lapsed?.(),
       );
       this.#connections.add(connection);
       await connection.run();
@@ -86,6 +99,19 @@ export class AmqpDoor {
     } finally {
       place.leave();
     }
+  }
+
+  /** Closes every connection whose login a reload has withdrawn, and says how many there were. */
+  endLapsed(): number {
+    let ended = 0;
+    for (const connection of this.#connections) {
+      const why = this.#lapses.get(connection)?.();
+      if (why === undefined) continue;
+      this.#lapses.delete(connection);
+      connection.stop(why);
+      ended++;
+    }
+    return ended;
   }
 
   /** No new connections from now on. Idempotent. */

@@ -81,7 +81,7 @@ function* readUsers(
 }
 
 /** Whether a client can be known at the door without a password. */
-function provesOtherwise(door: MqttDoor): boolean {
+export function provesOtherwise(door: MqttDoor): boolean {
   return door.kind === "unix" ? door.proxyProtocol : door.tls?.clientCaFile !== undefined;
 }
 

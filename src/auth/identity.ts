@@ -26,7 +26,7 @@ export interface Claimed {
  * tells apart what the client must not be able to.
  */
 export type Identification =
-  | { readonly user: string }
+  | { readonly user: string; readonly passwordMark?: string }
   | { readonly refused: "bad credentials" | "server busy" | "gone"; readonly cause: string };
 
 /** Decides who a client is. A proved name stands above the password file, which is not even asked. */

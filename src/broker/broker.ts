@@ -29,13 +29,7 @@ import { Relays } from "./publishing/relays.ts";
 import { Restoration } from "./lifecycle/restore.ts";
 import { type Placement, Routes } from "./routes.ts";
 import type { Session } from "./session/session.ts";
-import {
-  type Claim,
-  type ConnectRequest,
-  type Departure,
-  type PassedOver,
-  Sessions,
-} from "./lifecycle/sessions.ts";
+import { type Departure, Sessions } from "./lifecycle/sessions.ts";
 import { Shares } from "./share/shares.ts";
 import {
   type SubscribeAnswer,
@@ -45,6 +39,8 @@ import {
 import { Sweeps } from "./lifecycle/sweeps.ts";
 import { Wills } from "./lifecycle/wills.ts";
 import type { Channel } from "./channels/channel.ts";
+import type { Claim, ConnectRequest, PassedOver } from "./lifecycle/claim.ts";
+import { Withdrawals } from "./lifecycle/withdrawals.ts";
 
 /**
  * The broker core: what front doors talk to. It knows sessions, channels and stores, and no socket.
@@ -55,6 +51,7 @@ export class Broker {
   readonly publisher: Publisher;
   readonly exactlyOnce: ExactlyOnce;
   readonly sessions: Sessions;
+  readonly withdrawals: Withdrawals;
   readonly shares: Shares;
   readonly budgets: PublishBudgets;
   readonly #subscriptions: Subscriptions;
@@ -131,12 +128,16 @@ export class Broker {
       appendChannels: this.#channels.filter((channel) => channel.kind === "append"),
       queueChannels: this.#channels.filter((channel) => channel.kind === "queue"),
       broadcastLog: this.#broadcastLog,
+      access,
+      routes: this.routes,
+      broadcast,
       wills: this.#wills,
       exactlyOnce: this.exactlyOnce,
       subscriptions: this.#subscriptions,
       shares,
     };
     this.sessions = new Sessions(context, sessionStore, this.#parts);
+    this.withdrawals = new Withdrawals(context, this.sessions, this.#parts);
     this.#control = new ControlTopics(
       context,
       this.routes,
@@ -146,6 +147,7 @@ export class Broker {
       ({ access }) => access?.rules.mayDisconnect ?? true,
     );
     access.onReplaced(() => {
+      broadcast.forget();
       for (const session of this.sessions.values()) session.permissionsChanged();
     });
     this.#sweeps = new Sweeps(context, configuration, this.#channels, retained);
@@ -181,7 +183,7 @@ export class Broker {
       }
       const broker = new Broker(context, configuration, providers, access);
       await join(broker);
-      await broker.#restore();
+      await broker.#restore(configuration.session.willGraceMs);
       return broker;
     } catch (error) {
       for (const provider of opened) await provider.abandon();
@@ -189,7 +191,7 @@ export class Broker {
     }
   }
 
-  async #restore(): Promise<void> {
+  async #restore(willGraceMs: number): Promise<void> {
     await settleClaims(this.context, this.routes, this.#retained);
     const restoration = new Restoration(
       this.context,
@@ -199,11 +201,13 @@ export class Broker {
     );
     await restoration.load();
     await this.#restoreHolds();
+    await this.withdrawals.review();
     await restoration.settle();
     const now = this.context.clock.wall();
     const held = (clientId: string) => this.sessions.get(clientId) !== undefined;
     for (const provider of this.#providers.values()) await provider.sweepPositions(held, now);
     await this.#sweeps.start();
+    restoration.awaitReturns(willGraceMs);
   }
 
   /** Holds come back with their sessions; the others are dropped and counted. */

@@ -54,6 +54,11 @@ export class AmqpService {
         });
         for (const renewal of renewals) renewal.apply();
       },
+      enforce: (log) => {
+        const connections = this.#doors.reduce((sum, door) => sum + door.endLapsed(), 0);
+        if (connections === 0) return;
+        log.warn("ended AMQP connections whose rights were taken away", { connections });
+      },
       report: (log) => {
         for (const [i, { expires }] of renewals.entries()) {
           if (expires === undefined) continue;

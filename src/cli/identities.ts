@@ -1,5 +1,10 @@
 import { AccessControl } from "../auth/acl/access.ts";
-import { type Credentials, doorsWithoutIdentity, loadingCredentials } from "../auth/credentials.ts";
+import {
+  type Credentials,
+  doorsWithoutIdentity,
+  loadingCredentials,
+  provesOtherwise,
+} from "../auth/credentials.ts";
 import { identify } from "../auth/identity.ts";
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { Configuration } from "../config/configuration.ts";
@@ -10,6 +15,9 @@ import type { Log } from "../platform/log.ts";
 import type { Change } from "./reload.ts";
 import { inSlices } from "../platform/steps.ts";
 import { DOCUMENT_WORKER } from "../config/worker_name.ts";
+import { type Lapse, lapseOf, passwordMark, USER_REMOVED } from "../auth/login.ts";
+import type { Login } from "../storage/contract.ts";
+import type { Door } from "../mqtt/doors/door.ts";
 
 /** Who clients are and what they may do, by the files that were read last. One for the process. */
 export class Identities {
@@ -19,15 +27,33 @@ export class Identities {
   #credentials: Credentials;
 
   /** `credentials` were read for the same configuration without a finding. */
-  constructor(private readonly configuration: Configuration, credentials: Credentials) {
+  constructor(
+    private readonly configuration: Configuration,
+    credentials: Credentials,
+    private readonly doors: readonly Door[] = [],
+  ) {
     this.#credentials = credentials;
-    this.access = new AccessControl(configuration, credentials.acl);
+    this.access = new AccessControl(configuration, credentials.acl, (login) => this.#lapse(login));
+  }
+
+  #lapse(login: Login): Lapse | undefined {
+    const { doors } = this.#credentials;
+    const door = this.doors.find(({ configuration }) => configuration.name === login.listener);
+    if (door !== undefined) return lapseOf(login, doors.get(login.listener)!, door.trust);
+    // A stored session may name a listener that is gone. Its user remains while any other could know it.
+    const known = login.user === "" || this.configuration.mqtt.doors.some(provesOtherwise) ||
+      doors.values().some(({ passwords }) => passwords?.credentials.has(login.user));
+    return known ? undefined : USER_REMOVED;
   }
 
   /** Who comes in by the MQTT door of that name. */
   at(door: string): Identify {
-    return (claimed, gone) =>
-      identify(claimed, this.#credentials.doors.get(door)!, this.checker, gone);
+    return async (claimed, gone) => {
+      const access = this.#credentials.doors.get(door)!;
+      const who = await identify(claimed, access, this.checker, gone);
+      if ("refused" in who || claimed.proved !== undefined) return who;
+      return { ...who, passwordMark: passwordMark(access, who.user) };
+    };
   }
 
   /** As read last. */
@@ -51,7 +77,7 @@ export class Identities {
    * Reads every file again, by its path at the start. Clients are served meanwhile.
    * @throws Error with every finding in one sentence each
    */
-  async reread(spawn: (name: string) => Worker): Promise<Change> {
+  async reread(spawn: (name: string) => Worker, enforce: Change["enforce"]): Promise<Change> {
     const findings = new Findings();
     const fresh = await inSlices(
       loadingCredentials(
@@ -67,6 +93,7 @@ export class Identities {
         this.#credentials = fresh;
         if (fresh.acl !== undefined) this.access.replace(fresh.acl);
       },
+      enforce,
       report: (log) => {
         const doors = [...fresh.doors.values(), ...fresh.amqpDoors.values()];
         for (const passwords of new Set(doors.map((door) => door.passwords))) {

@@ -15,7 +15,7 @@ export interface Change {
   /** Cannot fail. */
   apply(): void;
   /** Ends what leaned on the old state, after all changes were applied. */
-  enforce?(): Promise<void>;
+  enforce?(log: Log): Promise<void> | void;
   /** Says what is in force now, after all changes were applied. */
   report(log: Log): void;
 }
@@ -60,7 +60,7 @@ export async function reload(
     return;
   }
   for (const change of changes) change.apply();
-  await Promise.all(changes.map((change) => change.enforce?.()));
+  await Promise.all(changes.map((change) => change.enforce?.(log)));
   log.info("reloaded; addresses, channels, routes, limits and storage change with a restart only", {
     file,
   });

@@ -67,7 +67,7 @@ export async function startBroker(
     drain: new AckDrain(configuration.session.ackCommitIntervalMs, timers, log),
   };
   const doors = configuration.mqtt.doors.map((door) => new Door(door));
-  const identities = new Identities(configuration, credentials);
+  const identities = new Identities(configuration, credentials, doors);
   // Front doors that are not configured are not loaded either: each costs megabytes of memory.
   const amqp = configuration.amqp === undefined
     ? undefined
@@ -82,10 +82,12 @@ export async function startBroker(
   const ingest = configuration.ingest === undefined
     ? undefined
     : new (await import("./ingest.ts")).IngestService(configuration.ingest);
+  // Nothing is reloaded before it is open.
+  let broker: Broker;
   const parts = [
     ...doors.map(reloadDoor),
     ...operations === undefined ? [] : [() => operations.reread()],
-    () => identities.reread(spawn),
+    () => identities.reread(spawn, () => broker.withdrawals.review()),
     ...amqp === undefined ? [] : [() => amqp.reread()],
     reloadLogLevel(lines, configuration),
   ];
@@ -110,7 +112,7 @@ export async function startBroker(
       spawn,
       onFatal: (error) => stop.fail(error),
     });
-    const broker = await Broker.open(
+    broker = await Broker.open(
       context,
       configuration,
       providers,

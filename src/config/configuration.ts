@@ -126,6 +126,7 @@ export interface TlsConfiguration {
   readonly keyFile: string;
   readonly minVersion: "1.2" | "1.3";
   readonly clientCaFile: string | undefined;
+  readonly crlFile?: string;
   /** False without `clientCaFile`. */
   readonly requireCertificate: boolean;
 }
@@ -242,6 +243,7 @@ export interface ShareConfiguration {
 export interface SessionConfiguration {
   readonly storage: string;
   readonly ackCommitIntervalMs: number;
+  readonly willGraceMs: number;
 }
 
 // ------------------------------------------------------------------------------------------ limits

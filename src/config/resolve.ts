@@ -62,6 +62,7 @@ export function resolve(settings: Settings, file: string): Configuration {
     share: { expiresAfterMs: broker.blocks.get("share")?.number("expires_after") },
     session: {
       storage: text(session, "storage"),
+      willGraceMs: number(session, "will_grace"),
       ackCommitIntervalMs: number(session, "ack_commit_interval"),
     },
     limits: resolveLimits(broker.block("limits")),
@@ -232,6 +233,7 @@ function tlsOf(door: Block): TlsConfiguration | undefined {
     certFile: text(tls, "cert_file"),
     keyFile: text(tls, "key_file"),
     minVersion: tls.text("min_version") === "1.3" ? "1.3" : "1.2",
+    crlFile: tls.text("crl_file"),
     clientCaFile: tls.text("client_ca_file"),
     requireCertificate: tls.flag("require_certificate") === true,
   };

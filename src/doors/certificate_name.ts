@@ -3,8 +3,8 @@
  * certificate's own bytes, because text renderings of these fields can be made to say something else.
  * Decides nothing about whether the certificate is to be believed.
  */
+import { expect, NotDer, SEQUENCE, type Value, valuesIn } from "./der.ts";
 
-const SEQUENCE = 0x30;
 const SET = 0x31;
 const OBJECT_IDENTIFIER = 0x06;
 const OCTET_STRING = 0x04;
@@ -26,13 +26,6 @@ const COMMON_NAME = "55 04 03";
 /** 2.5.29.17 */
 const SUBJECT_ALT_NAME = "55 1d 11";
 
-/** One value of DER: its tag and where its content lies. */
-interface Value {
-  readonly tag: number;
-  readonly from: number;
-  readonly to: number;
-}
-
 /**
  * The name, verbatim; undefined when there is neither a Common Name nor a DNS name, or the bytes are no
  * certificate. Of several Common Names the first counts.
@@ -48,15 +41,13 @@ export function certificateName(der: Uint8Array): string | undefined {
   }
 }
 
-class NotDer extends Error {}
-
 class Certificate {
   constructor(private readonly bytes: Uint8Array) {}
 
   name(): string | undefined {
-    const [certificate] = this.#values({ tag: SEQUENCE, from: 0, to: this.bytes.length });
-    const [tbs] = this.#values(expect(certificate, SEQUENCE));
-    const fields = this.#values(expect(tbs, SEQUENCE));
+    const [certificate] = valuesIn(this.bytes, { tag: SEQUENCE, from: 0, to: this.bytes.length });
+    const [tbs] = valuesIn(this.bytes, expect(certificate, SEQUENCE));
+    const fields = valuesIn(this.bytes, expect(tbs, SEQUENCE));
     // [version], serialNumber, signature, issuer, validity, subject, ...
     const subject = fields[fields[0]?.tag === VERSION ? 5 : 4];
     return this.#commonName(expect(subject, SEQUENCE)) ??
@@ -64,9 +55,9 @@ class Certificate {
   }
 
   #commonName(subject: Value): string | undefined {
-    for (const set of this.#values(subject)) {
-      for (const attribute of this.#values(expect(set, SET))) {
-        const [type, value] = this.#values(expect(attribute, SEQUENCE));
+    for (const set of valuesIn(this.bytes, subject)) {
+      for (const attribute of valuesIn(this.bytes, expect(set, SET))) {
+        const [type, value] = valuesIn(this.bytes, expect(attribute, SEQUENCE));
         if (this.#identifier(type) !== COMMON_NAME) continue;
         const name = this.#text(value);
         if (name !== "") return name;
@@ -77,46 +68,19 @@ class Certificate {
 
   #dnsName(extensions: Value | undefined): string | undefined {
     if (extensions === undefined) return undefined;
-    const [list] = this.#values(extensions);
-    for (const extension of this.#values(expect(list, SEQUENCE))) {
-      const [type, ...rest] = this.#values(expect(extension, SEQUENCE));
+    const [list] = valuesIn(this.bytes, extensions);
+    for (const extension of valuesIn(this.bytes, expect(list, SEQUENCE))) {
+      const [type, ...rest] = valuesIn(this.bytes, expect(extension, SEQUENCE));
       if (this.#identifier(type) !== SUBJECT_ALT_NAME) continue;
       const content = rest[0]?.tag === BOOLEAN ? rest[1] : rest[0];
-      const [names] = this.#values(expect(content, OCTET_STRING));
-      for (const name of this.#values(expect(names, SEQUENCE))) {
+      const [names] = valuesIn(this.bytes, expect(content, OCTET_STRING));
+      for (const name of valuesIn(this.bytes, expect(names, SEQUENCE))) {
         if (name.tag !== DNS_NAME) continue;
         const text = latin1(this.bytes.subarray(name.from, name.to));
         if (text !== "") return text;
       }
     }
     return undefined;
-  }
-
-  /** The values that lie in another one, whole. */
-  #values(parent: Value): Value[] {
-    const values: Value[] = [];
-    for (let at = parent.from; at < parent.to;) {
-      const value = this.#value(at, parent.to);
-      values.push(value);
-      at = value.to;
-    }
-    return values;
-  }
-
-  #value(at: number, end: number): Value {
-    const { bytes } = this;
-    if (at + 2 > end) throw new NotDer();
-    const tag = bytes[at];
-    let length = bytes[at + 1];
-    let from = at + 2;
-    if (length >= 0x80) {
-      const count = length & 0x7f;
-      if (count === 0 || count > 3 || from + count > end) throw new NotDer();
-      length = 0;
-      for (let i = 0; i < count; i++) length = length * 256 + bytes[from++];
-    }
-    if (from + length > end) throw new NotDer();
-    return { tag, from, to: from + length };
   }
 
   #identifier(value: Value | undefined): string {
@@ -143,11 +107,6 @@ class Certificate {
         throw new NotDer();
     }
   }
-}
-
-function expect(value: Value | undefined, tag: number): Value {
-  if (value?.tag !== tag) throw new NotDer();
-  return value;
 }
 
 function utf8(bytes: Uint8Array): string {

@@ -4,6 +4,7 @@ import type { Timers } from "../platform/timers.ts";
 import type { ByteLink } from "./byte_link.ts";
 import { believedName, type ProxyReading, readProxyHeader } from "./proxy_header.ts";
 import type { TlsTerminator } from "./tls_terminator.ts";
+import type { CertificateProof } from "./client_trust.ts";
 
 /** A connection as it was accepted. */
 export interface Accepted {
@@ -18,6 +19,8 @@ export interface Carried extends Accepted {
   readonly certified: boolean;
   /** The user name that a certificate or a proxy proved. */
   readonly proved: string | undefined;
+  /** Of a certificate that was verified here. */
+  readonly certificate?: CertificateProof;
 }
 
 /** What a layer needs to know of its connection's door. */
@@ -71,7 +74,7 @@ export function tlsLayer(terminator: TlsTerminator): Layer {
         address,
       });
     }
-    return { link: secured.link, address, certified, proved: name };
+    return { link: secured.link, address, certified, proved: name, certificate: secured.proof };
   };
 }
 

@@ -6,6 +6,7 @@ import { type Accepted, type Layer, proxyLayer, tlsLayer } from "./layers.ts";
 import { readTlsFiles } from "./tls_files.ts";
 import { TlsTerminator } from "./tls_terminator.ts";
 import { UnixSocket } from "./unix_socket.ts";
+import type { ClientTrust } from "./client_trust.ts";
 
 /** Connections the kernel keeps while they wait to be accepted. */
 const BACKLOG = 1_024;
@@ -106,6 +107,11 @@ export class Listener {
   get address(): string {
     if (this.configuration.kind === "unix") return this.configuration.socket;
     return hostPort(this.#listener!.addr as Deno.NetAddr);
+  }
+
+  /** As read last; undefined without TLS. */
+  get trust(): ClientTrust | undefined {
+    return this.#terminator?.trust;
   }
 
   /** Nobody new gets in any more. */

@@ -6,17 +6,19 @@ import type { ReadFile } from "../config/named_files.ts";
 import { unreadable } from "../config/walk.ts";
 import { readNamedFile } from "../platform/files.ts";
 import { errorText } from "../platform/log.ts";
+import { ClientTrust, revokedBy } from "./client_trust.ts";
 
 /** Certificates that were read and found to belong together, ready to be put into force. */
 export interface TlsMaterial {
   readonly context: SecureContextOptions;
   /** When the door's own certificate ends. */
   readonly expires: Date;
+  readonly trust: ClientTrust;
 }
 
 /** What is wrong with one file of a `tls` block. */
 interface TlsFault {
-  readonly key: "cert_file" | "key_file" | "client_ca_file";
+  readonly key: "cert_file" | "key_file" | "client_ca_file" | "crl_file";
   readonly file: string;
   /** The end of a sentence that begins with the file. */
   readonly says: string;
@@ -25,6 +27,8 @@ interface TlsFault {
 const SERVED_KEYS = "RSA of 2048 to 8192 bits, ECDSA on P-256, P-384 or P-521, or Ed25519";
 const SERVED_CURVES = ["prime256v1", "secp384r1", "secp521r1"];
 
+/** A key may share its file with certificates, or with the parameters of its curve. */
+const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]+-----END [A-Z ]*PRIVATE KEY-----/;
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /**
@@ -75,7 +79,10 @@ class TlsFiles {
       : this.#text("client_ca_file", tls.clientCaFile);
     const own = cert !== undefined && this.#certificates("cert_file", tls.certFile, cert)?.[0];
     const privateKey = key !== undefined && this.#key(tls.keyFile, key);
-    if (ca !== undefined) this.#certificates("client_ca_file", tls.clientCaFile!, ca);
+    const authorities = ca === undefined
+      ? []
+      : this.#certificates("client_ca_file", tls.clientCaFile!, ca);
+    const revoked = tls.crlFile === undefined ? new Set<string>() : this.#revoked(tls.crlFile);
     if (own && privateKey && !isKeyOf(own, privateKey)) {
       this.#fault(
         "key_file",
@@ -92,6 +99,7 @@ class TlsFiles {
         ...ca === undefined ? {} : { ca: ca.match(CERTIFICATE)! },
       },
       expires: (own as X509Certificate).validToDate,
+      trust: new ClientTrust(authorities!, revoked!),
     };
     try {
       // A reload does the same when it can no longer turn back.
@@ -114,6 +122,13 @@ class TlsFiles {
     }
   }
 
+  #revoked(file: string): Set<string> | undefined {
+    const text = this.#text("crl_file", file);
+    if (text === undefined) return undefined;
+    const says = "holds no whole revocation list in PEM; write one with openssl ca -gencrl";
+    return revokedBy(text) ?? this.#fault("crl_file", file, says);
+  }
+
   /** At least one. */
   #certificates(key: TlsFault["key"], file: string, text: string): X509Certificate[] | undefined {
     const certificates: X509Certificate[] = [];
@@ -134,7 +149,7 @@ class TlsFiles {
 
   #key(file: string, text: string): KeyObject | undefined {
     try {
-      const key = createPrivateKey(text);
+      const key = createPrivateKey(PRIVATE_KEY.exec(text)?.[0] ?? text);
       const unserved = unservedKind(key);
       if (unserved === undefined) return key;
       return this.#fault(

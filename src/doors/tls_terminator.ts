@@ -10,12 +10,16 @@ import { LinkDuplex } from "./link_duplex.ts";
 import type { TlsMaterial } from "./tls_files.ts";
 import { handshakeTurns } from "./turns.ts";
 import { TlsLink } from "./tls_link.ts";
+import type { CertificateProof, ClientTrust } from "./client_trust.ts";
 
 /** Certificates that a door remembers to have verified; the longest unseen goes first. */
 const REMEMBERED_CERTIFICATES = 10_000;
 
 /** The runtime's own end of a handshake; a door's `connect_timeout` comes before it. */
 const HANDSHAKE_TIMEOUT_MS = 3_600_000;
+
+/** More certificates than the runtime follows from a client to its authority. */
+const LONGEST_CHAIN = 10;
 
 /** A handshake that was completed. */
 export interface Secured {
@@ -24,6 +28,7 @@ export interface Secured {
   readonly name: string | undefined;
   /** There was a certificate, and it was verified. */
   readonly certificate: boolean;
+  readonly proof?: CertificateProof;
 }
 
 /** Why there is no connection: the end of a sentence. */
@@ -45,8 +50,10 @@ export class TlsTerminator {
   readonly #server: Server;
   /** Fingerprints verified under the authorities in force, in the order in which they were last seen. */
   #verified = new Set<string>();
+  trust: ClientTrust;
 
   constructor(private readonly tls: TlsConfiguration, material: TlsMaterial) {
+    this.trust = material.trust;
     this.#server = createServer({
       ...material.context,
       requestCert: tls.clientCaFile !== undefined,
@@ -61,12 +68,14 @@ export class TlsTerminator {
   renew(material: TlsMaterial): void {
     this.#server.setSecureContext(material.context);
     this.#verified = new Set();
+    this.trust = material.trust;
   }
 
   /** The handshake, over `link`, which is closed when it fails. Ends when `link` does. Never rejects. */
   secure(link: ByteLink): Promise<Secured | NotSecured> {
     const below = new LinkDuplex(link);
     const verified = this.#verified;
+    const { trust } = this;
     return new Promise((resolve) => {
       const refuse = (refused: string, code: ReasonCode | undefined) => {
         below.destroy();
@@ -85,7 +94,7 @@ export class TlsTerminator {
         if (event === "secureConnection") {
           below.off("end", ended);
           below.off("close", ended);
-          resolve(this.#admit(about[0] as TLSSocket, below, verified));
+          resolve(this.#admit(about[0] as TLSSocket, below, verified, trust));
         } else if (event === "tlsClientError") {
           const why = failure(about[0], about[1]);
           refuse(why, /certificate/i.test(why) ? Reason.NotAuthorized : Reason.ProtocolError);
@@ -99,7 +108,13 @@ export class TlsTerminator {
     });
   }
 
-  #admit(socket: TLSSocket, below: LinkDuplex, verified: Set<string>): Secured | NotSecured {
+  /** `trust` was in force when the handshake began; a reload may have come since. */
+  #admit(
+    socket: TLSSocket,
+    below: LinkDuplex,
+    verified: Set<string>,
+    trust: ClientTrust,
+  ): Secured | NotSecured {
     const refuse = (refused: string): NotSecured => {
       socket.on("error", () => {});
       socket.destroy();
@@ -112,15 +127,38 @@ export class TlsTerminator {
       certificate,
     });
     if (this.tls.clientCaFile === undefined) return secured(undefined, false);
-    const der = (socket.getPeerCertificate() as { readonly raw?: Uint8Array } | null)?.raw;
+    const chain = chainOf(socket);
+    const [der] = chain;
     if (der === undefined) {
       return this.tls.requireCertificate
         ? refuse("the client showed no certificate")
         : secured(undefined, false);
     }
     const distrust = untrusted(socket, der, verified);
-    return distrust === undefined ? secured(certificateName(der), true) : refuse(distrust);
+    if (distrust !== undefined) return refuse(distrust);
+    let proof: CertificateProof;
+    try {
+      proof = trust.proof(chain);
+    } catch (error) {
+      return refuse(`the client sent a certificate that cannot be read: ${errorText(error)}`);
+    }
+    const withdrawn = this.trust.withdrawn(proof);
+    return withdrawn === undefined
+      ? { ...secured(certificateName(der), true), proof }
+      : refuse(withdrawn);
   }
+}
+
+/** The client's certificate and those above it; empty when it showed none. */
+function chainOf(socket: TLSSocket): Uint8Array[] {
+  const chain: Uint8Array[] = [];
+  let link = socket.getPeerCertificate(true);
+  // An authority is its own issuer.
+  while (link?.raw !== undefined && !chain.includes(link.raw) && chain.length < LONGEST_CHAIN) {
+    chain.push(link.raw);
+    link = link.issuerCertificate;
+  }
+  return chain;
 }
 
 /** Why the certificate counts for nothing; undefined when it was verified, which `verified` remembers. */

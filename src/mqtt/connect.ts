@@ -1,10 +1,10 @@
 import { unreadProperty } from "../broker/session/delivery.ts";
 import { Reason, type Refusal } from "../broker/reason.ts";
-import type { ConnectRequest } from "../broker/lifecycle/sessions.ts";
-import type { StoredWill } from "../storage/contract.ts";
+import type { Login, StoredWill } from "../storage/contract.ts";
 import { NO_HEADERS, NO_PROPERTIES, utf8Length } from "../storage/record.ts";
 import { isSystem } from "../topics/filter.ts";
 import type { ConnectPacket, WillPacket } from "./packet.ts";
+import type { ConnectRequest } from "../broker/lifecycle/claim.ts";
 
 /** Session Expiry Interval "never" (3.1.2.11.2); the broker caps it. */
 const NEVER_SECONDS = 0xffff_ffff;
@@ -82,10 +82,10 @@ export function admitConnect(
   };
 }
 
-/** The request as that of `user`; empty for an anonymous client. */
-export function identified(request: ConnectRequest, user: string): ConnectRequest {
-  if (user === "") return request;
-  return { ...request, user, will: request.will && { ...request.will, user } };
+/** The request as that of whoever logged in. */
+export function identified(request: ConnectRequest, login: Login): ConnectRequest {
+  const { user } = login;
+  return { ...request, user, login, will: request.will && { ...request.will, user } };
 }
 
 function clientIdRefusal(

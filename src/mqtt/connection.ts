@@ -25,6 +25,7 @@ import { Pacing } from "./pacing.ts";
 import { type PacketTaker, readPackets } from "./reading.ts";
 import { type Requester, Requests } from "./requests.ts";
 import { returnCode } from "./return_codes.ts";
+import type { Login } from "../storage/contract.ts";
 
 /** What every connection of a door is given. */
 export interface ConnectionContext {
@@ -43,6 +44,7 @@ export interface Arrival {
   readonly address: string;
   /** The user name that a certificate or a proxy proved before the CONNECT; undefined: nobody's. */
   readonly proved: string | undefined;
+  readonly certificate?: Login["certificate"];
   /** The CONNECT has been read: `limits.connect_timeout` is over. */
   opened(): void;
   /**
@@ -215,13 +217,13 @@ export class MqttConnection implements Requester, PacketTaker {
     const admitted = admitConnect(packet, this.context.rules);
     if ("code" in admitted) return await this.#refuse(packet.clientId, packet.userName, admitted);
     const { assignedClientId } = admitted;
-    const user = await this.#identify(packet);
+    const login = await this.#identify(packet);
     if (!this.reading) return;
-    if (typeof user !== "string") {
-      return await this.#refuse(packet.clientId, packet.userName, user);
+    if ("code" in login) {
+      return await this.#refuse(packet.clientId, packet.userName, login);
     }
-    const request = this.#broker.permit(identified(admitted.request, user));
-    if ("code" in request) return await this.#refuse(packet.clientId, user, request);
+    const request = this.#broker.permit(identified(admitted.request, login));
+    if ("code" in request) return await this.#refuse(packet.clientId, login.user, request);
     const rules = request.access?.rules;
     const claim = await this.#broker.connect(request);
     if ("code" in claim) return await this.#refuse(request.clientId, request.user, claim);
@@ -233,7 +235,7 @@ export class MqttConnection implements Requester, PacketTaker {
     if (!this.reading) return claim.abandon();
     if (!this.#accept(packet, claim, assignedClientId, rules)) {
       claim.abandon();
-      return await this.#refuse(request.clientId, user, NO_CONNACK_FITS);
+      return await this.#refuse(request.clientId, login.user, NO_CONNACK_FITS);
     }
     await this.output.flushed();
     if (this.output.failed || !this.reading) return claim.abandon();
@@ -247,13 +249,9 @@ export class MqttConnection implements Requester, PacketTaker {
       this.pacing,
       packet.bridge === true,
     );
-    this.#answers.user = user;
+    this.#answers.user = login.user;
     this.#state = "connected";
-    const keepAlive = keepAliveSeconds(packet, this.#broker.context.limits);
-    this.keepAlive.start(keepAlive);
-    const { listener, address } = this;
-    const { cleanStart } = packet;
-    claim.session.lifetime.lastConnection = { listener, address, keepAlive, cleanStart };
+    this.keepAlive.start(login.keepAlive);
     this.#broker.context.log.info("a client connected", {
       client: request.clientId,
       user: request.user === "" ? undefined : request.user,
@@ -264,15 +262,25 @@ export class MqttConnection implements Requester, PacketTaker {
       expiry: claim.expiry,
     });
     claim.complete(this);
+    this.#broker.withdrawals.connected(claim.session);
     // Nothing the client sends is looked at before what the old session left is gone.
     if (!await claim.session.lifetime.ready) this.end(NOT_ENDED);
   }
 
   /** The user, or why there is none to serve. */
-  async #identify({ userName, password }: ConnectPacket): Promise<string | Refusal> {
+  async #identify(packet: ConnectPacket): Promise<Login | Refusal> {
+    const { userName, password } = packet;
     const claimed = { proved: this.arrival.proved, user: userName, password };
     const identity = await this.context.identify(claimed, () => !this.reading);
-    if ("user" in identity) return identity.user;
+    if ("user" in identity) {
+      return {
+        ...identity,
+        listener: this.listener,
+        keepAlive: keepAliveSeconds(packet, this.#broker.context.limits),
+        assignedId: packet.clientId === "" || undefined,
+        certificate: this.arrival.certificate,
+      };
+    }
     const { refused, cause } = identity;
     if (refused === "bad credentials") return { ...BAD_CREDENTIALS, cause };
     return { code: Reason.ServerBusy, reason: "the server is busy", cause };

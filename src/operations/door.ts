@@ -7,7 +7,7 @@ import type { Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
 import type { Peer } from "./access.ts";
 import { HttpConnection } from "./http/connection.ts";
-import type { HttpRequest, HttpResponse } from "./http/message.ts";
+import { type HttpRequest, type HttpResponse, textResponse } from "./http/message.ts";
 
 /**
  * Connections of one door at a time: a browser opens six, a scraper one. Past it the one that has been
@@ -90,7 +90,13 @@ export class Door {
     const connection = new HttpConnection(carried.link, {
       clock,
       timers,
-      answer: (request) => answer(request, peer),
+      answer: (request) => {
+        const withdrawn = carried.certificate &&
+          this.#listener.trust?.withdrawn(carried.certificate);
+        return withdrawn === undefined
+          ? answer(request, peer)
+          : Promise.resolve(textResponse(403, `${withdrawn}\n`));
+      },
       failed: (error) =>
         log.error("a request of the operations listener failed on an internal error", {
           listener: this.configuration.name,

@@ -78,7 +78,7 @@ Deno.test("AMQPS asks for a password of its file, and a reload takes new certifi
     await late.expect("start");
     await late.expectClose(403);
   }
-  assert.equal((await long.declare("q")).messages, 1, "who is in stays in");
+  await long.expectClose(320);
   using client = await connection(port, other);
   await client.handshake({ user: "anna", password: "second" });
   await client.openChannel(1);

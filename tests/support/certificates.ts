@@ -3,7 +3,13 @@
  * written here: so a test may have what no tool would make.
  */
 import { Buffer } from "node:buffer";
-import { generateKeyPairSync, type KeyObject, randomBytes, sign } from "node:crypto";
+import {
+  generateKeyPairSync,
+  type KeyObject,
+  randomBytes,
+  sign,
+  X509Certificate,
+} from "node:crypto";
 
 export type Algorithm = "ecdsa" | "rsa";
 
@@ -38,6 +44,26 @@ export class Certified {
   /** One that nobody else vouches for. */
   static authority(commonName: string, algorithm: Algorithm = "ecdsa"): Certified {
     return make({ commonName, algorithm, authority: true }, undefined);
+  }
+
+  /** A revocation list of an ECDSA authority, in PEM. */
+  revoke(...certificates: readonly Certified[]): string {
+    const algorithm = sequence(identifier(1, 2, 840, 10045, 4, 3, 2));
+    const since = time(new Date(Date.now() - DAY_MS));
+    const entries = certificates.map(({ cert }) =>
+      sequence(der(0x02, Buffer.from(new X509Certificate(cert).serialNumber, "hex")), since)
+    );
+    const tbs = sequence(
+      algorithm,
+      this.name,
+      since,
+      ...entries.length > 0 ? [sequence(...entries)] : [],
+    );
+    const signature = der(0x03, Uint8Array.of(0), sign("sha256", tbs, this.privateKey));
+    const text = Buffer.from(sequence(tbs, algorithm, signature)).toString("base64");
+    return `-----BEGIN X509 CRL-----\n${
+      text.match(/.{1,64}/g)!.join("\n")
+    }\n-----END X509 CRL-----\n`;
   }
 
   issue(subject: Subject): Certified {

@@ -156,7 +156,7 @@ Deno.test("02b 7.4 figures of a user stand in place of the broker's", async () =
 
 // ------------------------------------------------------------------------------------------- Wills
 
-Deno.test("02b 7.5.5 D19.3 D19.6 a Will is checked at CONNECT and again, as its client, when it fires", async () => {
+Deno.test("02b 7.5.5 D19.3 D19.6 a Will is checked at CONNECT and again at a reload", async () => {
   const granted = { dev: ["{topic: will/#, allow: [write]}"], all: EVERYTHING };
   const users = ["dev", "all"];
   await using guarded = await Guarded.start({ users, acl: acl(granted) });
@@ -172,7 +172,7 @@ Deno.test("02b 7.5.5 D19.3 D19.6 a Will is checked at CONNECT and again, as its 
   const second = await guarded.client("dev", { will });
   await guarded.reload({ acl: acl({ ...granted, dev: ["{topic: not/#, allow: [write]}"] }) });
   second.close();
-  await guarded.broker.line(/a Will could not be published/);
+  await guarded.broker.line(/taken away.* wills=1/);
   await all.expectSilence(SILENCE_MS);
 });
 
@@ -406,8 +406,7 @@ Deno.test("02b 17 a reload takes all files or none", async () => {
 
   await guarded.reload({ users: ["new", "all"], acl: granted });
   using _new = await guarded.client("new");
-  // A user who is gone stays until somebody hangs up.
-  await guarded.publish(dev, "a", "1");
+  await dev.expectClose(0x87);
   await guarded.refused(0x86, "dev");
   guarded.assertDiscreet();
 });

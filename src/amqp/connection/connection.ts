@@ -356,11 +356,11 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
     this.raise(refuse(Reply.InternalError, "internal error"), undefined);
   }
 
-  /** The broker stops: the client is told, and has a moment to answer. */
-  stop(): void {
+  /** The broker stops, or the login is withdrawn: the client is told, and has a moment to answer. */
+  stop(why = "the broker is stopping"): void {
     if (this.#closing.state === "lingering") this.#closing.end();
     else if (!this.over) this.cut();
-    else this.raise(refuse(Reply.ConnectionForced, "the broker is stopping"), undefined);
+    else this.raise(refuse(Reply.ConnectionForced, why), undefined);
   }
 
   /** Closes at once, without a word. */

@@ -17,7 +17,12 @@ export interface Credentials {
 
 /** Why a login does not come in: a wrong password is one thing to a client, being denied another. */
 export type LoginOutcome =
-  | { readonly admitted: true; readonly user: string }
+  | {
+    readonly admitted: true;
+    readonly user: string;
+    /** Asked after a reload: why the login would be refused now. */
+    readonly lapsed?: () => string | undefined;
+  }
   | { readonly admitted: false; readonly why: "wrong" | "denied" | "busy" };
 
 /** Who may log in here and publish what; what stands behind it is no business of this room. */

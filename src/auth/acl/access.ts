@@ -3,6 +3,8 @@ import type { PublishRates } from "../publish_rates.ts";
 import { type Acl, broadRates, channelsByName } from "./acl.ts";
 import { type ClientRules, EverythingAllowed } from "./client_rules.ts";
 import type { AclWorld } from "./read.ts";
+import type { Lapse } from "../login.ts";
+import type { Login } from "../../storage/contract.ts";
 
 /** One for the whole broker. */
 export class AccessControl {
@@ -12,7 +14,12 @@ export class AccessControl {
   readonly #onReplaced: (() => void)[] = [];
 
   /** `acl` undefined: there is no `acl_file`, and everybody who is admitted may do everything. */
-  constructor(world: AclWorld, acl: Acl | undefined) {
+  constructor(
+    world: AclWorld,
+    acl: Acl | undefined,
+    /** Why the password or certificate of an MQTT login counts no more. */
+    readonly lapse: (login: Login) => Lapse | undefined = () => undefined,
+  ) {
     this.#acl = acl;
     this.#open = new EverythingAllowed(channelsByName(world.channels), broadRates(world));
   }

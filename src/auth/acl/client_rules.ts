@@ -20,6 +20,8 @@ export interface ClientRules {
   maySubscribe(filter: string): boolean;
   /** Every filter is granted, and delivers only what the client may read. */
   readonly narrows: boolean;
+  /** False for a user that no entry of the ACL file is about. */
+  readonly listed: boolean;
   /** One delivery, one current value, one point read. */
   mayRead(topic: string, channel: string | undefined): boolean;
   /** Being a worker of a queue, and answering its jobs. */
@@ -44,6 +46,7 @@ export class EverythingAllowed implements ClientRules {
   readonly mayDisconnect = true;
   readonly mayConnectAmqp = true;
   readonly narrows = false;
+  readonly listed = true;
   readonly withheld = [];
 
   constructor(
@@ -140,6 +143,10 @@ export class GrantedRules implements ClientRules {
 
   denies(feature: Feature): boolean {
     return this.grants !== undefined && this.grants.roles.some((role) => role.denies(feature));
+  }
+
+  get listed(): boolean {
+    return this.grants !== undefined;
   }
 
   get mayDisconnect(): boolean {

@@ -63,15 +63,16 @@ export class Broadcast {
 
   add(filter: string, subscriber: Session): void {
     this.#tree.add(filter, subscriber, subscriber);
-    this.#forget();
+    this.forget();
   }
 
   remove(filter: string, subscriber: Session): void {
     this.#tree.remove(filter, subscriber);
-    this.#forget();
+    this.forget();
   }
 
-  #forget(): void {
+  /** Who gets what has changed, by a subscription or by permissions. */
+  forget(): void {
     this.#subscribers.clear();
     this.#audiences.clear();
     this.#remembered = 0;
@@ -86,7 +87,7 @@ export class Broadcast {
       subscribers = found.size === 0 ? NOBODY : [...found];
       this.#remembered += subscribers.length;
       if (this.#subscribers.size >= CACHED_TOPICS || this.#remembered > CACHED_SUBSCRIBERS) {
-        this.#forget();
+        this.forget();
         this.#remembered = subscribers.length;
       }
       this.#subscribers.set(topic, subscribers);
@@ -117,7 +118,7 @@ export class Broadcast {
   #rememberAudience(topic: string, audience: RememberedAudience): void {
     if (audience.debts.length > 0) {
       this.#remembered += audience.debts.length + audience.live.length;
-      if (this.#remembered > CACHED_SUBSCRIBERS) return this.#forget();
+      if (this.#remembered > CACHED_SUBSCRIBERS) return this.forget();
     }
     this.#audiences.set(topic, audience);
   }

@@ -9,6 +9,7 @@ export function sessionRecord(session: Session): SessionRecord {
     expiry: session.lifetime.expiry,
     awaySince: session.lifetime.awaySince,
     subscriptions: [...session.subscriptions.values()],
+    login: session.lifetime.login,
     will: session.will.armed,
     willDue: session.will.due,
     window: storedWindow(session, session.outbox.window.receiveMaximum),

@@ -4,7 +4,7 @@ import type { Log } from "../../platform/log.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import type { Routes } from "../routes.ts";
 import { SessionAccess } from "../session/access.ts";
-import type { ConnectRequest } from "./sessions.ts";
+import type { ConnectRequest } from "./claim.ts";
 
 /** The same words as for a wrong password: which of the two it was, only the log says. */
 export const BAD_CREDENTIALS = {
@@ -22,12 +22,15 @@ export function permit(
   routes: Routes,
   log: Log,
 ): ConnectRequest | Refusal {
+  // A reload may have come since the handshake, or while the password was checked.
+  const lapse = request.login && control.lapse(request.login);
+  if (lapse !== undefined) return { ...BAD_CREDENTIALS, cause: lapse.why };
   if (control.acl === undefined) return request;
-  const { user, clientId, sentClientId } = request;
-  if (!control.admits(user, sentClientId)) {
+  const { user, clientId, sentClientId, login } = request;
+  if (!control.admits(user, sentClientId, login?.listener)) {
     return { ...BAD_CREDENTIALS, cause: "the user may not have this client id" };
   }
-  const access = new SessionAccess(control, routes, user, clientId);
+  const access = new SessionAccess(control, routes, user, clientId, login?.listener);
   sayWithheld(access.rules, request, log);
   if (!access.rules.denies("persistent")) return { ...request, access };
   const cleanStart = request.cleanStart || request.level === 4;

@@ -101,6 +101,17 @@ export class Departures {
     await this.#storeDeparture(session);
   }
 
+  /** Takes a discarded Will out of the record, so that no restart publishes it. */
+  willWithdrawn(session: Session): Promise<void> {
+    return this.registry.inTurn(session.clientId, async () => {
+      const { lifetime } = session;
+      if (lifetime.ended) return;
+      if (lifetime.stored) await this.store.save(sessionRecord(session), "departed");
+      else if (lifetime.willStored) await this.store.end(session.clientId, "departed");
+      lifetime.willStored = false;
+    });
+  }
+
   /** The session ends after `delayMs`, unless it is resumed before. */
   armExpiry(session: Session, delayMs: number): void {
     session.lifetime.expiryTimer?.cancel();

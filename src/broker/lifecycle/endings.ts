@@ -46,6 +46,9 @@ export class Endings {
     const writes = this.#remainsOf(session, channels);
     if (session.lifetime.stored) writes.push(() => this.#endRecord(retired));
     else this.#finishGroups(retired, []);
+    if (session.lifetime.willStored) {
+      writes.push(() => retired.will.then(() => this.store.end(session.clientId, "departed")));
+    }
     return this.remains.leave(session.clientId, writes);
   }
 

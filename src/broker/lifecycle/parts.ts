@@ -5,12 +5,18 @@ import type { BroadcastLog } from "../broadcast/log.ts";
 import type { Shares } from "../share/shares.ts";
 import type { Subscriptions } from "../subscribing/subscribe.ts";
 import type { Wills } from "./wills.ts";
+import type { AccessControl } from "../../auth/acl/access.ts";
+import type { Routes } from "../routes.ts";
+import type { Broadcast } from "../broadcast/broadcast.ts";
 
 /** The parts of the broker that the beginning and ending of a session touches. */
 export interface Parts {
   readonly appendChannels: readonly AppendChannel[];
   readonly queueChannels: readonly QueueChannel[];
   readonly broadcastLog: BroadcastLog;
+  readonly access: AccessControl;
+  readonly routes: Routes;
+  readonly broadcast: Broadcast;
   readonly wills: Wills;
   readonly exactlyOnce: ExactlyOnce;
   readonly subscriptions: Subscriptions;

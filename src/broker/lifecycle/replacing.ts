@@ -65,7 +65,13 @@ export class Replacing {
     const { clientId } = old;
     const image = logReaders.of(old)?.window.image() ??
       { cursor: this.parts.broadcastLog.end, inFlight: [] };
-    await store.begin(sessionRecord(old), image.cursor, "answering", this.groups);
+    const record = sessionRecord(old);
+    await store.begin(
+      old.lifetime.stored ? record : { ...record, subscriptions: [] },
+      image.cursor,
+      "answering",
+      this.groups,
+    );
     if (image.inFlight.length > 0) {
       await store.change({ clientId, put: image.inFlight, drop: [] }, "answering");
     }

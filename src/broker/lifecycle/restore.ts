@@ -14,6 +14,7 @@ import type { Sessions } from "./sessions.ts";
 import type { ShareGroup } from "../share/group.ts";
 import { ENTRY_BYTES, type WindowEntry } from "../session/window.ts";
 import { beyondEnd } from "../../storage/beyond.ts";
+import { SessionAccess } from "../session/access.ts";
 
 const READ_RECORDS = 512;
 const READ_BYTES = 4 * 1024 * 1024;
@@ -59,10 +60,24 @@ export class Restoration {
     await this.#readLog();
   }
 
+  /** The first release stored a user with the Will only. Without one, the session is nobody's yet. */
+  #identify(session: Session, record: SessionImage["record"]): void {
+    const login = record.login ??
+      (record.will && { user: record.will.user, listener: "", keepAlive: 0 });
+    if (login === undefined) return;
+    const { access, routes } = this.parts;
+    const { user, listener } = session.lifetime.login = login;
+    session.identify(
+      user,
+      access.acl && new SessionAccess(access, routes, user, record.clientId, listener),
+    );
+  }
+
   /** `cut`: it was connected, so what it is owed may have been sent and not stored as that. */
   #restoreSession(image: SessionImage, cut: boolean): void {
     const { record } = image;
-    const session = this.sessions.registry.make(record.clientId, record.will?.user ?? "");
+    const session = this.sessions.registry.make(record.clientId, "");
+    this.#identify(session, record);
     session.lifetime.expiry = record.expiry;
     session.lifetime.awaySince = record.awaySince;
     this.parts.wills.arm(session, record.will, record.willDue);
@@ -194,10 +209,13 @@ export class Restoration {
     for (const { session } of this.#sessions) {
       const awayMs = Math.max(0, Number((now - session.lifetime.awaySince) / NANOSECONDS_PER_MS));
       const leftMs = session.lifetime.expiry * 1_000 - awayMs;
+      if (session.ended) continue;
+      const cut = session.will.armed !== undefined && session.will.due === 0n;
+      if (cut) this.parts.wills.cutByRestart(session);
+      // One that ended with its connection stays for as long as its Will waits.
+      if (cut && !session.durable) continue;
       const cause = this.#endCause(session, leftMs);
       if (cause !== undefined) {
-        // A Will without a due moment is dropped unannounced.
-        if (session.will.due === 0n) this.parts.wills.discard(session);
         this.context.counters.sessionsDropped.add(cause);
         await this.sessions.endings.end(session, "start");
         continue;
@@ -212,6 +230,22 @@ export class Restoration {
       else await departures.fireWill(session, "start");
     }
     await this.#endGroups();
+  }
+
+  /**
+   * Clients that were connected when the last run ended have a while to return; then their Wills are
+   * published. Called last, so that a slow start does not use that while up.
+   */
+  awaitReturns(graceMs: number): void {
+    const { departures } = this.sessions;
+    for (const { session } of this.#sessions) {
+      const { armed, cutByRestart } = session.will;
+      if (armed === undefined || !cutByRestart) continue;
+      const silenceMs = 1_500 * (session.lifetime.login?.keepAlive || Infinity);
+      const waitMs = Math.min(graceMs, silenceMs);
+      if (session.durable) departures.waitWill(session, Math.max(waitMs, armed.delay * 1_000));
+      else departures.armExpiry(session, waitMs);
+    }
   }
 
   #endCause(session: Session, leftMs: number): SessionDropCause | undefined {

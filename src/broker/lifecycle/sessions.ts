@@ -3,7 +3,6 @@ import {
   type SessionRecord,
   type SessionStore,
   StorageFailure,
-  type StoredWill,
 } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append.ts";
@@ -19,50 +18,21 @@ import { SessionRegistry } from "./registry.ts";
 import { RETRY_MS } from "./remains.ts";
 import { Replacing } from "./replacing.ts";
 import type { Session } from "../session/session.ts";
-import type { SessionAccess } from "../session/access.ts";
 import { sessionRecord, storedWindow } from "../broadcast/session_record.ts";
+import { ANOTHER_USERS, rightTo } from "./ownership.ts";
+import {
+  type Claim,
+  type ConnectRequest,
+  logIn,
+  noteConnection,
+  type PassedOver,
+  storeRefusal,
+} from "./claim.ts";
 
 export type { Departure } from "./departures.ts";
 
 /** MQTT's "never expires" (3.1.2.11.2); capped like every other value. */
 const NEVER_SECONDS = 0xffff_ffff;
-
-/** A CONNECT after every check that depends on the packet and the credentials alone. */
-export interface ConnectRequest {
-  /** Never empty: the door assigned one if the client sent none. */
-  readonly clientId: string;
-  /** The proved identity; empty for none. */
-  readonly user: string;
-  /** The client id as the CONNECT has it, maybe empty: `client_ids:` of an ACL file is about this one. */
-  readonly sentClientId: string;
-  /** What an ACL file lets the client do; undefined without such a file. */
-  readonly access: SessionAccess | undefined;
-  readonly level: 4 | 5;
-  readonly cleanStart: boolean;
-  /** Seconds; for 3.1.1, 0 or "never" by its clean session flag. */
-  readonly expiry: number;
-  readonly receiveMaximum: number;
-  readonly will: StoredWill | undefined;
-}
-
-/** A CONNECT that may go on: CONNACK is written between the claim and its completion. */
-export interface Claim {
-  readonly session: Session;
-  readonly sessionPresent: boolean;
-  /** Granted expiry in seconds. */
-  readonly expiry: number;
-  /** CONNACK is written: the claim becomes ownership. */
-  complete(link: ClientLink): void;
-  /** CONNACK could not be written: everything is as it was. */
-  abandon(): void;
-}
-
-/** A CONNECT that a newer one passed: CONNACK, then `0x8E`. */
-export interface PassedOver {
-  readonly passedOver: true;
-  readonly sessionPresent: boolean;
-  readonly expiry: number;
-}
 
 /**
  * Where sessions begin and change hands. A takeover follows these rules.
@@ -79,6 +49,8 @@ export interface PassedOver {
  *    cannot be written, the store is given back what it held and nothing has changed.
  * 7. The old connection's Will is published, unless it has a delay and the session is resumed.
  * 8. Nothing that the new connection sends is looked at before the replaced session is dropped.
+ * 9. A session belongs to the user who proved a name to it. Anybody else is refused with 0x85 and
+ *    changes nothing, unless the ACL file shares the id or that user's right to it is gone.
  */
 export class Sessions {
   readonly registry: SessionRegistry;
@@ -146,6 +118,9 @@ export class Sessions {
       const owned = await decided;
       if (owned === "again") continue;
       this.store.unmark(clientId);
+      if (rightTo(this.get(clientId), request.user, this.parts.access) === "none") {
+        return ANOTHER_USERS;
+      }
       this.context.counters.connections++;
       this.#passedWill(request, owned.sessionPresent);
       return { passedOver: true, sessionPresent: owned.sessionPresent, expiry };
@@ -153,9 +128,14 @@ export class Sessions {
   }
 
   /** As for a connection that was taken over: published, or dropped with its delay. */
-  #passedWill({ clientId, will }: ConnectRequest, sessionPresent: boolean): void {
+  #passedWill({ clientId, will, login }: ConnectRequest, sessionPresent: boolean): void {
     if (will === undefined || (sessionPresent && will.delay > 0)) return;
-    void this.parts.wills.fire(clientId, will, sessionPresent ? "immediate" : "session_ended");
+    void this.parts.wills.fire(
+      clientId,
+      will,
+      sessionPresent ? "immediate" : "session_ended",
+      login?.listener,
+    );
   }
 
   async #serve(
@@ -191,10 +171,12 @@ export class Sessions {
       await this.endings.end(held);
       held = undefined;
     }
+    const right = rightTo(held, request.user, this.parts.access);
+    if (right === "none") return ANOTHER_USERS;
     // What an ended session of this id left goes first, or nothing is begun.
     if (!await this.endings.remains.settle(clientId)) return REMAINS;
     await held?.will.firing;
-    if (held !== undefined && held.durable && !request.cleanStart) {
+    if (held !== undefined && held.durable && !request.cleanStart && right === "resume") {
       await this.#joinStored(held);
       const passed = this.#passedPositions(held);
       if (passed.size === 0) return this.#resume(held, request, expiry, settle);
@@ -224,6 +206,7 @@ export class Sessions {
       ...before,
       expiry,
       awaySince: 0n,
+      login: request.login,
       will: request.will,
       willDue: 0n,
       window: storedWindow(session, Math.max(receiveMaximum, request.receiveMaximum)),
@@ -256,7 +239,11 @@ export class Sessions {
         session.lifetime.awaySince = 0n;
         this.parts.wills.arm(session, request.will);
         session.outbox.window.receiveMaximum = request.receiveMaximum;
-        session.identify(request.user, request.access);
+        const { user, listener } = session.lifetime.login ?? {};
+        const sameRules = user === request.user && listener === request.login?.listener;
+        if (!sameRules && request.access?.rules.narrows) this.parts.broadcast.forget();
+        logIn(session, request);
+        noteConnection(session, request, link);
         this.#rejoin(session);
         session.outbox.resume(link);
         settle({ sessionPresent: true });
@@ -291,7 +278,7 @@ export class Sessions {
     settle: Settle,
   ): Promise<Claim> {
     const session = this.registry.make(request.clientId, request.user);
-    session.identify(request.user, request.access);
+    logIn(session, request);
     session.outbox.window.receiveMaximum = request.receiveMaximum;
     this.parts.wills.arm(session, request.will);
     session.lifetime.expiry = requestedExpiry;
@@ -299,7 +286,7 @@ export class Sessions {
       ? undefined
       : await Replacing.begin(old, this.store, this.parts);
     try {
-      await this.#store(session, old?.lifetime.stored ? replacing!.ends : undefined);
+      await this.#store(session, old !== undefined && hasRecord(old) ? replacing!.ends : undefined);
     } catch (error) {
       await replacing?.undo();
       throw error;
@@ -311,6 +298,7 @@ export class Sessions {
       complete: (link) => {
         if (old !== undefined) {
           this.#handOver(old);
+          if (old.user === session.user) this.parts.wills.returned(old);
           session.lifetime.ready = this.#retire(session, old, passed, replacing!);
         }
         this.registry.hold(session);
@@ -320,6 +308,7 @@ export class Sessions {
             new LogReader(session, this.parts.broadcastLog, this.parts.broadcastLog.end),
           );
         }
+        noteConnection(session, request, link);
         session.outbox.attach(link);
         settle({ sessionPresent: false });
       },
@@ -360,9 +349,9 @@ export class Sessions {
     old: Session | undefined,
     replacing: Replacing | undefined,
   ): Promise<void> {
-    if (old !== undefined && old.lifetime.stored && !old.ended) {
+    if (old !== undefined && hasRecord(old) && !old.ended) {
       await this.#untilStored(session.clientId, () => replacing!.restore());
-    } else if (session.lifetime.stored) {
+    } else if (hasRecord(session)) {
       await this.#untilStored(
         session.clientId,
         () => this.store.end(session.clientId, "departed"),
@@ -389,8 +378,27 @@ export class Sessions {
         this.context.counters.sessionsDropped.add("storage_full");
       }
     }
+    if (session.will.armed !== undefined && await this.#storeWill(session)) return;
     if (ends === undefined) return;
     await this.store.end(session.clientId, "answering", { end: ends, returned: [] });
+  }
+
+  /**
+   * A Will outlives the broker even where its session does not outlive the connection. A store that
+   * refuses keeps no such client out: it asked for nothing to be kept.
+   */
+  async #storeWill(session: Session): Promise<boolean> {
+    try {
+      await this.store.begin(sessionRecord(session), this.parts.broadcastLog.end, "answering");
+      return session.lifetime.willStored = true;
+    } catch (error) {
+      if (!(error instanceof StorageFailure)) throw error;
+      this.context.log.warn("a Will could not be stored; a restart of the broker would forget it", {
+        client: session.clientId,
+        error: error.message,
+      });
+      return false;
+    }
   }
 
   /** Writes what must be written, every second until it is. */
@@ -465,6 +473,10 @@ export class Sessions {
   }
 }
 
+function hasRecord({ lifetime }: Session): boolean {
+  return lifetime.stored || lifetime.willStored;
+}
+
 type Settle = (owned: Owned | undefined) => void;
 
 const REMAINS: Refusal = {
@@ -480,16 +492,4 @@ const NO_ROOM_FOR_CURSOR: Refusal = {
 /** The shared filters a session holds: the names of its groups. */
 export function sharedFilters(session: Session): string[] {
   return [...session.subscriptions.keys()].filter((filter) => filter.startsWith("$share/"));
-}
-
-/** What a CONNECT hears when the session store refused. */
-function storeRefusal(failure: StorageFailure, hasWill: boolean): Refusal {
-  if (failure.kind === "full" && hasWill) {
-    return {
-      code: Reason.QuotaExceeded,
-      reason: "the session store has no room for the Will",
-      counted: "session store full",
-    };
-  }
-  return { code: Reason.ImplementationSpecificError, reason: failure.message };
 }

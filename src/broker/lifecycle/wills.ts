@@ -47,6 +47,17 @@ export class Wills {
   arm(session: Session, will: StoredWill | undefined, due: Nanoseconds = 0n): void {
     session.will.armed = will;
     session.will.due = due;
+    session.will.cutByRestart = false;
+  }
+
+  /** The client was connected when the last run ended. */
+  cutByRestart(session: Session): void {
+    session.will.cutByRestart = true;
+  }
+
+  /** The client is back with a new session. Only the broker had gone, so there is nothing to announce. */
+  returned(old: Session): void {
+    if (old.will.cutByRestart) this.resumed(old, false);
   }
 
   /** The connection ended and the session goes on: `due` runs when the delay is over. */
@@ -73,17 +84,25 @@ export class Wills {
     session.will.armed = undefined;
     session.will.due = 0n;
     if (will === undefined) return session.will.firing ?? Promise.resolve();
-    const firing = this.fire(session.clientId, will, cause).finally(() => {
-      if (session.will.firing === firing) session.will.firing = undefined;
-    });
+    const firing = this.fire(session.clientId, will, cause, session.lifetime.login?.listener)
+      .finally(() => {
+        if (session.will.firing === firing) session.will.firing = undefined;
+      });
     session.will.firing = firing;
     return firing;
   }
 
   /** Publishes a Will that no session holds, if its client may publish there still. */
-  fire(clientId: string, will: StoredWill, cause: WillCause): Promise<void> {
+  fire(
+    clientId: string,
+    will: StoredWill,
+    cause: WillCause,
+    listener: string | undefined,
+  ): Promise<void> {
     const { access } = this;
-    const rules = access.acl === undefined ? undefined : access.rules(will.user, clientId);
+    const rules = access.acl === undefined
+      ? undefined
+      : access.rules(will.user, clientId, listener);
     return new Promise((resolve) => {
       this.publisher.publish(
         request(will),

@@ -9,6 +9,7 @@ import type { Routes } from "../routes.ts";
  */
 export class SessionAccess {
   readonly #client: ClientAccess;
+  #wasListed: boolean;
   #version = -1;
   /** By queue; what is granted on a queue is not told from one look at a table. */
   #consumes: Map<string, boolean> | undefined;
@@ -18,13 +19,21 @@ export class SessionAccess {
     private readonly routes: Routes,
     user: string,
     clientId: string,
+    listener: string | undefined,
   ) {
-    this.#client = control.client(user, clientId);
+    this.#client = control.client(user, clientId, listener);
+    this.#wasListed = this.rules.listed;
   }
 
   /** A reload is noticed here. */
   get rules(): ClientRules {
     return this.#client.rules;
+  }
+
+  /** An entry of the file was about the user when it connected, or was asked last, and none is now. */
+  get removed(): boolean {
+    this.#wasListed ||= this.rules.listed;
+    return this.#wasListed && !this.rules.listed;
   }
 
   get rates(): PublishRates {

@@ -52,7 +52,11 @@ export class SessionFilters {
   #tree: SubscriptionTree<string, string> | undefined;
 
   /** `deniesExactlyOnce`: whether the ACL file leaves the client QoS 1 at most. */
-  constructor(private readonly deniesExactlyOnce: () => boolean) {}
+  constructor(
+    private readonly deniesExactlyOnce: () => boolean,
+    /** Whether the filters count as not matching a topic, since the client may not read it. */
+    private readonly narrowedAway: (topic: string) => boolean = () => false,
+  ) {}
 
   /** `several`: the filter reaches more than one channel. */
   add(subscription: StoredSubscription, several: boolean): void {
@@ -108,7 +112,7 @@ export class SessionFilters {
     let grants = known.get(topic);
     if (grants === undefined) {
       if (known.size >= (away ? CACHED_WHILE_AWAY : CACHED_TOPICS)) known.clear();
-      const matching = this.#matching(topic);
+      const matching = this.narrowedAway(topic) ? [] : this.#matching(topic);
       const others = this.#combine(matching, false);
       const alike = matching.every(({ noLocal }) => !noLocal);
       grants = { others, own: alike ? others : this.#combine(matching, true) };

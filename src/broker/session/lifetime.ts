@@ -1,6 +1,7 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { Offset } from "../../storage/record.ts";
+import type { Login } from "../../storage/contract.ts";
 
 const NOTHING_LEFT = Promise.resolve(true);
 
@@ -32,6 +33,9 @@ export class Lifetime {
   expiryTimer: Timer | undefined;
   /** Monotonic ms at which it ends unless it is resumed; undefined while connected. */
   expiresAt: number | undefined;
+  login: Login | undefined;
+  /** The store holds a record for the sake of its Will alone, without filters or deliveries. */
+  willStored = false;
   /** The session store holds a record of it. */
   stored = false;
   /**

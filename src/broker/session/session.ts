@@ -30,7 +30,10 @@ export class Session {
   readonly outbox: Outbox;
   /** Read and written through a `SessionSlot`. */
   readonly slots = emptySlots();
-  readonly #filters = new SessionFilters(() => this.#access?.rules.denies("qos2") === true);
+  readonly #filters = new SessionFilters(
+    () => this.#access?.rules.denies("qos2") === true,
+    (topic) => this.#access?.rules.narrows === true && !this.#access.mayReceive(topic),
+  );
   #user: string;
   #access: SessionAccess | undefined;
 
@@ -120,6 +123,7 @@ export class Session {
   identify(user: string, access: SessionAccess | undefined): void {
     this.#user = user;
     this.#access = access;
+    this.#filters.forget();
   }
 
   /** Whether a message of `topic` may be delivered now; `channel` is the one that holds it, if any. */

@@ -7,6 +7,8 @@ export class SessionWill {
   armed: StoredWill | undefined;
   /** When it is published, while it waits out its delay; else 0. */
   due: Nanoseconds = 0n;
+  /** Its connection ended with the last run of the broker: a client that returns has not failed. */
+  cutByRestart = false;
   timer: Timer | undefined;
   /** Its publication, while that is under way. */
   firing: Promise<void> | undefined;

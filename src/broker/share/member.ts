@@ -54,7 +54,7 @@ export class Member implements Source {
 
   mayReceive({ topic }: Message): boolean {
     const { access } = this.session;
-    return access === undefined || access.mayReceive(topic);
+    return access === undefined || (access.mayReceive(topic) && !access.rules.denies("share"));
   }
 
   /** Whether the delivery fits the client's Maximum Packet Size. */

@@ -116,11 +116,13 @@ function checkSockets(doors: readonly Door[], findings: Findings): void {
 
 function checkCertificateRule(door: Block, findings: Findings): void {
   const tls = door.blocks.get("tls");
-  const rule = tls?.settings.get("require_certificate");
-  if (tls === undefined || rule === undefined || !rule.written) return;
+  if (tls === undefined) return;
   if (tls.text("client_ca_file") !== undefined || tls.refused("client_ca_file")) return;
   const says = "stands without client_ca_file, so that no certificate could be checked; write both";
-  findings.add(rule.place, rule.path, says, rule.text);
+  for (const key of ["require_certificate", "crl_file"]) {
+    const rule = tls.settings.get(key);
+    if (rule?.written) findings.add(rule.place, rule.path, says, rule.text);
+  }
 }
 
 /** Whether a client can prove who it is at this door without a password. */

@@ -33,6 +33,11 @@ function tcpKeys(door: string): readonly Key[] {
       doc: "Authorities that sign client certificates; absent, none are asked for.",
     },
     {
+      path: `${door}.tls.crl_file`,
+      kind: file,
+      doc: "Revocation lists in PEM; a reload ends the connections of the certificates they name.",
+    },
+    {
       path: `${door}.tls.require_certificate`,
       kind: flag,
       default: {

@@ -158,6 +158,13 @@ export const STORAGE_KEYS: readonly Key[] = [
     doc: "Provider of sessions and of the messages they are owed.",
   },
   {
+    path: "broker.session.will_grace",
+    kind: seconds(),
+    default: "5s",
+    doc:
+      "Longest that a restarted broker waits for a client before it publishes a Will without a delay.",
+  },
+  {
     path: "broker.session.ack_commit_interval",
     kind: milliseconds("10ms", "1s"),
     default: "200ms",

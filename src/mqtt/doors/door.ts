@@ -9,6 +9,7 @@ import type { Identify, MqttConnection } from "../connection.ts";
 import { Opening, type OpeningContext } from "./opening.ts";
 import type { OriginRules } from "./origin.ts";
 import { webSocketLayer } from "./web_socket_layer.ts";
+import type { ClientTrust } from "../../doors/client_trust.ts";
 
 /** One MQTT listener of whatever kind, and the connections that came in by it. */
 export class Door {
@@ -33,6 +34,10 @@ export class Door {
   /** Opens the address. @throws Error with one sentence naming the door and its address */
   bind(): void {
     this.#listener.bind();
+  }
+
+  get trust(): ClientTrust | undefined {
+    return this.#listener.trust;
   }
 
   /** As bound. */

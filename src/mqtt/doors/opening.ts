@@ -66,7 +66,13 @@ export class Opening {
       this.#over();
       return undefined;
     }
-    const arrival = new Arrived(this, this.place, carried.address, carried.proved);
+    const arrival = new Arrived(
+      this,
+      this.place,
+      carried.address,
+      carried.proved,
+      carried.certificate,
+    );
     return new MqttConnection(this.context, carried.link, arrival);
   }
 
@@ -141,6 +147,7 @@ class Arrived implements Arrival {
     private readonly place: Place,
     readonly address: string,
     readonly proved: string | undefined,
+    readonly certificate: Arrival["certificate"],
   ) {
     this.#opening = opening;
   }

@@ -3,6 +3,8 @@ import { BROADCAST_LOG } from "../contract.ts";
 import type { Offset } from "../record.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
 import { type CheckReport, Findings } from "./report.ts";
+import { parseLogin } from "../login_text.ts";
+import { schemaVersion } from "../sqlite/workers/schema.ts";
 
 const WINDOW_MAX = 65_535;
 
@@ -47,6 +49,11 @@ export function checkSessionRows(
       }
     },
   );
+  if (schemaVersion(database) > 20) {
+    each("SELECT client, login FROM sessions WHERE login IS NOT NULL", ({ client, login }) => {
+      if (parseLogin(`${login}`) === undefined) sessions.add("have a damaged login", `${client}`);
+    });
+  }
   each(
     "SELECT client FROM sessions WHERE NOT EXISTS (SELECT 1 FROM positions " +
       "WHERE channel = ?1 AND reader = 'mqtt:' || client)",

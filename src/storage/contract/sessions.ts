@@ -31,7 +31,23 @@ export interface StoredWill {
   readonly user: string;
 }
 
-/** What is kept of a session that outlives its connection. */
+/** Who connected to a session last, and by what right. */
+export interface Login {
+  /** The proved name, whose the session is; empty for none. */
+  readonly user: string;
+  readonly listener: string;
+  /** Seconds, as in force. */
+  readonly keepAlive: number;
+  /** The CONNECT had no client id, and the broker made one. */
+  readonly assignedId?: boolean;
+  readonly passwordMark?: string;
+  readonly certificate?: {
+    readonly authorities: readonly string[];
+    readonly serials: readonly string[];
+  };
+}
+
+/** What is kept of a session that outlives its connection, or that has a Will. */
 export interface SessionRecord {
   readonly clientId: string;
   /** Granted expiry in seconds. */
@@ -39,6 +55,8 @@ export interface SessionRecord {
   /** 0n while connected. */
   readonly awaySince: Nanoseconds;
   readonly subscriptions: readonly StoredSubscription[];
+  /** Absent where the first release stored the session. */
+  readonly login?: Login;
   readonly will: StoredWill | undefined;
   /** When a waiting Will fires; 0n when none waits. */
   readonly willDue: Nanoseconds;

@@ -3,6 +3,7 @@ import type {
   Hold,
   InFlight,
   Job,
+  Login,
   Position,
   SessionRecord,
   StoredSubscription,
@@ -22,6 +23,7 @@ import { ByteReader } from "./byte_reader.ts";
 import { PackedRecords } from "./packed_records.ts";
 import { IN_FLIGHT_STATES, type ManifestEntry, SnapshotFault, STORE_KINDS } from "./format.ts";
 import { beyondField } from "../beyond.ts";
+import { parseLogin } from "../login_text.ts";
 
 /** The fewest bytes that an item of each list takes: what a count is held against. */
 export const SMALLEST = {
@@ -188,8 +190,15 @@ function session(from: ByteReader): StoredSession {
     will: from.optional(() => will(from)),
     willDue: from.time(),
     window: from.u16(),
+    ...from.format >= 22 && from.optional(() => ({ login: login(from) })),
   };
   return { record, inFlight: from.list(SMALLEST.inFlight, () => inFlight(from)) };
+}
+
+function login(from: ByteReader): Login {
+  const read = parseLogin(from.text());
+  if (read === undefined) throw new SnapshotFault("is damaged: the login of a session is none");
+  return read;
 }
 
 function subscription(from: ByteReader): StoredSubscription {

@@ -186,6 +186,7 @@ function encodeSession(out: ByteWriter, { record, inFlight }: SessionImage): voi
   optional(out, record.will, (will) => encodeWill(out, will));
   out.time(record.willDue);
   out.u16(record.window);
+  optional(out, record.login, (login) => out.text(JSON.stringify(login)));
   out.u32(inFlight.length);
   for (const entry of inFlight) encodeInFlight(out, entry);
 }

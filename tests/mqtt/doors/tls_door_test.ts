@@ -293,7 +293,7 @@ Deno.test("02b 17 SIGHUP: the next handshake gets the new certificate, open conn
   const newDevices = Certified.authority("new devices");
   const own = newAuthority.issue({ commonName: "broker", dns: ["localhost"], algorithm: "rsa" });
   tlsKeys(broker.place, "server", own);
-  Deno.writeTextFileSync(`${broker.directory}/devices.crt`, newDevices.cert);
+  Deno.writeTextFileSync(`${broker.directory}/devices.crt`, newDevices.cert + devices.cert);
   broker.signal("SIGHUP");
   await broker.line(/msg="certificate" listener=door expires=\d{4}-/);
 
@@ -304,6 +304,9 @@ Deno.test("02b 17 SIGHUP: the next handshake gets the new certificate, open conn
   const renewed = newDevices.issue({ commonName: "device-1" });
   using client = await tlsClient(port("door"), { trust: newAuthority, certified: renewed });
   await exchange(client, "renewed");
+  Deno.writeTextFileSync(`${broker.directory}/devices.crt`, newDevices.cert);
+  broker.signal("SIGHUP");
+  await old.expectClose(0x87);
   const before = broker.lines.length;
   const conn = await tlsConnection(port("door"), { trust: newAuthority, certified });
   assert.equal((await readToEnd(conn)).length, 0);

@@ -199,7 +199,7 @@ overBoth(
 );
 
 overBoth(
-  "D22.10 D19.15 what ends with its connection is ended by a restart, its Will unannounced",
+  "D22.10 D19.15 what ends with its connection is ended by a restart, and its Will waits for it",
   {
     channels: CHANNELS,
   },

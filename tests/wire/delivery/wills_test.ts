@@ -1,6 +1,13 @@
 /** Wills. */
 import assert from "node:assert/strict";
-import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  durable,
+  nothingMore,
+  published,
+  subscribed,
+  taken,
+  takenAll,
+} from "../../support/clients.ts";
 import { type House, overBoth, property, rules } from "../../support/house.ts";
 import { encodeDisconnect, type Pair } from "../../support/mqtt_bytes.ts";
 import { until } from "../../support/wait.ts";
@@ -338,46 +345,45 @@ overBoth("D19.12 D19.13 D19.14 D19.16 D22.9 Wills over a restart", {
     (await arm(id, expiry, delay)).close();
     await house.away(id);
   }
-  const connected = await arm("connected", 100, 5);
-  const expires = await arm("expires", 20, 5);
+  const connected = await arm("connected", 100, 40);
+  const expires = await arm("expires", 20, 0);
   const ephemeral = await house.client({
     clientId: "ephemeral",
     will: { topic: "log/ephemeral", payload: "w" },
   });
   await house.settled();
 
-  const check = async (next: House) => {
+  const check = async (next: House, atStart: string[], afterGrace: string[]) => {
     using watcher = await next.client({ clientId: "watch" });
+    const heard = async (ids: string[]) => {
+      const topics = (await takenAll(watcher, ids.length)).map(({ topic }) => topic);
+      assert.deepEqual(topics.sort(), ids.map((id) => `log/${id}`));
+      await next.settled();
+      await nothingMore(watcher);
+    };
     await subscribed(watcher, "log/#");
-    const start = [await taken(watcher), await taken(watcher)].map(({ topic }) => topic).sort();
-    assert.deepEqual(start, ["log/passed", "log/session-over"], "published at the start");
-    assert.equal(next.counters.willsPublished.get("start"), 2);
-    await nothingMore(watcher);
-    await next.time.pass(29_000);
-    await nothingMore(watcher);
+    await heard(atStart);
+    assert.equal(next.counters.willsPublished.get("start"), atStart.length);
+    await next.time.pass(4_000);
+    await heard([]);
     await next.time.pass(1_000);
-    await taken(watcher, "log/ahead");
-    // The one that was connected stays until its session expires, the time stopped included.
-    await next.time.pass(39_000);
-    await nothingMore(watcher);
+    await heard(afterGrace);
+    await next.time.pass(24_000);
+    await heard([]);
     await next.time.pass(1_000);
-    await taken(watcher, "log/connected");
-    await nothingMore(watcher);
+    await heard(["ahead"]);
+    await next.time.pass(9_000);
+    await heard([]);
+    await next.time.pass(1_000);
+    await heard(["connected"]);
   };
   {
     await using killed = await house.killed(30_000);
     // Whoever was connected at the kill is away from the start on: its whole expiry runs.
-    const expiring = killed.broker.sessions.get("expires");
-    assert.ok(expiring !== undefined);
-    using watcher = await killed.client({ clientId: "watch" });
-    await subscribed(watcher, "log/#");
-    const start = [await taken(watcher), await taken(watcher)].map(({ topic }) => topic).sort();
-    assert.deepEqual(start, ["log/passed", "log/session-over"]);
-    await killed.time.pass(20_000);
-    await taken(watcher, "log/expires");
+    await check(killed, ["passed", "session-over"], ["ephemeral", "expires"]);
   }
   await house.restart(30_000);
-  await check(house);
+  await check(house, ["expires", "passed", "session-over"], ["ephemeral"]);
   for (const client of [connected, expires, ephemeral]) client.close();
 }, ["sqlite"]);
 
@@ -453,3 +459,24 @@ overBoth(
     await taken(granted, "log/x");
   },
 );
+
+overBoth("D19.15 after a restart only the Will of a client that stays away is published, once", {
+  snapshots: true,
+}, async (house) => {
+  const arm = (clientId: string) =>
+    house.client({ clientId, level: 4, keepAlive: 2, will: { topic: "t", payload: clientId } });
+  using _stays = await arm("stays away");
+  using _returns = await arm("returns");
+  await (await arm("left")).disconnect();
+  await house.away("left");
+  for (const expected of [["stays away"], []]) {
+    await house.restart();
+    using watcher = await watching(house, "t");
+    using _back = await house.client({ clientId: "returns" });
+    await house.time.pass(3_000);
+    for (const payload of expected) await taken(watcher, "t", payload);
+    await house.time.pass(10_000);
+    await house.settled();
+    await nothingMore(watcher);
+  }
+});

@@ -66,5 +66,6 @@ export const SCHEMA_STEPS: readonly Step[] = [{
         "CREATE INDEX saguin_segments_in_order ON saguin_segments (channel, segment, newest)",
       ],
     },
+    { what: "whose a session is", statements: ["ALTER TABLE sessions ADD COLUMN login TEXT"] },
   ],
 }];

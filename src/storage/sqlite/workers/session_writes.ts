@@ -3,6 +3,7 @@ import {
   BROADCAST_LOG,
   type GroupImage,
   type InFlight,
+  type Login,
   type Position,
   sessionReader,
   type SessionRecord,
@@ -19,6 +20,7 @@ import type { StoredChannels } from "./stored_channels.ts";
 import { Refused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 import { readBeyond } from "../../beyond.ts";
+import { parseLogin } from "../../login_text.ts";
 
 /** What a session's log cursor is kept with: positions are another part's statements. */
 interface Positions {
@@ -45,9 +47,9 @@ const SQL = {
   // a table past its window would refuse the next start.
   update: "UPDATE sessions SET expiry = ?, away_since = ?, window = max(?, " +
     "(SELECT count(*) FROM session_inflight WHERE client = sessions.client)), will = ?, " +
-    "will_due = ? WHERE client = ?",
-  insert: "INSERT INTO sessions (expiry, away_since, window, will, will_due, client) " +
-    "VALUES (?, ?, ?, ?, ?, ?)",
+    "will_due = ?, login = ? WHERE client = ?",
+  insert: "INSERT INTO sessions (expiry, away_since, window, will, will_due, login, client) " +
+    "VALUES (?, ?, ?, ?, ?, ?, ?)",
   delete: "DELETE FROM sessions WHERE client = ?",
   selectWindow:
     "SELECT window, (SELECT count(*) FROM session_inflight WHERE client = ?1) AS used " +
@@ -305,7 +307,7 @@ export class SessionWrites {
     }
     const select = this.database.prepare(
       "SELECT client, sessions.expiry AS expiry, away_since, window, will, " +
-        "will_due, offset, beyond FROM sessions JOIN positions " +
+        "will_due, login, offset, beyond FROM sessions JOIN positions " +
         "ON channel = ? AND reader = 'mqtt:' || client",
     );
     select.setReadBigInts(true);
@@ -318,6 +320,7 @@ export class SessionWrites {
         awaySince: row.away_since as bigint,
         subscriptions: this.#subscriptions.of(clientId),
         will: parseWill(row.will as string | null),
+        ...row.login === null ? {} : { login: storedLogin(clientId, row.login as string) },
         willDue: row.will_due as bigint,
         window: Number(row.window),
       };
@@ -358,8 +361,15 @@ function sessionValues(record: SessionRecord): (string | number | bigint | null)
     record.window,
     record.will === undefined ? null : willText(record.will),
     record.willDue,
+    record.login === undefined ? null : JSON.stringify(record.login),
     record.clientId,
   ];
+}
+
+function storedLogin(clientId: string, text: string): Login {
+  const login = parseLogin(text);
+  if (login !== undefined) return login;
+  throw new SyntaxError(`the login of session ${JSON.stringify(clientId)} is damaged`);
 }
 
 function willText(will: StoredWill): string {

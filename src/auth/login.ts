@@ -1,0 +1,38 @@
+/** Whether what a client once proved still holds under the files that were read last. */
+import { createHash } from "node:crypto";
+import type { ClientTrust } from "../doors/client_trust.ts";
+import type { Login } from "../storage/contract.ts";
+import type { DoorAccess } from "./identity.ts";
+
+export interface Lapse {
+  readonly why: string;
+  /** The user is still somebody here, and keeps its sessions for when it has the new password. */
+  readonly userRemains: boolean;
+}
+
+export const USER_REMOVED: Lapse = { why: "the user was removed", userRemains: false };
+
+/**
+ * Tells one line of a password file from the next one of the same user. It is stored with sessions, and
+ * without the line's salt it is of no use for guessing the password.
+ */
+export function passwordMark({ passwords }: DoorAccess, user: string): string | undefined {
+  const hash = passwords?.credentials.get(user)?.hash;
+  return hash && createHash("sha256").update(hash).digest("base64").slice(0, 16);
+}
+
+/** Why the login would not be accepted now; undefined while it would. */
+export function lapseOf(
+  { user, passwordMark: mark, certificate }: Pick<Login, "user" | "passwordMark" | "certificate">,
+  door: DoorAccess,
+  trust: ClientTrust | undefined,
+): Lapse | undefined {
+  if (certificate !== undefined) {
+    const why = trust === undefined ? "the listener has no TLS" : trust.withdrawn(certificate);
+    if (why !== undefined) return { why, userRemains: false };
+  }
+  if (mark === undefined) return undefined;
+  const now = passwordMark(door, user);
+  if (now === undefined) return USER_REMOVED;
+  return now === mark ? undefined : { why: "the password was changed", userRemains: true };
+}

@@ -1,0 +1,84 @@
+import { errorText } from "../../platform/log.ts";
+import { inSlices, type Steps } from "../../platform/steps.ts";
+import type { Context } from "../context.ts";
+import { Reason } from "../reason.ts";
+import type { Session } from "../session/session.ts";
+import { sessionLapse } from "./ownership.ts";
+import type { Parts } from "./parts.ts";
+import { type Sessions, sharedFilters } from "./sessions.ts";
+
+/** What one review has ended, and the writes that it waits for. */
+class Ended {
+  readonly counts = { connections: 0, sessions: 0, shared_subscriptions: 0, wills: 0 };
+  readonly writes: Promise<unknown>[] = [];
+}
+
+/**
+ * Ends what leans on a right that was taken away. Rights to read and write are not its matter: they
+ * are asked at every delivery and publish.
+ */
+export class Withdrawals {
+  constructor(
+    private readonly context: Context,
+    private readonly sessions: Sessions,
+    private readonly parts: Parts,
+  ) {}
+
+  /** Looks at every session, after a reload and at the start. Resolves when the stores were told. */
+  async review(): Promise<void> {
+    const ended = new Ended();
+    await inSlices(this.#checkAll(ended));
+    await this.#finish(ended);
+  }
+
+  /** A reload may have come while the CONNECT was stored, and a resumed session may be older than it. */
+  connected(session: Session): void {
+    const ended = new Ended();
+    this.#check(session, ended);
+    void this.#finish(ended);
+  }
+
+  *#checkAll(ended: Ended): Steps<void> {
+    for (const session of [...this.sessions.values()]) yield this.#check(session, ended);
+  }
+
+  #check(session: Session, { counts, writes }: Ended): void {
+    if (session.ended) return;
+    const { sessions, parts: { access, wills, subscriptions } } = this;
+    const rules = session.access?.rules;
+    const inTurn = (work: () => Promise<unknown>) =>
+      writes.push(sessions.inTurn(session.clientId, async () => session.ended || await work()));
+    const lapse = sessionLapse(session, access);
+    const will = session.will.armed;
+    // The Will goes first, or the end of the connection would publish it.
+    if (will !== undefined && (lapse !== undefined || (rules && wills.refusal(will, rules)))) {
+      wills.discard(session);
+      counts.wills++;
+      writes.push(sessions.departures.willWithdrawn(session));
+    }
+    const unkept = session.durable && rules?.denies("persistent");
+    if (session.link !== undefined && (lapse !== undefined || unkept)) {
+      const reason = lapse?.why ?? "the roles of this client deny sessions that are kept";
+      session.outbox.hangUp({ code: Reason.NotAuthorized, reason });
+      counts.connections++;
+    }
+    if (unkept) {
+      counts.sessions++;
+      inTurn(async () => session.link ?? await sessions.endings.end(session));
+    } else if (rules?.denies("share")) {
+      const shared = sharedFilters(session);
+      counts.shared_subscriptions += shared.length;
+      if (shared.length > 0) inTurn(() => subscriptions.unsubscribe(session, shared));
+    }
+  }
+
+  async #finish({ counts, writes }: Ended): Promise<void> {
+    if (Object.values(counts).every((count) => count === 0)) return;
+    const { log } = this.context;
+    for (const outcome of await Promise.allSettled(writes)) {
+      if (outcome.status === "fulfilled") continue;
+      log.error("cannot store that a right was taken away", { error: errorText(outcome.reason) });
+    }
+    log.warn("ended what leaned on rights that were taken away", counts);
+  }
+}

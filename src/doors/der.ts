@@ -1,0 +1,43 @@
+/** As much of DER as it takes to find the fields of a certificate or a revocation list. */
+
+export const SEQUENCE = 0x30;
+
+/** One value of DER: its tag and where its content lies. */
+export interface Value {
+  readonly tag: number;
+  readonly from: number;
+  readonly to: number;
+}
+
+export class NotDer extends Error {}
+
+export function expect(value: Value | undefined, tag: number): Value {
+  if (value?.tag !== tag) throw new NotDer();
+  return value;
+}
+
+/** The values that lie in another one, whole. */
+export function valuesIn(bytes: Uint8Array, parent: Value): Value[] {
+  const values: Value[] = [];
+  for (let at = parent.from; at < parent.to;) {
+    const value = valueAt(bytes, at, parent.to);
+    values.push(value);
+    at = value.to;
+  }
+  return values;
+}
+
+function valueAt(bytes: Uint8Array, at: number, end: number): Value {
+  if (at + 2 > end) throw new NotDer();
+  const tag = bytes[at];
+  let length = bytes[at + 1];
+  let from = at + 2;
+  if (length >= 0x80) {
+    const count = length & 0x7f;
+    if (count === 0 || count > 3 || from + count > end) throw new NotDer();
+    length = 0;
+    for (let i = 0; i < count; i++) length = length * 256 + bytes[from++];
+  }
+  if (from + length > end) throw new NotDer();
+  return { tag, from, to: from + length };
+}

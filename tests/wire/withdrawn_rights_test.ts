@@ -1,0 +1,247 @@
+/** What a reload ends when it takes a right away, and whose a client id is. */
+import assert from "node:assert/strict";
+import { AmqpClient } from "../amqp/support/client.ts";
+import { cheapHash } from "../auth/cheap_hash.ts";
+import { BrokerProcess, configurationText, temporaryPlace } from "../support/broker_process.ts";
+import { Certified } from "../support/certificates.ts";
+import { nothingMore, taken } from "../support/clients.ts";
+import { Guarded, SECRET } from "../support/guarded.ts";
+import { freePort } from "../support/ports.ts";
+import { WireClient } from "../support/wire.ts";
+
+const ROLES = `roles:
+  all: [{topic: "#", allow: [read, write]}]
+  amqp: [{broker: amqp, allow: [connect]}]
+  plain: [{broker: features, deny: [share, will]}]
+  brief: [{broker: features, deny: [persistent]}]
+`;
+const KEPT = { cleanStart: false, properties: { sessionExpiry: 600 } };
+
+function users(entries: string): string {
+  return `${ROLES}users: {${entries}}\n`;
+}
+
+function will(willDelay = 0) {
+  return { will: { topic: "wills/x", payload: "gone", qos: 1, properties: { willDelay } } };
+}
+
+function changePassword({ broker }: Guarded, user: string): void {
+  const file = `${broker.directory}/passwords`;
+  const line = new RegExp(`^${user}:.*`, "m");
+  const changed = Deno.readTextFileSync(file).replace(line, () => `${user}:${cheapHash("new")}`);
+  Deno.writeTextFileSync(file, changed);
+}
+
+/** What the watcher publishes itself is the first thing that it gets. */
+async function noWill(guarded: Guarded, watcher: WireClient): Promise<void> {
+  using other = await guarded.client("boss", { clientId: "other" });
+  await guarded.publish(other, "wills/end", "end");
+  await taken(watcher, "wills/end");
+}
+
+Deno.test("R1 a reload ends the connections and Wills of whoever it would no longer let in", async () => {
+  const gone = ["removed", "changed", "narrowed", "unlisted"];
+  const stay = "boss: [all], removed: [all], changed: [all]";
+  await using guarded = await Guarded.start({
+    users: [...gone, "boss"],
+    acl: users(`${stay}, narrowed: [all], unlisted: [all]`),
+  });
+  using boss = await guarded.client("boss");
+  await guarded.subscribe(boss, "wills/#");
+  (await guarded.client("removed", { clientId: "away", ...KEPT, ...will(500) })).close();
+  await guarded.broker.line(/a client disconnected.* client=away/);
+  using allowed = await guarded.client("narrowed", { clientId: "n-1" });
+  const clients = await Promise.all(gone.map((user) => guarded.client(user, will())));
+  await guarded.reload({
+    users: [...gone.slice(1), "boss"],
+    acl: users(`${stay}, narrowed: {roles: [all], client_ids: "n-*"}`),
+  });
+  await guarded.broker.line(/taken away.* connections=3 .*wills=4/);
+  await nothingMore(clients[1]);
+  changePassword(guarded, "changed");
+  await guarded.reload({});
+  for (const client of clients) await client.expectClose(0x87);
+  await nothingMore(allowed);
+  await noWill(guarded, boss);
+  guarded.assertDiscreet();
+});
+
+Deno.test("R2 a denied feature ends shared subscriptions, Wills and kept sessions for good", async () => {
+  const before = { users: ["u", "k", "boss"], acl: users('"*": [all]') };
+  await using guarded = await Guarded.start(before);
+  using boss = await guarded.client("boss");
+  await guarded.subscribe(boss, "wills/#");
+  using member = await guarded.client("u", { ...KEPT, ...will() });
+  await guarded.subscribe(member, "$share/g/a/#");
+  await guarded.subscribe(member, "b");
+  using kept = await guarded.client("k", KEPT);
+  await guarded.reload({ acl: users("boss: [all], u: [all, plain], k: [all, brief]") });
+  await guarded.broker.line(/connections=1 sessions=1 shared_subscriptions=1 wills=1/);
+  await kept.expectClose(0x87);
+  await guarded.reload(before);
+  await guarded.publish(boss, "a/1", "shared");
+  await guarded.publish(boss, "b", "plain");
+  await taken(member, "b");
+  member.close();
+  await guarded.broker.line(/a client disconnected.* client=u /);
+  await noWill(guarded, boss);
+  const again = await guarded.offer("k", KEPT);
+  assert.equal(again.connack.sessionPresent, false);
+  again.client.close();
+});
+
+Deno.test("R1 a reload closes AMQP connections whose login or right to connect is gone", async () => {
+  const port = freePort();
+  const names = ["removed", "changed", "denied", "stays"];
+  await using guarded = await Guarded.start({ users: names, acl: users('"*": [amqp]') }, {
+    provider: "sqlite",
+    broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,
+  });
+  const clients = await Promise.all(
+    names.map((user) => AmqpClient.connected(port, { user, password: SECRET })),
+  );
+  await guarded.reload({ users: names.slice(1), acl: users('"*": [amqp], denied: []') });
+  await guarded.broker.line(/ended AMQP connections.* connections=2/);
+  changePassword(guarded, "changed");
+  await guarded.reload({});
+  for (const client of clients.slice(0, 3)) await client.expectClose(320);
+  await clients[3].declare("q");
+  for (const client of clients) client.cut();
+});
+
+Deno.test("R3 a revoked certificate and a removed authority end their connections and open no new one", async () => {
+  const { directory } = temporaryPlace();
+  using _removed = { [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }) };
+  const put = (name: string, text: string) => Deno.writeTextFileSync(`${directory}/${name}`, text);
+  const [plant, supplier] = [Certified.authority("plant"), Certified.authority("supplier")];
+  const server = plant.issue({ dns: ["localhost"] });
+  const hall = plant.issue({ commonName: "hall", authority: true });
+  const stolen = plant.issue({ commonName: "stolen" });
+  const honest = hall.issue({ commonName: "honest" });
+  put("server.pem", server.cert + server.key);
+  put("ca.pem", plant.cert + supplier.cert);
+  put("crl.pem", plant.revoke());
+  const tls = `tls: {cert_file: ${directory}/server.pem, key_file: ${directory}/server.pem, ` +
+    `client_ca_file: ${directory}/ca.pem, crl_file: ${directory}/crl.pem}`;
+  const [mqttPort, amqpPort] = [freePort(), freePort()];
+  await using broker = await BrokerProcess.start((place) =>
+    configurationText(place, {
+      listen: `tcp: [{name: plain, address: "127.0.0.1:${place.port}"}, ` +
+        `{name: tls, address: "127.0.0.1:${mqttPort}", ${tls}}]`,
+      broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${amqpPort}", ${tls}}}}`,
+    })
+  );
+  const dial = (port: number, { cert, key }: { cert: string; key: string }) =>
+    Deno.connectTls({ hostname: "localhost", port, caCerts: [plant.cert], cert, key });
+  const connect = async (clientId: string, certified: { cert: string; key: string }) => {
+    const client = WireClient.over(await dial(mqttPort, certified));
+    await client.connect({ clientId });
+    await client.expectConnack();
+    return client;
+  };
+  using thief = await connect("a", stolen);
+  using guest = await connect("b", supplier.issue({ commonName: "guest" }));
+  using stays = await connect("c", { cert: honest.cert + hall.cert, key: honest.key });
+  using amqp = AmqpClient.over(await dial(amqpPort, stolen));
+  await amqp.handshake();
+
+  put("crl.pem", plant.revoke(stolen).slice(0, 100));
+  broker.signal("SIGHUP");
+  await broker.line(/nothing was reloaded.*crl_file/);
+  put("crl.pem", plant.revoke(stolen));
+  put("ca.pem", plant.cert);
+  broker.signal("SIGHUP");
+  await thief.expectClose(0x87);
+  await guest.expectClose(0x87);
+  await amqp.expectClose(320);
+  await assert.rejects(connect("a", stolen));
+  await broker.line(/TLS handshake.*revoked/);
+  await nothingMore(stays);
+  put("crl.pem", plant.revoke(stolen, hall));
+  broker.signal("SIGHUP");
+  await stays.expectClose(0x87);
+});
+
+for (const provider of ["sqlite", "memory"] as const) {
+  Deno.test(`R4 a client id is its user's, over a restart too, until it is shared or the user is gone (${provider})`, async () => {
+    const { directory: snapshotDir } = temporaryPlace();
+    using _removed = { [Symbol.dispose]: () => Deno.removeSync(snapshotDir, { recursive: true }) };
+    const acl = users('"*": [all]') + "anonymous: [all]\n";
+    await using guarded = await Guarded.start(
+      { users: ["ann", "bob"], acl, mqtt: "allow_anonymous: true" },
+      { provider, snapshotDir },
+    );
+    const present = async (user: string | undefined, clientId: string) => {
+      const { client, connack } = await guarded.offer(user, { clientId, ...KEPT });
+      client.close();
+      assert.equal(connack.reasonCode, 0);
+      return connack.sessionPresent;
+    };
+    using ann = await guarded.client("ann", KEPT);
+    await guarded.refused(0x85, "bob", { clientId: "ann" });
+    await guarded.refused(0x02, "bob", { clientId: "ann", level: 4 });
+    await guarded.refused(0x85, undefined, { clientId: "ann" });
+    await nothingMore(ann);
+    await present(undefined, "panel-1");
+    await guarded.broker.stop();
+    await guarded.broker.startAgain();
+    await guarded.refused(0x85, "bob", { clientId: "ann", ...KEPT });
+    assert.equal(await present("ann", "ann"), true);
+    assert.equal(await present("ann", "panel-1"), true, "nobody's goes to the first with a name");
+    await guarded.refused(0x85, "bob", { clientId: "panel-1" });
+    await guarded.reload({ acl: `${acl}shared_client_ids: [panel-*]\n` });
+    assert.equal(await present("bob", "panel-1"), true);
+    await guarded.reload({ users: ["bob"] });
+    assert.equal(await present("bob", "ann"), false, "the id is free, the messages are not");
+  });
+}
+
+Deno.test("R5 clients are served while a large ACL file is read, and its mistakes keep their lines", async () => {
+  const many = (line: (i: number) => string) => Array.from({ length: 5_000 }, (_, i) => line(i));
+  const text = [
+    "roles:\n  r:",
+    ...many((i) => `    - {topic: t${i}/+, allow: [read, write]}`),
+    "users:\n  u: [r]",
+    ...many((i) => `  "*-${10_000 + i}": [r]`),
+  ].join("\n");
+  await using guarded = await Guarded.start({ users: ["u", "a-14999"], acl: users("u: []") });
+  using client = await guarded.client("u");
+  let reading = true;
+  const reloaded = guarded.reload({ acl: text }).finally(() => reading = false);
+  // Only the old file refuses this, so each refusal was answered before the new one was in force.
+  let refusals = 0;
+  while (reading) {
+    await client.publish({ topic: "t1/x", payload: "", qos: 1, packetId: 1 });
+    if ((await client.expect("puback")).reasonCode === 0x87) refusals++;
+  }
+  await reloaded;
+  assert.ok(refusals > 10, `${refusals} answers during the reload`);
+  using last = await guarded.client("a-14999");
+  await guarded.subscribe(last, "t4999/+");
+  await guarded.subscribe(last, "t4999/#", 0x87);
+  await guarded.reload({ acl: `${text}\n  v: [nope]` }, /nothing was reloaded.*:10005:7 users.v/);
+});
+
+Deno.test("R7 under wide_filters: narrow a filter delivers what may be read, and passes the rest", async () => {
+  await using guarded = await Guarded.start({
+    users: ["boss", "hub"],
+    acl: `wide_filters: narrow
+roles:
+  all: [{topic: "#", allow: [write]}, {channel: log, allow: [write]}, {channel: state, allow: [write]}]
+  hub:
+    - {topic: home/#, allow: [read]}
+    - {channel: log, allow: [read]}
+    - {channel: state, allow: [read]}
+    - {topic: +/secret, deny: [read]}
+users: {boss: [all], hub: [hub]}`,
+  });
+  using boss = await guarded.client("boss");
+  using hub = await guarded.client("hub", KEPT);
+  await guarded.subscribe(hub, "#");
+  await guarded.publish(boss, "elsewhere", "no");
+  for (const first of ["home", "log", "state"]) {
+    await guarded.publish(boss, `${first}/secret`, "no");
+    await guarded.publish(boss, `${first}/open`, "yes");
+    await taken(hub, `${first}/open`);
+  }
+});
