@@ -1,5 +1,7 @@
 /** What the process does for its command line; the broker itself comes in as `start`. */
 import { type Credentials, doorsWithoutIdentity, loadCredentials } from "../auth/credentials.ts";
+import { readSecrets } from "../bridge/client/secrets.ts";
+import { BridgeRoutes } from "../bridge/describe.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Findings, plain } from "../config/finding.ts";
 import { loadConfiguration } from "../config/load.ts";
@@ -109,6 +111,10 @@ function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings">
   const findings = new Findings();
   const { readFile } = on.surroundings;
   const credentials = loadCredentials(loading.configuration, readFile, findings);
+  const { bridges, files } = loading.configuration;
+  for (const bridge of bridges) {
+    readSecrets(bridge, readFile, (file, says) => files.refuse(file, says, findings));
+  }
   checkTlsFiles(loading.configuration, readFile, findings);
   return { ...loading, credentials, findings: findings.empty ? "" : findings.report(file) };
 }
@@ -144,7 +150,7 @@ function summaryOf(file: string, configuration: Configuration): string {
   for (const { filter, table } of configuration.ingest?.routes ?? []) {
     summary += `ingest "${plain(filter)}": into table ${table}\n`;
   }
-  return summary;
+  return summary + new BridgeRoutes(configuration).summary();
 }
 
 /** What a start logs as a warning, and a check says beside its summary. */

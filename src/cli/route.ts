@@ -1,4 +1,5 @@
 /** `--route`: where a topic lands, and what a filter is served from. */
+import { BridgeRoutes, type Crossing } from "../bridge/describe.ts";
 import { plain } from "../config/finding.ts";
 import type { Channel, Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
@@ -37,6 +38,7 @@ const REFUSED = 1;
 
 /** Resolves as the broker does: over the same claims, by the same functions. */
 export class RouteTable {
+  readonly bridges: BridgeRoutes;
   readonly #holders: TopicHolders<Channel>;
   readonly #ingest = new SubscriptionTree<string>();
 
@@ -44,6 +46,7 @@ export class RouteTable {
     for (const { filter, table } of configuration.ingest?.routes ?? []) {
       this.#ingest.add(filter, table, table);
     }
+    this.bridges = new BridgeRoutes(configuration);
     this.#holders = new TopicHolders(
       configuration.channels.flatMap((channel) =>
         channel.filters.map((filter) => [filter, channel] as const)
@@ -109,9 +112,12 @@ export async function routeCommand(command: RouteCommand, on: RouteStreams): Pro
   const { subject } = command;
   const rows = table.rows(subject);
   const tables = loading.configuration.ingest && { tables: table.tables(subject) };
+  const bridges = loading.configuration.bridges.length === 0
+    ? undefined
+    : table.bridges.crossings(subject);
   on.stdout(
     command.json
-      ? `${visibleJson({ subject, answers: rows, ...tables, routes: table.routes() })}\n`
+      ? `${visibleJson({ subject, answers: rows, ...tables, bridges, routes: table.routes() })}\n`
       : readable(subject, rows, table),
   );
   return DONE;
@@ -145,7 +151,15 @@ async function answerLines(table: RouteTable, json: boolean, on: RouteStreams): 
         code = REFUSED;
         continue;
       }
-      for (const row of table.rows(subject)) on.stdout(json ? jsonLine(row) : tabLine(row));
+      const bridged = table.bridges.crossings(subject).map(({ bridge, direction, topic }) => ({
+        subject,
+        channel: bridge,
+        type: `bridge-${direction}`,
+        why: topic,
+      }));
+      for (const row of [...table.rows(subject), ...bridged]) {
+        on.stdout(json ? jsonLine(row) : tabLine(row));
+      }
     }
   } catch (error) {
     if (!(error instanceof LineTooLong)) throw error;
@@ -168,10 +182,21 @@ function readable(subject: string, rows: readonly Row[], table: RouteTable): str
   for (const name of table.tables(subject)) {
     answers += `${plain(subject)}: a row of ingest table ${name}\n`;
   }
+  for (const crossing of table.bridges.crossings(subject)) {
+    answers += `${plain(`${subject}: ${crossed(crossing, table)}`)}\n`;
+  }
   const routes = table.routes().flatMap(({ channel, type, filters }) =>
     filters.map((filter) => `  ${plain(filter)}  ${plain(channel)} (${type})\n`)
   );
   return `${answers}\nchannels:\n${routes.join("")}`;
+}
+
+function crossed({ bridge, direction, filter, topic }: Crossing, table: RouteTable): string {
+  const rule = `bridge "${bridge}", ${direction} "${filter}"`;
+  if (topic === null) return `${rule}, makes no topic of it and drops it`;
+  if (direction === "out") return `${rule}, sends it to the peer as ${topic}`;
+  const places = table.rows(topic).map(({ channel, type }) => channel ?? type).join(", ");
+  return `${rule}, brings it from the peer as ${topic}, into ${places}`;
 }
 
 function sentence(subject: string, { channel, type, why }: Row): string {

@@ -82,6 +82,9 @@ export async function startBroker(
   const ingest = configuration.ingest === undefined
     ? undefined
     : new (await import("./ingest.ts")).IngestService(configuration.ingest);
+  const bridges = configuration.bridges.length === 0
+    ? undefined
+    : new (await import("./bridges.ts")).BridgeService(configuration);
   // Nothing is reloaded before it is open.
   let broker: Broker;
   const parts = [
@@ -118,6 +121,7 @@ export async function startBroker(
       providers,
       identities.access,
       async (made) => {
+        await bridges?.join(made);
         ingest?.join(made, providers);
         await amqp?.join(made, providers);
       },
@@ -141,10 +145,12 @@ export async function startBroker(
       version: VERSION,
       startedAt,
       timers,
-      extensions: [...amqp?.families ?? [], ...ingest?.families ?? []],
+      extensions: [amqp, ingest, bridges].flatMap((service) => service?.families ?? []),
+      bridges: bridges && (() => bridges.reports()),
       ingest: ingest?.store,
       amqp: amqp && (() => amqp.overview()),
     });
+    bridges?.start();
     log.info("the broker is running", { version: VERSION, revision: REVISION, pid: Deno.pid });
     started = true;
     followClockSteps([...providers.values()], timers, log);
@@ -153,6 +159,7 @@ export async function startBroker(
     const code = await stop.requested;
     operations?.stop();
     ingest?.stop();
+    await bridges?.stop();
     const whole = await shutDown(broker, doors, amqp, log);
     if (configuration.pidFile !== undefined) removePidFile(configuration.pidFile);
     log.flush();

@@ -3,6 +3,7 @@ import type { Claimed, Identification } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";
 import { BAD_CREDENTIALS } from "../broker/lifecycle/connect_access.ts";
 import type { Delivery, Ending } from "../broker/session/link.ts";
+import { greets } from "../broker/publishing/relays.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/reason.ts";
 import { refusedConnection } from "../broker/refusing.ts";
 import type { Session } from "../broker/session/session.ts";
@@ -89,6 +90,8 @@ export class MqttConnection implements Requester, PacketTaker {
   readonly address: string;
   level: 4 | 5 = 5;
   #state: State = "opening";
+  /** The client is a bridge of another saguin. */
+  #relays = false;
   #session: Session | undefined;
   readonly #broker: Broker;
   readonly output: OutputQueue;
@@ -294,6 +297,8 @@ export class MqttConnection implements Requester, PacketTaker {
     rules: ClientRules | undefined,
   ): boolean {
     const { context: { limits }, exactlyOnce: { receiveMaximum } } = this.#broker;
+    this.#relays = greets(packet.userProperties);
+    this.#broker.publisher.relays.active ||= this.#relays;
     const connack = acceptance(packet, granted, assignedClientId, limits, receiveMaximum, rules);
     const { packets } = this.output;
     return packets.connack(connack) || packets.connack(shortened(connack));
@@ -446,6 +451,7 @@ export class MqttConnection implements Requester, PacketTaker {
 
   deliver(delivery: Delivery, packetId: number, dup: boolean): boolean {
     if (this.#state !== "connected") return true;
+    if (this.#relays) delivery = this.#broker.publisher.relays.labelled(delivery);
     if (!this.output.packets.publish(delivery, packetId, dup)) return false;
     this.output.schedule();
     return true;

@@ -35,6 +35,8 @@ export class LatestChannel {
   superseded = 0;
   /** Values and deletions that retention removed. */
   retentionRemoved = 0;
+  /** Readers that are no session hear of every change; offset 0 is a deletion of nothing. */
+  readonly watchers: ((offset: Offset, message: Message) => void)[] = [];
   readonly arrivals: Arrivals;
   readonly #views = new Map<Session, LatestView>();
   readonly #filters = new SubscriptionTree<LatestView, LatestView>();
@@ -71,6 +73,7 @@ export class LatestChannel {
   }
 
   #changed(offset: Offset, message: Message, order: number): void {
+    for (const watcher of this.watchers) watcher(offset, message);
     if (this.#views.size === 0) return;
     const viewers = this.#viewersOf(message.topic);
     if (viewers.length === 0) return;

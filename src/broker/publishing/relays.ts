@@ -12,6 +12,7 @@ import type { Headers, Message, QoS } from "../../storage/record.ts";
 import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import type { Refusal } from "../reason.ts";
 import { ID_HEADER, publishedHeaders } from "../session/delivery.ts";
+import type { Delivery } from "../session/link.ts";
 
 /** The User Property of CONNECT and CONNACK by which a bridge and a broker know each other. */
 export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
@@ -59,13 +60,14 @@ export class Relays {
       .digest("base64url").slice(0, NAME_LENGTH);
   }
 
-  /** The User Properties with which `message` leaves for another broker, after `given`. */
-  labels(message: Message, given: Headers): Headers {
+  /** A delivery as it leaves for another broker, which has no use for labels but id and trail. */
+  labelled(delivery: Delivery): Delivery {
+    const { message } = delivery;
     const trail = trailOf(message.bridge);
     const longer = trail === "" ? this.#name : `${trail},${this.#name}`.slice(-LONGEST_TRAIL);
     const via = [VIA_HEADER, `${digest(message)};${message.qos};${longer}`] as const;
-    const named = message.messageId === "" || given.some(isId) || message.headers.some(isId);
-    return named ? [...given, via] : [[ID_HEADER, message.messageId], ...given, via];
+    const named = message.messageId === "" || message.headers.some(isId);
+    return { ...delivery, labels: named ? [via] : [[ID_HEADER, message.messageId], via] };
   }
 
   /** Whether a message with this mark has left this broker before. */

@@ -1,0 +1,213 @@
+import type { Broker } from "../broker/broker.ts";
+import type { BridgeConfiguration } from "../config/bridges.ts";
+import { PacketType } from "../mqtt/packet.ts";
+import type { Provider } from "../storage/contract.ts";
+import { DISCONNECT } from "./client/client_packets.ts";
+import { Connection, type ConnectionEvents, type Ending, type Terms } from "./client/connection.ts";
+import type { Answer, Incoming } from "./client/server_packets.ts";
+import { Inbox } from "./in/inbox.ts";
+import { Subscriptions } from "./in/subscriptions.ts";
+import { retainedText } from "./notes.ts";
+import type { Lane } from "./out/lane.ts";
+import { Outbox } from "./out/outbox.ts";
+import { OutboundRule } from "./out/rule.ts";
+import { openSources } from "./out/sources.ts";
+import { Parts } from "./parts.ts";
+import { Retry } from "./retry.ts";
+
+const TICK_MS = 1_000;
+/** A link that held so long, or carried something, begins again with the shortest wait. */
+const STEADY_MS = 10_000;
+/** How often a halted bridge looks whether somebody has removed the cause at the peer. */
+const HALTED_MS = 5 * 60_000;
+/** How long a stop waits for the answers that keep the next start from repeating records. */
+const GOODBYE_MS = 1_000;
+/** Reasons that are said during one outage. */
+const MOST_REASONS = 8;
+
+/**
+ * One bridge over any number of connections.
+ *
+ * ```
+ * connecting --CONNACK--> connected --end--> down --wait--> (an attempt)
+ *      +------------------- refused, unreachable -^   halted: a record at the peer is too large
+ * ```
+ */
+export class Bridge implements ConnectionEvents {
+  readonly parts: Parts;
+  readonly inbox: Inbox;
+  readonly outbox: Outbox;
+  readonly subscriptions: Subscriptions;
+  readonly rules: OutboundRule[] = [];
+  readonly retry: Retry;
+  /** Connections that the peer accepted. */
+  connections = 0;
+  halted = false;
+  /** Monotonic ms at which the link last came or went. */
+  changedAt: number;
+  #connection: Connection | undefined;
+  readonly #status: Lane;
+  #announcing = false;
+  readonly #said = new Set<string>();
+  #carriedBefore = 0;
+
+  /** `home`: the provider of the sessions. */
+  constructor(
+    settings: BridgeConfiguration,
+    private readonly broker: Broker,
+    private readonly home: Provider,
+  ) {
+    const { context, publisher } = broker;
+    this.parts = new Parts(settings, context);
+    this.inbox = new Inbox(this.parts, broker);
+    this.outbox = new Outbox(this.parts, publisher.relays, (message) => this.inbox.sent(message));
+    this.subscriptions = new Subscriptions(this.parts, home);
+    this.retry = new Retry(settings, context.timers, () => this.#connect());
+    this.changedAt = context.clock.monotonic();
+    this.#status = this.outbox.lane(settings.statusTopic ?? "", false);
+  }
+
+  /** Finds its positions, before anything is published. @throws StorageFailure */
+  async open(): Promise<void> {
+    await this.subscriptions.load();
+    await this.inbox.load();
+    for (const settings of this.parts.settings.rules) {
+      if (settings.direction === "in") continue;
+      const rule = new OutboundRule(settings, this.rules, this.parts, this.broker.publisher.relays);
+      await openSources(rule, this.broker, this.home, this.outbox);
+      this.rules.push(rule);
+    }
+  }
+
+  start(): void {
+    const tick = () => {
+      if (this.parts.stopped) return;
+      this.#tick();
+      this.parts.context.timers.after(TICK_MS, tick);
+    };
+    tick();
+    this.#connect();
+  }
+
+  /** What is published after this waits for the next start, as far as it is stored. */
+  async stop(): Promise<void> {
+    const { parts } = this;
+    const { clock, timers } = parts.context;
+    const deadline = clock.monotonic() + GOODBYE_MS;
+    const moment = () => new Promise<void>((resolve) => timers.after(5, resolve));
+    parts.stopped = true;
+    this.retry.reset();
+    while (parts.connected && this.outbox.inFlight > 0 && clock.monotonic() < deadline) {
+      await moment();
+    }
+    // Without a DISCONNECT the peer publishes the Will, which says offline.
+    if (parts.connected && parts.settings.statusTopic === undefined) {
+      this.#connection!.send(DISCONNECT);
+    }
+    await moment();
+    this.#connection?.end({ reason: "the broker stops" });
+  }
+
+  /** Of the connection that is up. */
+  get protocol(): "5" | "3.1.1" | undefined {
+    if (!this.parts.connected) return undefined;
+    return this.#connection!.level === 5 ? "5" : "3.1.1";
+  }
+
+  #tick(): void {
+    for (const { sources } of this.rules) for (const source of sources) source.tick();
+  }
+
+  #connect(level = this.parts.settings.level ?? 5): void {
+    const { settings, context } = this.parts;
+    context.log.debug("a bridge tries to connect", { bridge: settings.name, mqtt_level: level });
+    this.#connection = new Connection(settings, level, this, context);
+    void this.#connection.run();
+  }
+
+  opened(terms: Terms): void {
+    const { parts, parts: { settings, context } } = this;
+    const connection = this.#connection!;
+    const downMs = this.#change(true);
+    const fields = { bridge: settings.name, peer: settings.peer.text, protocol: this.protocol };
+    if (parts.whyDown === undefined) context.log.info("bridge link up", fields);
+    else parts.warn("bridge link up again", { ...fields, down_ms: downMs });
+    parts.whyDown = undefined;
+    this.halted = false;
+    this.connections++;
+    this.#said.clear();
+    this.#carriedBefore = parts.sent + parts.received;
+    this.inbox.opened(connection, terms.sessionPresent);
+    this.subscriptions.opened(connection, terms);
+    this.outbox.opened(connection, terms);
+    this.#announce();
+    this.#tick();
+  }
+
+  #announce(): void {
+    const { statusTopic } = this.parts.settings;
+    if (statusTopic === undefined || this.#announcing) return;
+    this.#announcing = true;
+    const message = retainedText(statusTopic, "online");
+    this.#status.add({ message, perishable: false, done: () => this.#announcing = false });
+  }
+
+  published(packet: Incoming): void {
+    this.inbox.take(packet);
+  }
+
+  answered(answer: Answer): void {
+    if (answer.type === PacketType.Pubrel) this.inbox.release(answer.packetId);
+    else if (answer.type >= PacketType.Suback) this.subscriptions.answered(answer);
+    else this.outbox.answered(answer);
+  }
+
+  read(): Promise<void> | undefined {
+    this.outbox.pump();
+    return this.inbox.room();
+  }
+
+  drained(): void {
+    this.outbox.pump();
+  }
+
+  bytesAhead(): number {
+    return this.outbox.oldestBytes;
+  }
+
+  ended({ reason, kind }: Ending): void {
+    const { parts, parts: { settings, connected } } = this;
+    if (connected) this.#lost(reason);
+    if (parts.stopped) return;
+    if (kind === "version" && settings.level === undefined && this.#connection!.level === 5) {
+      return this.#connect(4);
+    }
+    parts.whyDown = reason;
+    this.halted = kind === "oversize";
+    this.retry.failed(this.halted ? HALTED_MS : 0);
+    if (this.#said.has(reason) || this.#said.size >= MOST_REASONS) return;
+    this.#said.add(reason);
+    const fields = { bridge: settings.name, peer: settings.peer.text, reason };
+    if (this.halted) parts.context.log.error("a bridge has stopped and needs a person", fields);
+    else if (connected) parts.warn("bridge link down", fields);
+    else parts.warn("a bridge cannot connect and keeps trying", fields);
+  }
+
+  #lost(reason: string): void {
+    const carried = this.parts.sent + this.parts.received > this.#carriedBefore;
+    const upMs = this.#change(false);
+    this.inbox.lost();
+    this.subscriptions.lost();
+    // A message that was set aside waits by itself, and the other rules need the link back.
+    const setAside = this.outbox.lost(reason);
+    if (upMs >= STEADY_MS || carried || setAside) this.retry.reset();
+  }
+
+  /** Returns for how many ms it was otherwise. */
+  #change(connected: boolean): number {
+    const before = this.changedAt;
+    this.parts.connected = connected;
+    this.changedAt = this.parts.context.clock.monotonic();
+    return Math.round(this.changedAt - before);
+  }
+}

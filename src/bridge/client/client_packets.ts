@@ -1,0 +1,78 @@
+/** The packets that only a client sends. They are few, so they are built the plain way. */
+import { BRIDGE_GREETING } from "../../broker/publishing/relays.ts";
+import type { BridgeConfiguration } from "../../config/bridges.ts";
+import { PropertyId } from "../../mqtt/codec/properties.ts";
+import { PacketType } from "../../mqtt/packet.ts";
+
+const RETAINED_WILL_AT_QOS_1 = 0x2c;
+const HAS_PASSWORD = 0x40;
+const HAS_USER = 0x80;
+
+const NO_LOCAL = 0x04;
+const RETAIN_AS_PUBLISHED = 0x08;
+const RETAINED_IF_NEW = 0x10;
+
+export const PINGREQ = packet(PacketType.Pingreq << 4, []);
+export const DISCONNECT = packet(PacketType.Disconnect << 4, []);
+
+/**
+ * Resumes the session. No Maximum Packet Size is announced: a server would drop what is larger
+ * without telling anybody.
+ */
+export function connectPacket(
+  bridge: BridgeConfiguration,
+  level: 4 | 5,
+  password: Uint8Array | undefined,
+): Uint8Array {
+  const { statusTopic, user } = bridge;
+  const expiry = bridge.sessionExpiryMs / 1_000;
+  return packet(PacketType.Connect << 4, [
+    ...field("MQTT"),
+    level,
+    (statusTopic ? RETAINED_WILL_AT_QOS_1 : 0) | (user ? HAS_USER : 0) |
+    (password ? HAS_PASSWORD : 0),
+    ...twoBytes(bridge.keepAliveMs / 1_000),
+    ...properties(level, [
+      ...[PropertyId.SessionExpiry, ...twoBytes(expiry >>> 16), ...twoBytes(expiry)],
+      ...[PropertyId.ReceiveMaximum, ...twoBytes(bridge.receiveMaximum)],
+      ...[PropertyId.UserProperty, ...BRIDGE_GREETING.flatMap(field)],
+    ]),
+    ...field(bridge.clientId),
+    ...statusTopic ? [...properties(level), ...field(statusTopic), ...field("offline")] : [],
+    ...user ? field(user) : [],
+    ...password ? field(password) : [],
+  ]);
+}
+
+export function subscribePacket(level: 4 | 5, id: number, filter: string, qos: number): Uint8Array {
+  const options = qos | (level === 5 ? NO_LOCAL | RETAIN_AS_PUBLISHED | RETAINED_IF_NEW : 0);
+  const body = [...twoBytes(id), ...properties(level), ...field(filter), options];
+  return packet(PacketType.Subscribe << 4 | 2, body);
+}
+
+export function unsubscribePacket(level: 4 | 5, id: number, filter: string): Uint8Array {
+  const body = [...twoBytes(id), ...properties(level), ...field(filter)];
+  return packet(PacketType.Unsubscribe << 4 | 2, body);
+}
+
+function packet(first: number, body: readonly number[]): Uint8Array {
+  return Uint8Array.from([first, ...variableLength(body.length), ...body]);
+}
+
+function properties(level: 4 | 5, bytes: readonly number[] = []): number[] {
+  return level === 4 ? [] : [...variableLength(bytes.length), ...bytes];
+}
+
+function variableLength(value: number): number[] {
+  return value < 0x80 ? [value] : [value & 0x7f | 0x80, ...variableLength(value >>> 7)];
+}
+
+function twoBytes(value: number): number[] {
+  return [value >>> 8 & 0xff, value & 0xff];
+}
+
+function field(value: string | Uint8Array): number[] {
+  const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;
+  if (bytes.length > 0xffff) throw new RangeError(`${bytes.length} bytes fit no field of MQTT`);
+  return [...twoBytes(bytes.length), ...bytes];
+}

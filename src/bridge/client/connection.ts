@@ -1,0 +1,235 @@
+import type { Context } from "../../broker/context.ts";
+import { greets } from "../../broker/publishing/relays.ts";
+import { Reason } from "../../broker/reason.ts";
+import type { BridgeConfiguration } from "../../config/bridges.ts";
+import type { ByteLink } from "../../doors/byte_link.ts";
+import { LARGEST_PACKET_BYTES, PacketWriter } from "../../mqtt/codec/encode.ts";
+import { MalformedPacket, ReturnCode } from "../../mqtt/codec/fault.ts";
+import { PacketType } from "../../mqtt/packet.ts";
+import { toMilliseconds } from "../../platform/clock.ts";
+import { readNamedFile } from "../../platform/files.ts";
+import { errorText } from "../../platform/log.ts";
+import type { Timer } from "../../platform/timers.ts";
+import type { QoS } from "../../storage/record.ts";
+import { connectPacket, PINGREQ } from "./client_packets.ts";
+import { dial } from "./dial.ts";
+import { ownCertificateFault, readSecrets } from "./secrets.ts";
+import { type Answer, type Incoming, refusalText, ServerPackets } from "./server_packets.ts";
+
+/** What the peer's CONNACK allows. */
+export interface Terms {
+  readonly sessionPresent: boolean;
+  readonly window: number;
+  readonly maxQos: QoS;
+  readonly retains: boolean;
+  /** The peer is a saguin that knows a repeated record by its id. */
+  readonly relays: boolean;
+}
+
+export interface Ending {
+  readonly reason: string;
+  /** `version`: the peer does not speak this one. `oversize`: it holds what cannot come in. */
+  readonly kind?: "version" | "oversize";
+}
+
+export interface ConnectionEvents {
+  opened(terms: Terms): void;
+  published(packet: Incoming): void;
+  answered(packet: Answer): void;
+  /** All that was read is handed over. Nothing more is read until a promise resolves. */
+  read(): Promise<void> | undefined;
+  /** The system has taken all that was written. */
+  drained(): void;
+  /** Bytes that have to reach the peer before it owes an answer. */
+  bytesAhead(): number;
+  /** Told once, and nothing after it. */
+  ended(ending: Ending): void;
+}
+
+/** Room for what a peer adds to a message of the largest size. */
+const LABEL_BYTES = 1024;
+/** Output beyond which no further message is added. */
+const CONGESTED_BYTES = 256 * 1024;
+/** A link this slow (4 kbit/s) still gets a large message through before it counts as dead. */
+const SLOWEST_BYTES_PER_MS = 0.5;
+
+const RETURN_CODES = new Map<number, number>([
+  [ReturnCode.UnacceptableProtocolVersion, Reason.UnsupportedProtocolVersion],
+  [ReturnCode.IdentifierRejected, Reason.ClientIdentifierNotValid],
+  [ReturnCode.ServerUnavailable, Reason.ServerUnavailable],
+  [ReturnCode.BadUserNameOrPassword, Reason.BadUserNameOrPassword],
+  [ReturnCode.NotAuthorized, Reason.NotAuthorized],
+]);
+
+/** One connection to a peer, from the attempt to its end. It keeps no message and retries nothing. */
+export class Connection {
+  /** Whoever writes here calls `flush`. */
+  readonly packets = new PacketWriter();
+  readonly #abort = new AbortController();
+  /** Output that leaves before what is in `packets`. */
+  readonly #ahead: Uint8Array[] = [];
+  #link: ByteLink | undefined;
+  /** The likely cause of an end between the handshake and CONNACK. */
+  #suspicion: string | undefined;
+  #writing = false;
+  #open = false;
+  #paused = false;
+  #timer: Timer | undefined;
+  #heardAt = 0;
+  #wroteAt = 0;
+  /** When the oldest PINGREQ left after which nothing was heard. */
+  #askedAt: number | undefined;
+
+  constructor(
+    private readonly bridge: BridgeConfiguration,
+    readonly level: 4 | 5,
+    private readonly events: ConnectionEvents,
+    private readonly context: Context,
+  ) {
+    this.packets.level = level;
+  }
+
+  /** Connects, and reads until the end. Never rejects. */
+  async run(): Promise<void> {
+    const { bridge } = this;
+    this.#timer = this.context.timers.after(
+      bridge.connectTimeoutMs,
+      () => this.end({ reason: "no answer within connect_timeout" }),
+    );
+    try {
+      const secrets = readSecrets(bridge, readNamedFile, (file, says) => {
+        throw new Error(`${file} ${says}`);
+      });
+      this.#link = await dial(bridge.peer, secrets, this.#abort.signal, this.#failed);
+      this.#suspicion = ownCertificateFault(secrets, toMilliseconds(this.context.clock.wall()));
+      this.send(connectPacket(bridge, this.level, secrets.password));
+      await this.#read(this.#link);
+      const unanswered = " without answering CONNECT; if that lasts, check the scheme, " +
+        "cert_file and protocol_version";
+      this.end({ reason: `the peer closed the connection${this.#open ? "" : unanswered}` });
+    } catch (error) {
+      this.#failed(error);
+    }
+  }
+
+  end(ending: Ending): void {
+    if (this.#ended) return;
+    this.#abort.abort();
+    this.#timer?.cancel();
+    this.events.ended({ ...ending, reason: this.#suspicion ?? ending.reason });
+  }
+
+  get #ended(): boolean {
+    return this.#abort.signal.aborted;
+  }
+
+  readonly #failed = (error: unknown) => {
+    if (!(error instanceof MalformedPacket)) {
+      const text = errorText(error);
+      const unknown = /failed to lookup|getaddrinfo/.test(text);
+      this.end({ reason: unknown ? `unknown host ${this.bridge.peer.host}: ${text}` : text });
+    } else if (error.code === Reason.PacketTooLarge) this.#oversize();
+    else this.end({ reason: `the peer does not speak MQTT: ${error.reason}` });
+  };
+
+  #oversize(): void {
+    const reason = "the peer holds a record larger than limits.max_message_size " +
+      `(${this.context.limits.maxMessageSize}); raise the limit, or remove the record there`;
+    this.end({ reason, kind: "oversize" });
+  }
+
+  async #read(link: ByteLink): Promise<void> {
+    const input = new ServerPackets(this.level, this.context.limits.maxMessageSize + LABEL_BYTES);
+    while (!this.#ended) {
+      const count = await link.read(input.room());
+      if (count === null) return;
+      input.filled(count);
+      this.#heardAt = this.context.clock.monotonic();
+      this.#askedAt = undefined;
+      for (let packet; !this.#ended && (packet = input.next());) this.#take(packet);
+      const pause = this.#ended ? undefined : this.events.read();
+      if (pause === undefined) continue;
+      this.#paused = true;
+      await pause;
+      this.#paused = false;
+    }
+  }
+
+  #take(packet: Answer | Incoming): void {
+    if ("payload" in packet) {
+      if (packet.payload.length > this.context.limits.maxMessageSize) this.#oversize();
+      else this.events.published(packet);
+    } else if (!this.#open) this.#connack(packet);
+    else if (packet.type === PacketType.Disconnect) {
+      this.end({ reason: `the peer hung up${packet.code ? ": " + refusalText(packet) : ""}` });
+    } else if (packet.packetId !== 0) this.events.answered(packet);
+  }
+
+  #connack({ code: said, sessionPresent, properties }: Answer): void {
+    const { bridge } = this;
+    this.#suspicion = undefined;
+    const code = RETURN_CODES.get(said) ?? said;
+    if (code !== Reason.Success) {
+      return this.end({
+        reason: `the peer refused the connection: ${refusalText({ code, properties })}`,
+        kind: code === Reason.UnsupportedProtocolVersion ? "version" : undefined,
+      });
+    }
+    this.#open = true;
+    this.#timer?.cancel();
+    this.#watch((properties.serverKeepAlive ?? 0) * 1_000 || bridge.keepAliveMs);
+    this.packets.maximumPacketSize = properties.maximumPacketSize ?? LARGEST_PACKET_BYTES;
+    this.events.opened({
+      sessionPresent,
+      window: Math.min(properties.receiveMaximum ?? Infinity, bridge.receiveMaximum),
+      maxQos: properties.maximumQoS ?? bridge.maxQos,
+      retains: properties.retainAvailable !== 0,
+      relays: greets(properties.userProperties),
+    });
+  }
+
+  /** Pings after silence in either direction, and ends a link that does not answer. */
+  #watch(keepAliveMs: number): void {
+    const now = this.context.clock.monotonic();
+    const patienceMs = keepAliveMs + this.events.bytesAhead() / SLOWEST_BYTES_PER_MS;
+    if (this.#paused) this.#askedAt = undefined;
+    if (now - (this.#askedAt ?? now) >= patienceMs) {
+      return this.end({ reason: "the peer did not answer within keep_alive" });
+    }
+    let dueMs = Math.min(this.#heardAt, this.#wroteAt) + keepAliveMs - now;
+    if (dueMs <= 0) {
+      this.send(PINGREQ);
+      this.#askedAt ??= now;
+      dueMs = Math.min(keepAliveMs, this.#askedAt + patienceMs - now);
+    }
+    this.#timer = this.context.timers.after(dueMs, () => this.#watch(keepAliveMs));
+  }
+
+  get congested(): boolean {
+    return this.packets.length > CONGESTED_BYTES;
+  }
+
+  /** Sends a finished packet behind all that is in `packets`. */
+  send(packet: Uint8Array): void {
+    for (let piece; (piece = this.packets.take());) this.#ahead.push(piece);
+    this.#ahead.push(packet);
+    this.flush();
+  }
+
+  /** What is written in one turn leaves in one piece. */
+  flush(): void {
+    if (this.#writing) return;
+    this.#writing = true;
+    queueMicrotask(() => this.#write().catch(this.#failed));
+  }
+
+  async #write(): Promise<void> {
+    for (let piece; (piece = this.#ahead.shift() ?? this.packets.take());) {
+      this.#wroteAt = this.context.clock.monotonic();
+      await this.#link!.write(piece);
+      this.packets.release();
+    }
+    this.#writing = false;
+    if (!this.#ended) this.events.drained();
+  }
+}

@@ -1,0 +1,54 @@
+/** From the address of a peer to a stream of bytes. */
+import { randomBytes } from "node:crypto";
+import type { Peer } from "../../config/peer.ts";
+import type { ByteLink } from "../../doors/byte_link.ts";
+import { ConnLink } from "../../doors/conn_link.ts";
+import { headEnd } from "../../doors/request_head.ts";
+import { acceptValue } from "../../mqtt/doors/upgrade.ts";
+import { WebSocketLink } from "../../mqtt/doors/web_socket_link.ts";
+import type { Secrets } from "./secrets.ts";
+
+const LONGEST_HEAD_BYTES = 16 * 1024;
+
+/** `signal` ends the attempt, and later the link. `failed` hears what TLS says of its end. */
+export async function dial(
+  peer: Peer,
+  secrets: Secrets,
+  signal: AbortSignal,
+  failed: (error: Error) => void,
+): Promise<ByteLink> {
+  const link = peer.encrypted
+    ? await (await import("./tls.ts")).connectTls(peer, secrets, signal, failed)
+    : await connectTcp(peer, signal);
+  if (signal.aborted) link.close();
+  signal.addEventListener("abort", () => link.close());
+  return peer.path === undefined ? link : await upgrade(link, peer);
+}
+
+async function connectTcp({ host, port }: Peer, signal: AbortSignal): Promise<ByteLink> {
+  const conn = await Deno.connect({ hostname: host, port, signal });
+  conn.setNoDelay(true);
+  return new ConnLink(conn);
+}
+
+async function upgrade(link: ByteLink, { text, path }: Peer): Promise<ByteLink> {
+  const key = randomBytes(16).toString("base64");
+  const request = `GET ${path} HTTP/1.1\r\nHost: ${new URL(text).host}\r\n` +
+    `Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${key}\r\n` +
+    "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n";
+  await link.write(new TextEncoder().encode(request));
+  const bytes = new Uint8Array(LONGEST_HEAD_BYTES);
+  let [length, end] = [0, -1];
+  while (end < 0) {
+    const count = length < bytes.length ? await link.read(bytes.subarray(length)) : null;
+    if (count === null) throw new Error("the request for a WebSocket got no HTTP answer");
+    end = headEnd(bytes.subarray(0, length + count), length);
+    length += count;
+  }
+  const head = new TextDecoder().decode(bytes.subarray(0, end));
+  const accepted = /^sec-websocket-accept:\s*(\S+)/im.exec(head)?.[1];
+  if (!head.startsWith("HTTP/1.1 101") || accepted !== acceptValue(key)) {
+    throw new Error(`there is no WebSocket at ${path}: ${head.split("\r")[0].slice(0, 80)}`);
+  }
+  return new WebSocketLink(link, bytes.slice(end, length), undefined, "client");
+}

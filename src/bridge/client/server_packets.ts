@@ -1,0 +1,150 @@
+/** What a server sends, from bytes. */
+import { Reason, type ReasonCode, refusalName } from "../../broker/reason.ts";
+import { MalformedPacket } from "../../mqtt/codec/fault.ts";
+import { Reader } from "../../mqtt/codec/primitives.ts";
+import { type Properties, readProperties, Section } from "../../mqtt/codec/properties.ts";
+import { PacketType, type PublishPacket } from "../../mqtt/packet.ts";
+import { NO_PROPERTIES, type QoS } from "../../storage/record.ts";
+
+/** Every packet of a server but PUBLISH; what its type lacks is 0 or empty. */
+export interface Answer {
+  readonly type: number;
+  readonly packetId: number;
+  /** Of a SUBACK the first: filters are asked for one by one. */
+  readonly code: number;
+  readonly sessionPresent: boolean;
+  readonly properties: Readonly<Properties>;
+}
+
+export interface Incoming extends PublishPacket {
+  /** Why it is no lawful message. To hang up on it would only make the server send it again. */
+  readonly fault: string | undefined;
+}
+
+const READ_BYTES = 64 * 1024;
+const LONGEST_HEADER_BYTES = 5;
+/** Of a Reason String, which goes into the log and onto the page. */
+const LONGEST_REASON = 300;
+
+const SECTIONS = new Map<number, number>([
+  [PacketType.Connack, Section.Connack],
+  [PacketType.Puback, Section.Puback],
+  [PacketType.Pubrec, Section.Pubrec],
+  [PacketType.Pubrel, Section.Pubrel],
+  [PacketType.Pubcomp, Section.Pubcomp],
+  [PacketType.Suback, Section.Suback],
+  [PacketType.Unsuback, Section.Unsuback],
+  [PacketType.Pingresp, 0],
+  [PacketType.Disconnect, Section.Disconnect],
+]);
+
+/** Takes bytes into `room` and gives packets, which own their memory. */
+export class ServerPackets {
+  readonly #reader: Reader = new Reader();
+  #bytes = new Uint8Array(READ_BYTES);
+  #start = 0;
+  #end = 0;
+  /** The size of the packet that is not complete. */
+  #wanted = 0;
+  #opened = false;
+
+  constructor(private readonly level: 4 | 5, private readonly largest: number) {}
+
+  /** Where the next read goes. `next` has given all there is. */
+  room(): Uint8Array {
+    const size = Math.max(READ_BYTES, this.#wanted);
+    const rest = this.#bytes.subarray(this.#start, this.#end);
+    if (size !== this.#bytes.length) (this.#bytes = new Uint8Array(size)).set(rest);
+    else if (this.#start > 0) this.#bytes.copyWithin(0, this.#start, this.#end);
+    this.#start = 0;
+    this.#end = rest.length;
+    return this.#bytes.subarray(this.#end);
+  }
+
+  filled(count: number): void {
+    this.#end += count;
+  }
+
+  /** @throws MalformedPacket */
+  next(): Answer | Incoming | undefined {
+    if (!this.#hasHeader()) return undefined;
+    const reader = this.#reader;
+    reader.bytes = this.#bytes;
+    reader.at = this.#start;
+    reader.end = this.#end;
+    const first = reader.byte();
+    if (!this.#opened && first !== PacketType.Connack << 4) {
+      reader.fail(Reason.ProtocolError, "its first packet is no CONNACK; is the scheme right?");
+    }
+    reader.end = reader.variableByteInteger() + reader.at;
+    this.#wanted = reader.end - this.#start;
+    if (this.#wanted > this.largest) {
+      reader.fail(Reason.PacketTooLarge, `a packet has ${this.#wanted} bytes`);
+    }
+    if (reader.end > this.#end) return undefined;
+    this.#start = reader.end;
+    this.#wanted = 0;
+    this.#opened = true;
+    return first >> 4 === PacketType.Publish ? this.#publish(first) : this.#answer(first >> 4);
+  }
+
+  #hasHeader(): boolean {
+    if (this.#end - this.#start >= LONGEST_HEADER_BYTES) return true;
+    return this.#bytes.subarray(this.#start + 1, this.#end).some((byte) => byte < 0x80);
+  }
+
+  #publish(first: number): Incoming {
+    const reader = this.#reader;
+    const qos = (first >> 1 & 3) as QoS;
+    if (qos > 2) reader.fail(Reason.MalformedPacket, "a PUBLISH has QoS 3");
+    const topic = reader.textOrUndefined() ?? "";
+    const packetId = qos === 0 ? 0 : reader.twoByteInteger();
+    let properties: Readonly<Properties> = NO_PROPERTIES;
+    let fault: string | undefined;
+    try {
+      properties = this.#properties(Section.Publish);
+    } catch (error) {
+      if (!(error instanceof MalformedPacket)) throw error;
+      fault = error.reason;
+    }
+    const [dup, retain] = [(first & 8) !== 0, (first & 1) !== 0];
+    const payload = reader.rest().slice();
+    return {
+      type: PacketType.Publish,
+      dup,
+      qos,
+      retain,
+      topic,
+      packetId,
+      payload,
+      properties,
+      fault,
+    };
+  }
+
+  #answer(type: number): Answer {
+    const reader = this.#reader;
+    const section = SECTIONS.get(type) ??
+      reader.fail(Reason.ProtocolError, `it sent a packet of type ${type}`);
+    const sessionPresent = type === PacketType.Connack && (reader.byte() & 1) === 1;
+    const numbered = type >= PacketType.Puback && type <= PacketType.Unsuback;
+    const packetId = numbered ? reader.twoByteInteger() : 0;
+    const ofFilters = type === PacketType.Suback || type === PacketType.Unsuback;
+    const ahead = ofFilters ? this.#properties(section) : undefined;
+    const code = reader.at < reader.end ? reader.byte() : 0;
+    return { type, packetId, code, sessionPresent, properties: ahead ?? this.#properties(section) };
+  }
+
+  #properties(section: number): Readonly<Properties> {
+    const reader = this.#reader;
+    if (this.level === 4 || reader.at === reader.end) return NO_PROPERTIES;
+    return readProperties(reader, section, true);
+  }
+}
+
+/** A refusal in words: `not authorized (0x87): what the server adds`. */
+export function refusalText({ code, properties }: Pick<Answer, "code" | "properties">): string {
+  const name = `${refusalName({ code: code as ReasonCode })} (0x${code.toString(16)})`;
+  const added = properties.reasonString?.slice(0, LONGEST_REASON);
+  return added ? `${name}: ${added}` : name;
+}

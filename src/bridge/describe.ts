@@ -1,0 +1,113 @@
+/** What the rules of a configuration will carry and where it lands, for the command line. */
+import type { BridgeRule } from "../config/bridges.ts";
+import type { Channel, Configuration } from "../config/configuration.ts";
+import { plain } from "../config/finding.ts";
+import { covers, intersects } from "../topics/filter.ts";
+import { TopicHolders } from "../topics/holder.ts";
+import { TopicMapping } from "../topics/template.ts";
+
+type Way = "in" | "out";
+
+/** A rule that carries a topic, or some topics of a filter. */
+export interface Crossing {
+  readonly bridge: string;
+  readonly direction: Way;
+  readonly filter: string;
+  /** What it is called on arrival; null when it is dropped for lack of a name. */
+  readonly topic: string | null;
+}
+
+export class BridgeRoutes {
+  readonly #holders: TopicHolders<Channel>;
+
+  constructor(private readonly configuration: Configuration) {
+    const { channels } = configuration;
+    this.#holders = new TopicHolders(
+      channels.flatMap((each) => each.filters.map((filter) => [filter, each] as const)),
+    );
+  }
+
+  /** `subject` is taken as one of this broker for `out`, and as one of the peer for `in`. */
+  crossings(subject: string): Crossing[] {
+    const isFilter = /[+#]/.test(subject);
+    const ways: Way[] = this.#holders.inside(subject)?.value.type === "queue"
+      ? ["in"]
+      : ["out", "in"];
+    return this.configuration.bridges.flatMap(({ name: bridge, rules }) =>
+      ways.flatMap((direction) =>
+        rules.filter((rule) => goes(rule, direction) && intersects(rule.filter, subject))
+          .slice(0, isFilter ? undefined : 1)
+          .map(({ filter, topic: template }) => {
+            const mapping = new TopicMapping(filter, template);
+            const topic = isFilter ? mapping.image : mapping.map(subject) ?? null;
+            return { bridge, direction, filter, topic };
+          })
+      )
+    );
+  }
+
+  /** One line a rule, each followed by an example and by notes. */
+  summary(): string {
+    const lines = this.configuration.bridges.flatMap(({ name, peer, rules }) =>
+      rules.flatMap((rule, at) => {
+        const mapping = new TopicMapping(rule.filter, rule.topic);
+        const says = [
+          ...goes(rule, "in") ? [`lands in ${this.#places(mapping.image, "in", rule)}`] : [],
+          ...goes(rule, "out") ? [`carries ${this.#carried(rule, peer.text)}`] : [],
+        ];
+        return [
+          `bridge "${name}", ${rule.direction} "${rule.filter}": ${says.join("; ")}`,
+          `  for example, ${example(rule, mapping)}`,
+          ...this.#notes(rule, mapping, rules.slice(0, at)).map((note) => `  note: ${note}`),
+        ];
+      })
+    );
+    return lines.map((line) => `${plain(line)}\n`).join("");
+  }
+
+  #carried(rule: BridgeRule, peer: string): string {
+    const queues = this.#holders.touched(rule.filter).filter(({ type }) => type === "queue");
+    return `${this.#places(rule.filter, "out", rule)} to ${peer}` +
+      queues.map(({ name }) => `; crosses ${name} (queue), never served`).join("");
+  }
+
+  #places(filter: string, way: Way, { keep }: BridgeRule): string {
+    const places = this.#holders.touched(filter)
+      .filter((each) =>
+        way === "out" ? each.type !== "queue" : each.type !== "append" || !each.deadLetterOf
+      )
+      .map(({ name, type }) => `${name} (${type})`).sort();
+    if (this.#holders.inside(filter) === undefined) {
+      const fate = keep === undefined ? "lost" : "kept";
+      places.push(way === "in" ? "broadcast" : `broadcast (${fate} while the link is down)`);
+    }
+    return places.join(", ") || "nothing";
+  }
+
+  #notes(rule: BridgeRule, mapping: TopicMapping, earlier: readonly BridgeRule[]): string[] {
+    const notes: string[] = [];
+    if (mapping.unused.length > 0) {
+      notes.push(`${mapping.unused.join(", ")} is not used, so several topics become one`);
+      for (const { name, type } of goes(rule, "in") ? this.#holders.touched(mapping.image) : []) {
+        if (type === "latest") notes.push(`in ${name} (latest) their values overwrite each other`);
+      }
+    }
+    for (const way of ["in", "out"] as const) {
+      const first = earlier.find((other) => goes(other, way) && covers(other.filter, rule.filter));
+      if (first === undefined || !goes(rule, way)) continue;
+      notes.push(`nothing goes ${way} by this rule: "${first.filter}" matches first`);
+    }
+    return notes;
+  }
+}
+
+function goes({ direction }: BridgeRule, way: Way): boolean {
+  return direction === way || direction === "both";
+}
+
+function example({ direction, filter }: BridgeRule, mapping: TopicMapping): string {
+  let number = 0;
+  const topic = filter.replaceAll("+", () => `x${++number}`).replace("#", "a/b");
+  const [from, to] = direction === "in" ? ["there", "here"] : ["here", "there"];
+  return `${topic} ${from} is ${mapping.map(topic) ?? "dropped"} ${to}`;
+}

@@ -1,0 +1,254 @@
+import type { ClientAccess } from "../../auth/acl/access.ts";
+import type { Broker } from "../../broker/broker.ts";
+import type { PublishRequest } from "../../broker/publishing/pipeline.ts";
+import { arrivalOf } from "../../broker/publishing/relays.ts";
+import type { Refusal } from "../../broker/reason.ts";
+import { Fifo } from "../../platform/fifo.ts";
+import type { Timer } from "../../platform/timers.ts";
+import type { Message } from "../../storage/record.ts";
+import { TopicMapping } from "../../topics/template.ts";
+import type { Connection } from "../client/connection.ts";
+import type { Incoming } from "../client/server_packets.ts";
+import { NO_TOPIC, type Parts } from "../parts.ts";
+import { Retry } from "../retry.ts";
+import { Echoes, Redeliveries } from "./repeats.ts";
+
+/** Beyond this the link is not read: QoS 0 and MQTT 3.1.1 know no Receive Maximum. */
+const WAITING_BYTES = 32 * 1024 * 1024;
+const BEYOND_WINDOW = 1_024;
+
+/** A store at hand is asked again sooner than a peer. */
+const STORE_RETRY = { retryMinMs: 100, retryMaxMs: 5_000 };
+
+/** How much of the end of a channel a start reads, to know what the peer sends again. */
+const RECALLED_RECORDS = 4_096;
+const RECALLED_BYTES = 8 * 1024 * 1024;
+
+interface Entry {
+  readonly packet: Incoming;
+  /** The connection on which it is owed an answer. */
+  readonly connection: Connection;
+  /** Undefined once there is nothing left to store. */
+  request: PublishRequest | undefined;
+}
+
+/**
+ * Publishes what the peer delivers, in its order, and acknowledges what is stored. A record waits
+ * for the one before it on its topic, which a full store may refuse though it has room for this one.
+ */
+export class Inbox {
+  readonly retry: Retry;
+  /** Why records are held back; undefined while they are stored. */
+  reason: string | undefined;
+  readonly #rules: readonly TopicMapping[];
+  readonly #clientId: string;
+  readonly #access: ClientAccess | undefined;
+  readonly #redeliveries = new Redeliveries();
+  readonly #echoes: Echoes;
+  #connection: Connection | undefined;
+  /** All that is not acknowledged, and those of them that no store has seen. */
+  readonly #entries = new Fifo<Entry>();
+  readonly #fresh = new Fifo<Entry>();
+  readonly #refused = new Set<Entry>();
+  /** Records at a store, or refused by it, by topic. */
+  readonly #busy = new Map<string, number>();
+  #due: Entry[] = [];
+  #bytes = 0;
+  #pumping = false;
+  #unflushed = 0;
+  #ackTimer: Timer | undefined;
+  #resume: (() => void) | undefined;
+
+  constructor(private readonly parts: Parts, private readonly broker: Broker) {
+    const { name, rules, localUser } = parts.settings;
+    this.#rules = rules.filter(({ direction }) => direction !== "out")
+      .map(({ filter, topic }) => new TopicMapping(filter, topic));
+    this.#clientId = `bridge:${name}`;
+    this.#access = localUser === undefined ? undefined : broker.access.client(localUser, name);
+    this.#echoes = new Echoes(parts.context.clock);
+    this.retry = new Retry(STORE_RETRY, parts.context.timers, () => {
+      if (!parts.stopped) { for (const entry of this.#due.splice(0)) this.#store(entry); }
+    });
+  }
+
+  /** Learns what was stored last, whose acknowledgements a crash may have cost. @throws StorageFailure */
+  async load(): Promise<void> {
+    const { routes, publisher } = this.broker;
+    for (const { store } of new Set(this.#rules.flatMap(({ image }) => routes.touched(image)))) {
+      if (store.kind !== "append" || store.bytes() === 0) continue;
+      const fitting = (store.next() - store.floor()) * Math.min(1, RECALLED_BYTES / store.bytes());
+      const count = Math.min(RECALLED_RECORDS, Math.ceil(fitting));
+      const read = await store.readFrom(store.next() - count, count, 2 * RECALLED_BYTES);
+      if (!read.belowFloor) {
+        for (const { message } of read.records) publisher.relays.recall(message);
+      }
+    }
+  }
+
+  get lag(): number {
+    return this.#entries.length;
+  }
+
+  opened(connection: Connection, sessionPresent: boolean): void {
+    this.#connection = connection;
+    if (!sessionPresent) this.#redeliveries.clear();
+  }
+
+  /** What is not stored yet stays, since the peer may forget the session. */
+  lost(): void {
+    this.#connection = undefined;
+    this.#echoes.clear();
+    for (let left = this.#entries.length; left > 0; left--) {
+      const entry = this.#entries.shift()!;
+      if (entry.request !== undefined) this.#entries.push(entry);
+      else this.#bytes -= entry.packet.payload.length;
+    }
+  }
+
+  /** The bridge has sent `message` to the peer. */
+  sent(message: Message): void {
+    if (this.#connection?.level === 4 && this.#rule(message.topic)) this.#echoes.expect(message);
+  }
+
+  take(packet: Incoming): void {
+    const { parts } = this;
+    if (parts.stopped) return;
+    parts.received++;
+    parts.context.counters.publishesReceived++;
+    if (
+      packet.qos === 0 && this.reason !== undefined && this.lag >= parts.settings.receiveMaximum
+    ) {
+      return parts.notStored("queue_full", packet.topic, `QoS 0 cannot wait for ${this.reason}`);
+    }
+    const request = this.#request(packet);
+    if (request === undefined && packet.qos === 0) return;
+    const entry = { packet, connection: this.#connection!, request };
+    this.#entries.push(entry);
+    this.#bytes += packet.payload.length;
+    if (request !== undefined) this.#fresh.push(entry);
+    this.#pump();
+  }
+
+  /** A PUBREL. Its record was stored before the PUBREC. */
+  release(packetId: number): void {
+    this.#redeliveries.released(packetId);
+    this.#connection!.packets.pubcomp(packetId);
+    this.#connection!.flush();
+  }
+
+  /** Undefined while more may be read. */
+  room(): Promise<void> | undefined {
+    return this.#full ? new Promise((resolve) => this.#resume = resolve) : undefined;
+  }
+
+  get #full(): boolean {
+    return this.#bytes > WAITING_BYTES ||
+      this.lag > 3 * this.parts.settings.receiveMaximum + BEYOND_WINDOW;
+  }
+
+  #rule(topic: string): TopicMapping | undefined {
+    return this.#rules.find((rule) => rule.matches(topic));
+  }
+
+  /** Undefined for a repeat, and for what is dropped and counted. */
+  #request(packet: Incoming): PublishRequest | undefined {
+    const { parts, broker: { publisher, routes } } = this;
+    const { name, receiveMaximum } = parts.settings;
+    const drop = (cause: keyof Parts["unstored"], reason: string) =>
+      void parts.notStored(cause, packet.topic, reason);
+    const arrival = arrivalOf(packet, name)!;
+    const remembered = receiveMaximum + this.lag;
+    if (this.#redeliveries.repeats(packet, arrival.id, remembered)) return undefined;
+    if (publisher.relays.returned(arrival.mark) || this.#echoes.swallows(packet)) {
+      return void parts.loopsSkipped++;
+    }
+    if (packet.topic === "") return drop("unmappable", "it has no topic");
+    const rule = this.#rule(packet.topic);
+    if (rule === undefined) return drop("no_rule", "no inbound rule matches it");
+    const topic = rule.map(packet.topic);
+    if (topic === undefined) return drop("unmappable", NO_TOPIC);
+    const { payload, qos, retain, properties } = packet;
+    const request = { topic, payload, qos, retain, properties, arrival };
+    const fault = packet.fault ??
+      publisher.refusal(request, routes.route(topic), undefined)?.reason;
+    return fault === undefined ? request : drop("never_accepted", fault);
+  }
+
+  #pump(): void {
+    // A store in memory answers within the call.
+    if (this.#pumping) return;
+    this.#pumping = true;
+    for (let next; this.reason === undefined && (next = this.#fresh.peek());) {
+      const { topic } = next.request!;
+      const busy = this.#busy.get(topic) ?? 0;
+      const waits = next.packet.qos > 0 && busy >= this.parts.settings.inflightPerTopic;
+      if (waits || this.parts.stopped) break;
+      this.#busy.set(topic, busy + 1);
+      this.#store(this.#fresh.shift()!);
+    }
+    this.#pumping = false;
+    this.#acknowledge();
+  }
+
+  #store(entry: Entry): void {
+    const answered = (_token: number, refusal: Refusal | undefined) =>
+      refusal === undefined ? this.#stored(entry) : this.#hold(entry, refusal);
+    const { publisher } = this.broker;
+    publisher.publish(entry.request!, this.#clientId, { answered }, 0, this.#access?.rules);
+    // The window bounds what a bridge adds, and no client is to be paused in its place.
+    publisher.saturated = undefined;
+  }
+
+  #stored(entry: Entry): void {
+    const { topic } = entry.request!;
+    const busy = this.#busy.get(topic)! - 1;
+    if (busy === 0) this.#busy.delete(topic);
+    else this.#busy.set(topic, busy);
+    entry.request = undefined;
+    if (this.#refused.delete(entry) && this.#refused.size === 0) {
+      this.reason = undefined;
+      this.retry.reset();
+      this.parts.warn("a bridge stores what comes in again");
+    }
+    // The record is delivered right after this answer, and the next one must not come first.
+    if (!this.#pumping) queueMicrotask(() => this.#pump());
+  }
+
+  #hold(entry: Entry, { reason }: Refusal): void {
+    const { topic } = entry.request!;
+    if (this.reason === undefined) {
+      this.parts.warn("a bridge cannot store what comes in; the peer keeps it", { topic, reason });
+    }
+    this.reason = `${topic}: ${reason}`;
+    this.#refused.add(entry);
+    this.#due.push(entry);
+    this.retry.failed();
+  }
+
+  #acknowledge(): void {
+    while (this.lag > 0 && this.#entries.peek()!.request === undefined) {
+      const { packet, connection } = this.#entries.shift()!;
+      this.#bytes -= packet.payload.length;
+      if (packet.qos === 0 || connection !== this.#connection) continue;
+      if (packet.qos === 1) connection.packets.puback(packet.packetId);
+      else connection.packets.pubrec(packet.packetId);
+      this.#unflushed++;
+    }
+    if (!this.#full) {
+      this.#resume?.();
+      this.#resume = undefined;
+    }
+    if (this.#unflushed === 0) return;
+    const { settings, context } = this.parts;
+    // Answers gather only while the store has more work than that.
+    if (this.#unflushed >= this.lag) this.#flush();
+    else this.#ackTimer ??= context.timers.after(settings.ackIntervalMs, () => this.#flush());
+  }
+
+  #flush(): void {
+    this.#ackTimer?.cancel();
+    this.#ackTimer = undefined;
+    this.#unflushed = 0;
+    this.#connection?.flush();
+  }
+}

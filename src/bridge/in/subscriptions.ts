@@ -1,0 +1,130 @@
+import { PacketType } from "../../mqtt/packet.ts";
+import { errorText } from "../../platform/log.ts";
+import type { Provider } from "../../storage/contract.ts";
+import { covers } from "../../topics/filter.ts";
+import { subscribePacket, unsubscribePacket } from "../client/client_packets.ts";
+import type { Connection, Terms } from "../client/connection.ts";
+import { type Answer, refusalText } from "../client/server_packets.ts";
+import { Note } from "../notes.ts";
+import { LAST_PUBLISH_ID } from "../out/outbox.ts";
+import type { Parts } from "../parts.ts";
+import { Retry } from "../retry.ts";
+
+/**
+ * Keeps the bridge's session at the peer subscribed to what the inbound rules want, and to nothing
+ * else. What the session holds is stored: a rule that was removed is unsubscribed, and a peer of
+ * MQTT 3.1.1 is not made to send its retained values again.
+ */
+export class Subscriptions {
+  readonly retry: Retry;
+  /** Reasons by filter. */
+  readonly refused = new Map<string, string>();
+  readonly #filters: readonly string[];
+  readonly #note: Note<string[]>;
+  #held = new Set<string>();
+  #noted = "[]";
+  /** Filters that this connection need not ask for. */
+  #settled = new Set<string>();
+  /** Filters by packet identifier. */
+  readonly #asked = new Map<number, string>();
+  #link: { readonly connection: Connection; readonly qos: number } | undefined;
+
+  constructor(private readonly parts: Parts, home: Provider) {
+    const { name, peer, clientId, rules } = parts.settings;
+    const inbound = rules.filter(({ direction }) => direction !== "out");
+    this.#filters = [...new Set(inbound.map(({ filter }) => filter))];
+    this.#note = new Note(home, name, peer.text, clientId);
+    this.retry = new Retry(parts.settings, parts.context.timers, () => {
+      for (const filter of this.refused.keys()) this.#settled.delete(filter);
+      this.#ask();
+    });
+  }
+
+  /** @throws StorageFailure */
+  async load(): Promise<void> {
+    this.#held = new Set(await this.#note.read());
+    this.#noted = JSON.stringify([...this.#held]);
+  }
+
+  /** The peer has not answered every request. */
+  get asking(): boolean {
+    return this.#asked.size > 0;
+  }
+
+  opened(connection: Connection, { sessionPresent, maxQos, relays }: Terms): void {
+    if (!sessionPresent && this.#held.size > 0) {
+      this.parts.warn("the peer of a bridge has lost its session, and what waited in it");
+      this.#held.clear();
+      this.#save();
+    }
+    this.#link = { connection, qos: relays ? 1 : maxQos };
+    this.#settled = new Set(connection.level === 4 ? this.#held : []);
+    this.#ask();
+  }
+
+  lost(): void {
+    this.#link = undefined;
+    this.#asked.clear();
+  }
+
+  answered(answer: Answer): void {
+    const filter = this.#asked.get(answer.packetId);
+    if (filter === undefined) return;
+    this.#asked.delete(answer.packetId);
+    if (answer.type === PacketType.Unsuback) this.#held.delete(filter);
+    else if (answer.code < 0x80) {
+      this.#held.add(filter);
+      if (this.refused.delete(filter)) this.parts.warn("a bridge rule goes on", { filter });
+      if (this.refused.size === 0) this.retry.reset();
+    } else {
+      const reason = `the peer refused the subscription: ${refusalText(answer)}`;
+      if (!this.refused.has(filter)) {
+        this.parts.warn("a bridge rule is held and tries again", { filter, reason });
+      }
+      this.refused.set(filter, reason);
+      this.retry.failed();
+    }
+    if (this.asking) return;
+    this.#save();
+    this.#ask();
+  }
+
+  /** Subscribes, and when that is answered unsubscribes, so that no gap opens between the two. */
+  #ask(): void {
+    if (this.#link === undefined || this.asking) return;
+    const { connection, connection: { level }, qos } = this.#link;
+    // Some brokers deliver a message once for each subscription that matches it.
+    const wanted = this.#filters.filter((filter) =>
+      !this.#filters.some((wider) =>
+        covers(wider, filter) && !covers(filter, wider) && !this.refused.has(wider)
+      )
+    );
+    for (const filter of this.refused.keys()) {
+      if (!wanted.includes(filter)) this.refused.delete(filter);
+    }
+    const missing = wanted.filter((filter) => !this.#settled.has(filter));
+    const stale = [...this.#held].filter((filter) => !wanted.includes(filter));
+    let packetId = LAST_PUBLISH_ID;
+    for (const filter of missing.length > 0 ? missing : stale) {
+      if (++packetId > 0xffff) break;
+      this.#asked.set(packetId, filter);
+      if (missing.length === 0) connection.send(unsubscribePacket(level, packetId, filter));
+      else {
+        this.#settled.add(filter);
+        connection.send(subscribePacket(level, packetId, filter, qos));
+      }
+    }
+  }
+
+  #save(): void {
+    const held = [...this.#held];
+    if (JSON.stringify(held) === this.#noted || this.parts.stopped) return;
+    this.#noted = JSON.stringify(held);
+    this.#note.write(held).catch((error) => {
+      this.#noted = "";
+      this.parts.warn("a bridge cannot store what it is subscribed to", {
+        error: errorText(error),
+      });
+    });
+  }
+}

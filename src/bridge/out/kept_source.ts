@@ -1,0 +1,90 @@
+import { Tail } from "../../broker/tail.ts";
+import type { Copies } from "../../broker/publishing/copies.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
+import type { AppendStore, Provider } from "../../storage/contract.ts";
+import { type Message, recordSize } from "../../storage/record.ts";
+import type { Lane } from "./lane.ts";
+import { LogSource } from "./log_source.ts";
+import type { OutboundRule, Source } from "./rule.ts";
+
+/** Records that one removal names. */
+const REMOVED_AT_ONCE = 10_000;
+
+/**
+ * Broadcasts of a rule with `keep`: each is written to a log of the rule before its publisher is
+ * answered, and removed once the peer has it.
+ */
+export class KeptSource implements Source {
+  #removing = false;
+
+  private constructor(
+    private readonly rule: OutboundRule,
+    private readonly provider: Provider,
+    private readonly store: AppendStore,
+    private readonly tail: Tail,
+    private readonly reader: LogSource,
+    readonly lane: Lane,
+  ) {}
+
+  /** @throws StorageFailure */
+  static async open(rule: OutboundRule, provider: Provider, lane: Lane): Promise<KeptSource> {
+    const store = provider.append(rule.settings.keep!.store);
+    const tail = new Tail();
+    const reader = await LogSource.open(rule, {
+      channel: {
+        store,
+        tail,
+        get end() {
+          return store.next();
+        },
+      },
+      start: store.floor(),
+      perishable: true,
+      passed: (position, floor) =>
+        rule.parts.notSent("keep_full", rule.filter, "more waited than keep", floor - position),
+    }, lane);
+    return new KeptSource(rule, provider, store, tail, reader, lane);
+  }
+
+  get lag(): number {
+    return this.reader.lag;
+  }
+
+  get since(): Nanoseconds | undefined {
+    return this.reader.since;
+  }
+
+  /** Of a broadcast that the rule takes. */
+  copies(message: Message): Copies {
+    const row = { kind: "append" as const, store: this.store, message, offset: 0 };
+    return {
+      provider: this.provider,
+      rows: [row],
+      bytes: recordSize(message),
+      accepted: () => {
+        this.tail.push(row.offset, message);
+        this.reader.fill();
+      },
+      // A row that was written all the same is sent, and again when its publisher repeats it.
+      refused: () => {},
+    };
+  }
+
+  tick(): void {
+    this.reader.tick();
+    if (this.#removing) return;
+    this.#removing = true;
+    void this.rule.guarded(this.store.channel, () => this.#remove())
+      .then(() => this.#removing = false);
+  }
+
+  async #remove(): Promise<void> {
+    const { store, rule } = this;
+    const end = this.reader.stored;
+    for (let from = store.floor(); from < end && !rule.parts.stopped; from += REMOVED_AT_ONCE) {
+      const length = Math.min(REMOVED_AT_ONCE, end - from);
+      await store.removeMany(Array.from({ length }, (_, at) => from + at));
+    }
+    if (!rule.parts.stopped) await store.trim(0n, rule.settings.keep!.bytes);
+  }
+}

@@ -1,0 +1,170 @@
+import type { LatestChannel } from "../../broker/channels/latest.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
+import { type Message, type Offset, ownedMessage } from "../../storage/record.ts";
+import { Note } from "../notes.ts";
+import { Bookmark } from "./bookmark.ts";
+import type { Lane } from "./lane.ts";
+import { BYTES_IN_HAND, type OutboundRule, type Source } from "./rule.ts";
+
+const SCAN_PAGE = 256;
+/** Topics whose waiting value stays in memory, and how large it may be. Others are read again. */
+const VALUES_IN_HAND = 1_024;
+const SMALL_BYTES = 4_096;
+
+interface Change {
+  readonly offset: Offset;
+  readonly timestamp: Nanoseconds;
+  readonly message: Message | undefined;
+}
+
+/**
+ * Sends the newest change of each topic of a latest channel. The lowest offset that waits is stored,
+ * so that a restart finds the changes again that had not left.
+ */
+export class LatestSource implements Source {
+  /** By topic, in the order of their offsets. */
+  readonly #waiting = new Map<string, Change>();
+  /** Goes on where it stopped: a fresh one would step over all that was deleted. */
+  #turn = this.#waiting.entries();
+  readonly #sending = new Map<string, Change>();
+  readonly #bookmark: Bookmark;
+  #next: Offset;
+  #bytes = 0;
+  #reading = false;
+
+  private constructor(
+    private readonly rule: OutboundRule,
+    private readonly channel: LatestChannel,
+    readonly lane: Lane,
+    note: Note<Offset>,
+    stored: Offset,
+  ) {
+    this.#next = channel.store.next();
+    this.#bookmark = new Bookmark(
+      `${rule.reader} on ${channel.name}`,
+      stored,
+      () => this.#oldest?.offset ?? this.#next,
+      (offset) => note.write(offset),
+      rule.parts.context.drain,
+    );
+  }
+
+  /** Before anything is published. @throws StorageFailure */
+  static async open(rule: OutboundRule, channel: LatestChannel, lane: Lane): Promise<LatestSource> {
+    const note = new Note<Offset>(channel.provider, rule.reader, channel.name);
+    const stored = await note.read();
+    const source = new LatestSource(rule, channel, lane, note, stored ?? 0);
+    if (stored !== undefined && stored < channel.store.next()) await source.#recover(stored);
+    await rule.guarded(channel.name, () => source.#bookmark.flush());
+    return source;
+  }
+
+  async #recover(from: Offset): Promise<void> {
+    const found: [string, Change][] = [];
+    const scan = this.channel.store.scan(this.rule.filter, from, true);
+    for (let page; (page = await scan.next(SCAN_PAGE)).length > 0;) {
+      for (const { offset, message, message: { topic, timestamp } } of page) {
+        if (this.rule.takes(message)) {
+          found.push([topic, { offset, timestamp, message: undefined }]);
+        }
+      }
+    }
+    found.sort(([, a], [, b]) => a.offset - b.offset);
+    for (const [topic, change] of found) this.#waiting.set(topic, change);
+  }
+
+  get lag(): number {
+    return this.#waiting.size + this.#sending.size;
+  }
+
+  get since(): Nanoseconds | undefined {
+    return this.#oldest?.timestamp;
+  }
+
+  get #oldest(): Change | undefined {
+    let oldest = this.#waiting.values().next().value;
+    for (const change of this.#sending.values()) {
+      if (oldest === undefined || change.offset < oldest.offset) oldest = change;
+    }
+    return oldest;
+  }
+
+  /** `offset` is 0 for a deletion that found no value here; the peer may have one. */
+  changed(offset: Offset, message: Message): void {
+    const { topic, timestamp, payload } = message;
+    if (this.#waiting.delete(topic)) this.rule.parts.unsent.superseded++;
+    if (!this.rule.takes(message)) return;
+    const inHand = this.#waiting.size < VALUES_IN_HAND && payload.length <= SMALL_BYTES;
+    if (offset === 0 && !inHand) {
+      return this.rule.parts.notSent(
+        "live_queue_full",
+        topic,
+        "it deletes nothing, and much waits",
+      );
+    }
+    this.#next = Math.max(this.#next, offset + 1);
+    this.#waiting.set(topic, {
+      offset: offset || this.#next,
+      timestamp,
+      message: inHand ? ownedMessage(message) : undefined,
+    });
+    this.tick();
+  }
+
+  tick(): void {
+    for (let rounds = 0; rounds < 2 && this.#hasRoom;) {
+      const next = this.#turn.next();
+      if (next.done) {
+        this.#turn = this.#waiting.entries();
+        rounds++;
+      } else if (!this.#sending.has(next.value[0])) {
+        const [topic, change] = next.value;
+        if (change.message === undefined) void this.#fetch(topic, change);
+        else this.#send(topic, change, change.message);
+      }
+    }
+  }
+
+  /** While the link is down values stay where newer ones replace them. */
+  get #hasRoom(): boolean {
+    const { settings, connected, stopped } = this.rule.parts;
+    // Topics that the peer refuses do not keep the others from it.
+    const most = settings.receiveMaximum + (this.lane.reason === undefined ? 0 : VALUES_IN_HAND);
+    return connected && !stopped && !this.#reading && this.#sending.size < most &&
+      this.#bytes < BYTES_IN_HAND;
+  }
+
+  async #fetch(topic: string, change: Change): Promise<void> {
+    this.#reading = true;
+    const good = await this.rule.guarded(this.channel.name, async () => {
+      const record = await this.channel.store.get(topic);
+      if (this.#waiting.get(topic) !== change) return;
+      // A newer value is about to be reported, and takes the place of this one.
+      if (record === undefined || record.offset === change.offset) {
+        this.#send(topic, change, record?.message);
+      }
+    });
+    await new Promise((resolve) => setImmediate(resolve));
+    this.#reading = false;
+    if (good) this.tick();
+  }
+
+  #send(topic: string, change: Change, value: Message | undefined): void {
+    this.#waiting.delete(topic);
+    this.#bookmark.touch();
+    if (value === undefined || this.channel.isPast(value)) {
+      return void this.rule.parts.unsent.expired++;
+    }
+    const message = this.rule.addressed(value);
+    if (message === undefined) return;
+    this.#sending.set(topic, change);
+    this.#bytes += message.payload.length;
+    const done = () => {
+      this.#sending.delete(topic);
+      this.#bytes -= message.payload.length;
+      this.#bookmark.touch();
+      this.tick();
+    };
+    this.lane.add({ message, perishable: false, done });
+  }
+}

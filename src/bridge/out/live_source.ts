@@ -1,0 +1,78 @@
+import type { Copies } from "../../broker/publishing/copies.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
+import { Fifo } from "../../platform/fifo.ts";
+import type { Provider } from "../../storage/contract.ts";
+import { type Message, recordSize } from "../../storage/record.ts";
+import type { Lane } from "./lane.ts";
+import type { OutboundRule, Source } from "./rule.ts";
+
+/** What waits for a link that is up and slower than the publishers, and what a message costs besides. */
+const QUEUE_BYTES = 32 * 1024 * 1024;
+const OVERHEAD_BYTES = 400;
+
+interface Offered {
+  readonly message: Message;
+  readonly bytes: number;
+  /** Undefined until its publish is accepted or refused. */
+  accepted: boolean | undefined;
+}
+
+/** Sends broadcasts from memory, while the link is up. */
+export class LiveSource implements Source {
+  /** A publish that has to be stored is accepted after a later one that has not. */
+  readonly #undecided = new Fifo<Offered>();
+  readonly #waiting = new Set<Offered>();
+  #bytes = 0;
+
+  constructor(
+    private readonly rule: OutboundRule,
+    private readonly provider: Provider,
+    readonly lane: Lane,
+  ) {}
+
+  get lag(): number {
+    return this.#waiting.size;
+  }
+
+  get since(): Nanoseconds | undefined {
+    return this.#waiting.values().next().value?.message.timestamp;
+  }
+
+  /** Of a broadcast that the rule takes. */
+  copies(published: Message): Copies | undefined {
+    const { parts } = this.rule;
+    if (parts.whyDown !== undefined) {
+      const reason = "the link is down, and the rule has no keep";
+      return void parts.notSent("broadcast_refused", published.topic, reason);
+    }
+    if (this.#bytes >= QUEUE_BYTES) {
+      const reason = "the link is too slow, and the rule has no keep";
+      return void parts.notSent("live_queue_full", published.topic, reason);
+    }
+    const message = this.rule.addressed(published);
+    if (message === undefined) return undefined;
+    const bytes = recordSize(message) + OVERHEAD_BYTES;
+    const offered: Offered = { message, bytes, accepted: undefined };
+    this.#bytes += bytes;
+    this.#undecided.push(offered);
+    const decide = (accepted: boolean) => () => {
+      offered.accepted = accepted;
+      this.tick();
+    };
+    const { provider } = this;
+    return { provider, rows: [], bytes: 0, accepted: decide(true), refused: decide(false) };
+  }
+
+  tick(): void {
+    while (this.#undecided.peek()?.accepted !== undefined) {
+      const offered = this.#undecided.shift()!;
+      const done = () => {
+        this.#waiting.delete(offered);
+        this.#bytes -= offered.bytes;
+      };
+      this.#waiting.add(offered);
+      if (offered.accepted) this.lane.add({ message: offered.message, perishable: true, done });
+      else done();
+    }
+  }
+}

@@ -1,0 +1,71 @@
+/** A bridge as operations shows it: the rows of `/v1/operations/bridges`, the page and the metrics. */
+import type { BridgeRule } from "../config/bridges.ts";
+import { type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
+import type { Bridge } from "./bridge.ts";
+
+export type BridgeReport = ReturnType<typeof report>;
+
+export function report(bridge: Bridge) {
+  const { parts, inbox, subscriptions } = bridge;
+  const { settings, context: { clock } } = parts;
+  const rules = settings.rules.map((rule) => ruleReport(bridge, rule));
+  const held = inbox.reason ?? rules.find(({ reason }) => reason !== null)?.reason;
+  const retries = [bridge, inbox, subscriptions].map(({ retry }) => retry.count);
+  return {
+    name: settings.name,
+    peer: settings.peer.text,
+    client_id: settings.clientId,
+    state: stateOf(bridge),
+    connected: parts.connected,
+    state_seconds: Math.floor((clock.monotonic() - bridge.changedAt) / 1_000),
+    protocol: bridge.protocol ?? null,
+    held: held !== undefined,
+    reason: parts.whyDown ?? held ?? null,
+    lag_records: sum(rules.map((rule) => rule.lag_records)),
+    lag_seconds: Math.max(...rules.map((rule) => rule.lag_seconds)),
+    in_flight: bridge.outbox.inFlight,
+    inbound_waiting: inbox.lag,
+    sent: parts.sent,
+    received: parts.received,
+    loops_skipped: parts.loopsSkipped,
+    reconnects: Math.max(0, bridge.connections - 1),
+    retries: sum(retries) + sum(rules.map((rule) => rule.retries)),
+    unsent: { ...parts.unsent },
+    unstored: { ...parts.unstored },
+    last_drop: parts.lastDrop ?? null,
+    rules,
+  };
+}
+
+function stateOf({ parts, halted, subscriptions }: Bridge) {
+  if (halted) return "stopped";
+  if (!parts.connected) return parts.whyDown === undefined ? "connecting" : "down";
+  return subscriptions.asking && subscriptions.refused.size === 0 ? "connecting" : "connected";
+}
+
+function ruleReport({ rules, subscriptions, parts }: Bridge, settings: BridgeRule) {
+  const { direction, filter, topic } = settings;
+  const outbound = rules.find((rule) => rule.settings === settings);
+  const sources = outbound?.sources ?? [];
+  const now = parts.context.clock.wall();
+  const age = (since: Nanoseconds | undefined) => toMilliseconds(now - (since || now)) / 1_000;
+  const reasons = [
+    ...sources.map(({ lane }) => lane.reason),
+    ...outbound?.failures.values() ?? [],
+    direction === "out" ? undefined : subscriptions.refused.get(filter),
+  ];
+  return {
+    direction,
+    filter,
+    topic: topic ?? null,
+    reader: outbound?.reader ?? null,
+    reason: reasons.find((reason) => reason !== undefined) ?? null,
+    lag_records: sum(sources.map(({ lag }) => lag)),
+    lag_seconds: Math.max(0, ...sources.map(({ since }) => age(since))),
+    retries: sum(sources.map(({ lane }) => lane.retry.count)),
+  };
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, each) => total + each, 0);
+}
