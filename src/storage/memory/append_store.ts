@@ -13,19 +13,29 @@ import {
 import { FirstFew } from "../first_few.ts";
 import { SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
 import { select } from "../index/selector.ts";
+import { ByteWriter } from "../snapshot/byte_writer.ts";
+import { encodeRecord } from "../snapshot/encode.ts";
 import { PackedRecords } from "../snapshot/packed_records.ts";
-import { type Message, type Offset, recordSize, type StoredRecord } from "../record.ts";
-import type { ByteCount } from "./byte_count.ts";
+import {
+  type Message,
+  type Offset,
+  ownedMessage,
+  recordSize,
+  type StoredRecord,
+} from "../record.ts";
 import { type HeadWalk, LogIndex } from "./log_index.ts";
 import { MemoryStore, overBound } from "./memory_store.ts";
+import { messageCharge } from "./message_charge.ts";
 import { RecordList } from "./record_list.ts";
 import type { ChannelState } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
 
+const encoded = new ByteWriter();
+
 /** A log kept in process: append channels, dead-letter channels and the broadcast log. */
 export class MemoryAppendStore extends MemoryStore implements AppendStore {
   readonly kind = "append";
-  /** What a snapshot brought; all of `#records` is above it. */
+  /** All of `#records` is above it. */
   #packed = PackedRecords.none();
   #records = new RecordList<StoredRecord>();
   #index = this.#newIndex();
@@ -33,14 +43,10 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   #maxBytes: number | undefined;
   #positions = new Map<string, Position>();
 
-  /** `own` makes a payload independent of the read buffer it came in. */
-  constructor(
-    channel: string,
-    count: ByteCount,
-    private readonly own: (message: Message) => Message,
-  ) {
-    super(channel, count);
-  }
+  /** The log loses records from its middle, so they stay objects. */
+  readonly #isLog = this.channel === BROADCAST_LOG;
+  /** The first offset of this run. */
+  #firstNew: Offset = 0;
 
   bytes(): number {
     return this.#bytes;
@@ -57,18 +63,28 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return overBound(this.channel, this.#maxBytes);
   }
 
-  growth(_message: Message, bytes: number): number {
-    return bytes;
+  growth(message: Message, bytes: number): number {
+    return this.#isLog ? messageCharge(message, bytes) : bytes;
   }
 
   put(message: Message, bytes: number): StoredRecord {
-    const record = { offset: this.nextOffset++, message: this.own(message) };
-    this.#records.push(record);
-    this.#bytes += bytes;
-    if (this.nextOffset % SEGMENT_RECORDS === 0 && this.channel !== BROADCAST_LOG) {
+    const record = { offset: this.nextOffset++, message };
+    this.#keep(record, bytes);
+    if (this.nextOffset % SEGMENT_RECORDS === 0 && !this.#isLog) {
       this.#index.segment(segmentOf(record.offset), this.nextOffset);
     }
     return record;
+  }
+
+  #keep(record: StoredRecord, bytes: number): void {
+    if (this.#isLog || this.#records.length > 0) {
+      this.#records.push({ offset: record.offset, message: ownedMessage(record.message) });
+    } else {
+      encodeRecord(encoded, record);
+      this.#packed.push(encoded.written(), this.#bytes);
+      encoded.clear();
+    }
+    this.#bytes += bytes;
   }
 
   readFrom(offset: Offset, max: number, maxBytes: number): Promise<Window | BelowFloor> {
@@ -137,6 +153,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
 
   /** The clock has stepped, and the index has the times from before. */
   restamp(): void {
+    this.#packed.restamp(this.#firstNew);
     this.#index = this.#newIndex();
   }
 
@@ -181,8 +198,17 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
 
   /** Removes the lowest record. @return its size */
   #shift(): number {
-    if (this.#packed.length > 0) return this.#packed.shift();
-    return recordSize(this.#records.shift()!.message);
+    if (this.#packed.length === 0) return this.#discharge(this.#records.shift()!);
+    const bytes = this.#packed.shift();
+    this.count.adjust(-bytes);
+    return bytes;
+  }
+
+  /** Gives back what a removed record was charged. @return its size */
+  #discharge({ message }: StoredRecord): number {
+    const bytes = recordSize(message);
+    this.count.adjust(-this.growth(message, bytes));
+    return bytes;
   }
 
   #walk(from: Offset, visit: (record: StoredRecord) => boolean): void {
@@ -204,7 +230,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
       const record = this.#records.remove(offset);
       if (record === undefined) continue;
       removed++;
-      freed += recordSize(record.message);
+      freed += this.#discharge(record);
     }
     if (removed > 0) this.#gone(freed);
     return { removed, freed };
@@ -220,7 +246,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     this.#walk(0, (record) => {
       if (spared(record.offset)) return true;
       offsets.push(record.offset);
-      found += recordSize(record.message);
+      found += this.growth(record.message, recordSize(record.message));
       return found < bytes;
     });
     return found < bytes ? undefined : offsets;
@@ -242,7 +268,6 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     const floor = this.#packed.first ?? this.#records.first()?.offset ?? this.nextOffset;
     this.#index.drop(this.floorOffset, floor);
     this.floorOffset = floor;
-    this.count.adjust(-freed);
   }
 
   lowestPosition(): Offset {
@@ -317,13 +342,14 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   override restore(state: ChannelState): void {
     super.restore(state);
     this.#packed = state.packed ?? this.#packed;
-    let { bytes } = this.#packed;
-    for (const { offset, message } of state.records) {
-      this.#records.push({ offset, message: this.own(message) });
-      bytes += recordSize(message);
+    this.#firstNew = state.next;
+    this.#bytes = this.#packed.bytes;
+    this.count.adjust(this.#bytes);
+    for (const record of state.records) {
+      const bytes = recordSize(record.message);
+      this.#keep(record, bytes);
+      this.count.adjust(this.growth(record.message, bytes));
     }
     for (const position of state.positions) this.#positions.set(position.reader, position);
-    this.#bytes = bytes;
-    this.count.adjust(bytes);
   }
 }

@@ -1,6 +1,8 @@
 import { type Nanoseconds, putRight } from "../../platform/clock.ts";
 import { type AppendStore, type Job, type JobSketch, StorageFailure } from "../contract.ts";
 import { FirstFew } from "../first_few.ts";
+import { JobAges, type JobSummary, SUMMARY_JOBS } from "../index/job_ages.ts";
+import { NEVER } from "../index/value_summary.ts";
 import type { JobRows } from "../queue_leases.ts";
 import {
   type Message,
@@ -12,12 +14,16 @@ import {
 import { MemoryAppendStore } from "./append_store.ts";
 import { MemoryStore, overBound } from "./memory_store.ts";
 import { RecordList } from "./record_list.ts";
+import { messageCharge } from "./message_charge.ts";
 import type { ChannelState } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
 
 /** The jobs of a queue, kept in process. Who holds them is the business of `QueueLeases`. */
 export class MemoryJobRows extends MemoryStore implements JobRows {
   #jobs = new RecordList<Job>();
+  readonly ages = new JobAges((from, end) => this.#summarize(from, end));
+  /** Jobs that were summarized since others last had a turn. */
+  #summarized = 0;
   #bytes = 0;
   #maxBytes: number | undefined;
 
@@ -40,8 +46,8 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     return overBound(this.channel, this.#maxBytes);
   }
 
-  growth(_message: Message, bytes: number): number {
-    return bytes;
+  growth(message: Message, bytes: number): number {
+    return messageCharge(message, bytes);
   }
 
   put(message: Message, bytes: number): StoredRecord {
@@ -69,26 +75,36 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     return Promise.resolve(jobs);
   }
 
-  async overdue(
+  overdue(
     before: Nanoseconds,
     spentAttempts: number,
     from: Offset,
     max: number,
   ): Promise<readonly Job[]> {
-    const jobs: Job[] = [];
-    for (;;) {
-      let looked = 0;
-      this.#jobs.walk(from, (job) => {
-        from = job.offset + 1;
-        const { timestamp } = job.message;
-        if ((timestamp !== 0n && putRight(timestamp) < before) || job.attempts >= spentAttempts) {
-          jobs.push(job);
-        }
-        return jobs.length < max && ++looked < ENTRIES_A_TURN;
-      });
-      if (jobs.length >= max || looked < ENTRIES_A_TURN) return jobs;
+    return this.ages.overdue({ before, spentAttempts, from, max }, (from, end, max) => {
+      const isOverdue = (job: Job) => receivedAt(job) < before || job.attempts >= spentAttempts;
+      return Promise.resolve(this.#stretch(from, end).filter(isOverdue).slice(0, max));
+    });
+  }
+
+  async #summarize(from: Offset, end: Offset): Promise<JobSummary> {
+    const jobs = this.#stretch(from, end);
+    if ((this.#summarized += jobs.length) >= ENTRIES_A_TURN && jobs.length === SUMMARY_JOBS) {
+      this.#summarized = 0;
       await nextTurn();
     }
+    return {
+      count: jobs.length,
+      last: jobs.at(-1)?.offset ?? 0,
+      oldest: jobs.map(receivedAt).reduce((a, b) => a < b ? a : b, NEVER),
+      mostAttempts: Math.max(0, ...jobs.map(({ attempts }) => attempts)),
+    };
+  }
+
+  #stretch(from: Offset, end: Offset): Job[] {
+    const jobs: Job[] = [];
+    this.#jobs.walk(from, (job) => job.offset < end && jobs.push(job) < SUMMARY_JOBS);
+    return jobs;
   }
 
   async worst(max: number): Promise<readonly JobSketch[]> {
@@ -117,6 +133,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     if (job !== undefined) {
       const firstDelivered = job.firstDelivered === 0n ? at : job.firstDelivered;
       this.#jobs.replace({ ...job, attempts, firstDelivered, lastDelivered: at });
+      this.ages.changed(offset);
     }
     return Promise.resolve();
   }
@@ -126,7 +143,8 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     if (job !== undefined) {
       const bytes = recordSize(job.message);
       this.#bytes -= bytes;
-      this.count.adjust(-bytes);
+      this.count.adjust(-messageCharge(job.message, bytes));
+      this.ages.changed(offset);
     }
     return Promise.resolve();
   }
@@ -146,7 +164,8 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     const freed = recordSize(job.message);
     const bytes = recordSize(letter);
     this.#bytes -= freed;
-    this.count.adjust(bytes - freed);
+    this.count.adjust(bytes - messageCharge(job.message, freed));
+    this.ages.changed(offset);
     return Promise.resolve(into.put(letter, bytes));
   }
 
@@ -169,8 +188,12 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     for (const job of state.jobs) {
       this.#jobs.push({ ...job, message: ownedMessage(job.message) });
       bytes += recordSize(job.message);
+      this.count.adjust(messageCharge(job.message));
     }
     this.#bytes = bytes;
-    this.count.adjust(bytes);
   }
+}
+
+function receivedAt({ message: { timestamp } }: Job): Nanoseconds {
+  return timestamp === 0n ? NEVER : putRight(timestamp);
 }

@@ -11,6 +11,7 @@ import {
   type StoredRecord,
 } from "../record.ts";
 import { MemoryStore } from "./memory_store.ts";
+import { messageCharge } from "./message_charge.ts";
 import type { ChannelState } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
 import { ValueBlocks } from "./value_blocks.ts";
@@ -34,7 +35,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   growth(message: Message, bytes: number): number {
     const held = this.#values.get(message.topic);
     if (message.payload.byteLength === 0 && (held === undefined || isDeletion(held))) return 0;
-    return bytes - (held === undefined ? 0 : recordSize(held.message));
+    return messageCharge(message, bytes) - (held === undefined ? 0 : messageCharge(held.message));
   }
 
   put(message: Message): StoredRecord | undefined {
@@ -50,7 +51,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   /** Bytes that taking the topic's value out gives back. */
   sizeOf(topic: string): number {
     const held = this.#values.get(topic);
-    return held === undefined ? 0 : recordSize(held.message);
+    return held === undefined ? 0 : messageCharge(held.message);
   }
 
   /** Takes a value out altogether, without a stored deletion. The caller gives the bytes back. */
@@ -123,7 +124,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   #takeOut({ message }: StoredRecord): number {
     const bytes = recordSize(message);
     this.#values.delete(message.topic);
-    this.count.adjust(-bytes);
+    this.count.adjust(-messageCharge(message, bytes));
     return bytes;
   }
 
@@ -158,7 +159,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     super.restore(state);
     for (const { offset, message } of state.records) {
       this.#values.set({ offset, message: ownedMessage(message) });
-      this.count.adjust(recordSize(message));
+      this.count.adjust(messageCharge(message));
     }
   }
 }

@@ -1,12 +1,7 @@
 import { type Hold, type RecordStore, StorageFailure, type Urgency } from "../contract.ts";
-import {
-  type Message,
-  type Offset,
-  ownedMessage,
-  recordSize,
-  type StoredRecord,
-} from "../record.ts";
+import { type Message, type Offset, ownedMessage, type StoredRecord } from "../record.ts";
 import type { ByteCount } from "./byte_count.ts";
+import { messageCharge } from "./message_charge.ts";
 import type { ChannelState } from "./state.ts";
 
 /**
@@ -43,7 +38,7 @@ export abstract class MemoryStore implements RecordStore {
   /** What a hold is charged; undefined when there is none. */
   heldBytes(clientId: string, packetId: number): number | undefined {
     const hold = this.#holds.get(holdKey(clientId, packetId));
-    return hold && recordSize(hold.message);
+    return hold && messageCharge(hold.message);
   }
 
   putHold(hold: Hold): void {
@@ -70,7 +65,7 @@ export abstract class MemoryStore implements RecordStore {
     const hold = this.#holds.get(key);
     if (hold === undefined) return false;
     this.#holds.delete(key);
-    this.count.adjust(-recordSize(hold.message));
+    this.count.adjust(-messageCharge(hold.message));
     return true;
   }
 
@@ -86,7 +81,7 @@ export abstract class MemoryStore implements RecordStore {
     this.floorOffset = state.floor;
     for (const hold of state.holds) {
       this.putHold(hold);
-      this.count.adjust(recordSize(hold.message));
+      this.count.adjust(messageCharge(hold.message));
     }
   }
 }

@@ -15,7 +15,7 @@ import {
   StorageFailure,
   type StoreSpec,
 } from "../contract.ts";
-import { ownedMessage, recordSize } from "../record.ts";
+import { recordSize } from "../record.ts";
 import { QueueLeases } from "../queue_leases.ts";
 import { readerEnded } from "../readers.ts";
 import { SnapshotKeeper, type SnapshotSettings } from "../snapshot/keeper.ts";
@@ -24,8 +24,8 @@ import { ByteCount } from "./byte_count.ts";
 import { MemoryJobRows } from "./job_rows.ts";
 import { MemoryLatestStore } from "./latest_store.ts";
 import type { MemoryStore } from "./memory_store.ts";
-import { PayloadSlabs } from "./payload_slabs.ts";
 import { MemorySessionStore } from "./session_store.ts";
+import { messageCharge } from "./message_charge.ts";
 import type { ChannelState, ProviderState } from "./state.ts";
 
 export interface MemoryProviderOptions {
@@ -76,7 +76,7 @@ export class MemoryProvider implements Provider {
     for (const { channel, kind } of stores) {
       switch (kind) {
         case "append":
-          this.#appends.set(channel, this.#newAppend(channel));
+          this.#appends.set(channel, new MemoryAppendStore(channel, this.#count));
           break;
         case "latest":
           this.#latests.set(channel, new MemoryLatestStore(channel, this.#count));
@@ -123,13 +123,6 @@ export class MemoryProvider implements Provider {
       ...fields,
       session_bytes: this.#sessions.bytes(),
     });
-  }
-
-  #newAppend(channel: string): MemoryAppendStore {
-    // The log loses records from its middle, and one of them would keep a whole slab.
-    if (channel === BROADCAST_LOG) return new MemoryAppendStore(channel, this.#count, ownedMessage);
-    const slabs = new PayloadSlabs();
-    return new MemoryAppendStore(channel, this.#count, (message) => slabs.own(message));
   }
 
   append(channel: string): AppendStore {
@@ -203,7 +196,7 @@ export class MemoryProvider implements Provider {
         const bytes = recordSize(message);
         const refusal = store.refusal(bytes, pendingIn(rows, i));
         if (refusal !== undefined) return refusal;
-        growth += bytes;
+        growth += messageCharge(message, bytes);
         continue;
       }
       const store = this.#storeOf(row);
@@ -301,6 +294,7 @@ export class MemoryProvider implements Provider {
   /** Stamps are put right where they are compared and where they are written to a snapshot. */
   restamp(): Promise<void> {
     for (const store of [...this.#appends.values(), ...this.#latests.values()]) store.restamp();
+    for (const queue of this.#queues.values()) queue.rows.ages.restamp();
     return Promise.resolve();
   }
 

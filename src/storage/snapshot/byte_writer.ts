@@ -45,6 +45,14 @@ export class ByteWriter {
     return written;
   }
 
+  /** Begins again, in a buffer that a large message has not left large. */
+  clear(): void {
+    this.#length = 0;
+    if (this.#bytes.byteLength <= FULL_BYTES) return;
+    this.#bytes = new Uint8Array(FIRST_BYTES);
+    this.#view = new DataView(this.#bytes.buffer);
+  }
+
   u8(value: number): void {
     this.#grow(1);
     this.#bytes[this.#length++] = value;

@@ -26,6 +26,8 @@ export interface NewFile {
 }
 
 const OWNER_ONLY = 0o600;
+/** Less than this is read or written at once: handing it to another thread would cost more. */
+const SMALL_BYTES = 64 * 1024;
 const READ_BYTES = 16 * 1024 * 1024;
 /** Bytes written between two flushes that run beside the writing: the last sync then finds little left. */
 const FLUSH_BYTES = 16 * 1024 * 1024;
@@ -43,18 +45,18 @@ export class FileDirectory implements SnapshotDirectory {
   async read(file: string): Promise<Uint8Array | undefined> {
     let opened: Deno.FsFile;
     try {
-      opened = await Deno.open(this.#at(file));
+      opened = Deno.openSync(this.#at(file));
     } catch (error) {
       if (error instanceof Deno.errors.NotFound) return undefined;
       throw error;
     }
     // Into one buffer of its size: twice as fast as a buffer that grows, and never larger.
     using closing = opened;
-    const bytes = new Uint8Array((await closing.stat()).size);
+    const bytes = new Uint8Array(closing.statSync().size);
     let length = 0;
     while (length < bytes.byteLength) {
       const piece = bytes.subarray(length, length + READ_BYTES);
-      const read = await closing.read(piece);
+      const read = piece.length < SMALL_BYTES ? closing.readSync(piece) : await closing.read(piece);
       if (read === null) break;
       length += read;
     }
@@ -113,7 +115,10 @@ class SystemFile implements NewFile {
 
   async write(bytes: Uint8Array): Promise<void> {
     for (let written = 0; written < bytes.byteLength;) {
-      written += await this.opened.write(bytes.subarray(written));
+      const rest = bytes.subarray(written);
+      written += rest.length < SMALL_BYTES
+        ? this.opened.writeSync(rest)
+        : await this.opened.write(rest);
     }
     this.#unflushed += bytes.byteLength;
     if (this.#unflushed < FLUSH_BYTES) return;

@@ -60,8 +60,7 @@ export function* encodeChannels(
         if (out.full) yield;
       }
       for (const record of channel.records) {
-        out.offset(record.offset);
-        encodeMessage(out, record.message);
+        encodeRecord(out, record);
         if (out.full) yield;
       }
     }
@@ -113,6 +112,11 @@ export function* encodeSessions(
   }
 }
 
+export function encodeRecord(out: ByteWriter, { offset, message }: StoredRecord): void {
+  out.offset(offset);
+  encodeMessage(out, message);
+}
+
 function encodeMessage(out: ByteWriter, message: Message): void {
   if (message.headers.length === 0 && message.properties === NO_PROPERTIES) {
     return out.plainMessage(message);
@@ -153,8 +157,7 @@ function encodeProperties(out: ByteWriter, properties: PublishProperties): void 
 }
 
 function encodeJob(out: ByteWriter, job: Job): void {
-  out.offset(job.offset);
-  encodeMessage(out, job.message);
+  encodeRecord(out, job);
   out.u32(job.attempts);
   out.time(job.firstDelivered);
   out.time(job.lastDelivered);

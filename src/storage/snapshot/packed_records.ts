@@ -1,4 +1,4 @@
-import type { Nanoseconds } from "../../platform/clock.ts";
+import { type Nanoseconds, putRight } from "../../platform/clock.ts";
 import { type Offset, recordSize, type StoredRecord } from "../record.ts";
 import { ByteReader } from "./byte_reader.ts";
 import { decodeRecord, SMALLEST } from "./decode.ts";
@@ -6,18 +6,22 @@ import { decodeRecord, SMALLEST } from "./decode.ts";
 /** Records that are let go of together. */
 const PIECE_BYTES = 256 * 1024;
 
+/** A new piece has room for a quarter of what is held, and for this at least. */
+const SMALLEST_PIECE = 1024;
+
 /** Consecutive records as they stand in a file. */
 interface Piece {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   /** Where each record begins. */
-  readonly starts: Uint32Array;
+  readonly starts: ArrayLike<number>;
   readonly firstOffset: Offset;
 }
 
 /**
  * Records of an append channel as a snapshot has them, each made when it is asked for: a start then costs a
- * walk over the bytes and not a million objects. Looked through once, when it is made.
+ * walk over the bytes and not a million objects. New records are added in the same form, which takes a
+ * third of the memory that their objects would.
  *
  * Records go from the front. At first all pieces are views of the file that was read, which stays as long as
  * one of them does; so each piece that goes takes another one out of it, and half-way the file is let go.
@@ -29,6 +33,8 @@ export class PackedRecords {
   #length: number;
   /** Pieces at the end that have memory of their own. */
   #moved = 0;
+  /** The last piece while records are added to it. */
+  #open: { readonly bytes: Uint8Array; readonly starts: number[]; used: number } | undefined;
   #reader: ByteReader | undefined;
   #readerOf: Piece | undefined;
 
@@ -97,6 +103,42 @@ export class PackedRecords {
     return timeAt(this.#pieces[0], this.#head);
   }
 
+  /** Copies an encoded record to the end. `held` is about how many bytes there are already. */
+  push(record: Uint8Array, held: number): void {
+    const open = this.#open;
+    this.#length++;
+    if (open !== undefined && open.used + record.length <= open.bytes.length) {
+      open.bytes.set(record, open.used);
+      open.starts.push(open.used);
+      open.used += record.length;
+      return;
+    }
+    this.#close();
+    const room = Math.min(PIECE_BYTES, Math.max(SMALLEST_PIECE, held / 4));
+    const bytes = new Uint8Array(Math.max(1, Math.floor(room / record.length)) * record.length);
+    bytes.set(record);
+    const starts = [0];
+    this.#open = { bytes, starts, used: record.length };
+    this.#pieces.push({ ...pieceOf(bytes, starts), starts });
+    this.#moved++;
+  }
+
+  #close(): void {
+    if (this.#open === undefined) return;
+    const { bytes, starts, used } = this.#open;
+    const filled = used < 0.9 * bytes.length ? bytes.slice(0, used) : bytes.subarray(0, used);
+    this.#pieces[this.#pieces.length - 1] = pieceOf(filled, starts);
+    this.#open = undefined;
+  }
+
+  /** The clock has stepped: the receipt times from offset `from` on are put right where they stand. */
+  restamp(from: Offset): void {
+    this.#places(from, (piece, place) => {
+      piece.view.setBigInt64(placeOfTime(piece, place), putRight(timeAt(piece, place)), true);
+      return true;
+    });
+  }
+
   /** Removes the lowest record. @return its `recordSize` */
   shift(): number {
     const [piece] = this.#pieces;
@@ -105,6 +147,7 @@ export class PackedRecords {
     if (++this.#head === piece.starts.length) {
       this.#pieces.shift();
       this.#head = 0;
+      if (this.#length === 0) this.#open = undefined;
       this.#moveOne();
     }
     return size;
@@ -143,6 +186,7 @@ export class PackedRecords {
 
   /** The records as they stand in a file, one after the other. */
   *encoded(): Generator<Uint8Array> {
+    this.#close();
     for (let i = 0; i < this.#pieces.length; i++) {
       const { bytes, starts } = this.#pieces[i];
       yield i === 0 ? bytes.subarray(starts[this.#head]) : bytes;
@@ -160,6 +204,7 @@ export class PackedRecords {
 
   /** The same records, which stay as they are when this one's go. */
   copy(): PackedRecords {
+    this.#close();
     const copy = new PackedRecords([...this.#pieces], this.#length, this.bytes);
     copy.#head = this.#head;
     copy.#moved = this.#moved;
@@ -209,12 +254,15 @@ function offsetOf(view: DataView, at: number): Offset {
   return view.getUint32(at + 4, true) * 0x1_0000_0000 + view.getUint32(at, true);
 }
 
+function timeAt(piece: Piece, place: number): Nanoseconds {
+  return piece.view.getBigInt64(placeOfTime(piece, place), true);
+}
+
 /** Behind the offset, the message id and the topic. */
-function timeAt({ view, starts }: Piece, place: number): Nanoseconds {
+function placeOfTime({ view, starts }: Piece, place: number): number {
   let at = starts[place] + 8;
   at += 4 + view.getUint32(at, true);
-  at += 4 + view.getUint32(at, true);
-  return view.getBigInt64(at, true);
+  return at + 4 + view.getUint32(at, true);
 }
 
 /** `recordSize` of a record: the lengths of id, topic, User Properties and payload. */

@@ -16,8 +16,13 @@ import {
 } from "./file_names.ts";
 import { FileKind, type ManifestEntry } from "./format.ts";
 
-/** Files written at once, the manifest before them. */
-const FILES_AT_ONCE = 4;
+/**
+ * Files written at once, the manifest before them. Of very many, more are: syncs that wait together share
+ * one commit of the filesystem's journal, and their renames one sync of the directory.
+ */
+function filesAtOnce(files: number): number {
+  return Math.min(128, Math.max(4, files >> 3));
+}
 
 /** A file that did not land; its predecessor is whole. */
 export interface SaveFailure {
@@ -119,7 +124,7 @@ export async function saveContent(
       (out) => encodeSessions(out, sessions.sessions, sessions.groups),
     );
   });
-  await Promise.all(Array.from({ length: FILES_AT_ONCE }, async () => {
+  await Promise.all(Array.from({ length: filesAtOnce(files.length) }, async () => {
     for (let task = tasks.pop(); task !== undefined; task = tasks.pop()) await task();
   }));
   return failures;

@@ -220,7 +220,14 @@ export type Read =
     readonly before: Nanoseconds;
     readonly spentAttempts: number;
     readonly from: Offset;
+    readonly end: Offset;
     readonly max: number;
+  }
+  | {
+    readonly op: "jobSummary";
+    readonly store: number;
+    readonly from: Offset;
+    readonly end: Offset;
   }
   | { readonly op: "worstJobs"; readonly store: number; readonly max: number }
   | { readonly op: "sessionPositions"; readonly after: readonly [channel: string, reader: string] }

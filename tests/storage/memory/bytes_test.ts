@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { systemClock } from "../../../src/platform/clock.ts";
 import { RETAINED, type SessionRecord } from "../../../src/storage/contract.ts";
 import { ByteCount } from "../../../src/storage/memory/byte_count.ts";
+import { MESSAGE_BYTES } from "../../../src/storage/memory/message_charge.ts";
 import { sessionCharge } from "../../../src/storage/memory/session_charge.ts";
 import { MemorySessionStore } from "../../../src/storage/memory/session_store.ts";
 import {
@@ -48,17 +49,17 @@ Deno.test("S177 S183 one counter for every store, and every removal gives its by
     enqueued(provider.queue("jobs"), x),
     held(provider.append("events"), "c", 1, x),
   ]);
-  assert.equal(used(), 20);
+  assert.equal(used(), 20 + 4 * MESSAGE_BYTES);
   await submit(provider, [set(provider.latest("state"), message("t", "longer"))]);
-  assert.equal(used(), 25);
+  assert.equal(used(), 25 + 4 * MESSAGE_BYTES);
   await submit(provider, [set(provider.latest("state"), message("t", ""))]);
-  assert.equal(used(), 19);
+  assert.equal(used(), 19 + 4 * MESSAGE_BYTES);
   await provider.latest("state").trim(0n, 2n ** 62n);
-  assert.equal(used(), 16);
+  assert.equal(used(), 16 + 3 * MESSAGE_BYTES);
   await submit(provider, [retained(provider.latest(RETAINED), message("t", ""))]);
-  assert.equal(used(), 12);
+  assert.equal(used(), 12 + 2 * MESSAGE_BYTES);
   assert.equal((await released(provider, provider.append("events"), "c", 1))?.offset, 2);
-  assert.equal(used(), 12);
+  assert.equal(used(), 12 + MESSAGE_BYTES);
   const offer = await provider.queue("jobs").offer(0);
   const letters = provider.append("jobs__dlq");
   await provider.queue("jobs").deadLetter(1, offer, message("t", "letter"), letters);

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { PayloadSlabs } from "../../../src/storage/memory/payload_slabs.ts";
 import { appended, enqueued, held, message, set, STORES, submit } from "../conformance/subject.ts";
 import { memory } from "../conformance/memory_subject.ts";
 import type { Message } from "../../../src/storage/record.ts";
@@ -33,16 +32,20 @@ Deno.test("S7 nothing stored shares memory with the buffer it was read into", as
   for (const { payload } of kept) assert.deepEqual([...payload], [1, 2, 3]);
 });
 
-Deno.test("small payloads lie next to each other, a large one has a buffer of its own", () => {
-  const slabs = new PayloadSlabs();
-  const first = slabs.own(view([1, 2]).message);
-  const second = slabs.own(view([3]).message);
-  assert.equal(first.payload.buffer, second.payload.buffer);
-  assert.deepEqual([[...first.payload], [...second.payload]], [[1, 2], [3]]);
-  const large = slabs.own(view(new Array(2_000).fill(7)).message);
-  assert.equal(large.payload.buffer.byteLength, 2_000);
-  const slab = first.payload.buffer;
-  for (let i = 0; i < 200; i++) slabs.own(view(new Array(1_000).fill(i)).message);
-  assert.notEqual(slabs.own(view([4]).message).payload.buffer, slab);
-  assert.deepEqual([...first.payload], [1, 2]);
+Deno.test("S183 the buffers of a log are little more than its records, however few retention leaves", async () => {
+  await using opened = await memory.open();
+  const store = opened.provider.append("events");
+  for (const [records, retentionBytes] of [[1, undefined], [3_000, 4_000], [3_000, undefined]]) {
+    for (let i = 0; i < records!; i++) {
+      await submit(opened.provider, [
+        appended(store, message("t", "x".repeat(100 + i * 37 % 300))),
+      ]);
+      await store.trim(0n, retentionBytes);
+    }
+    const window = await store.readFrom(store.floor(), Infinity, Infinity);
+    assert.ok(!window.belowFloor);
+    const buffers = new Set(window.records.map(({ message }) => message.payload.buffer));
+    const held = [...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0);
+    assert.ok(held < 1.7 * store.bytes() + 2_048, `${held} bytes are held for ${store.bytes()}`);
+  }
 });

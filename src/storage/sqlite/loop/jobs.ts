@@ -1,5 +1,6 @@
 import type { Nanoseconds } from "../../../platform/clock.ts";
 import type { AppendStore, Job, JobSketch } from "../../contract.ts";
+import { JobAges } from "../../index/job_ages.ts";
 import type { JobRows } from "../../queue_leases.ts";
 import { type Message, type Offset, recordSize, type StoredRecord } from "../../record.ts";
 import { SqliteAppend } from "./append.ts";
@@ -9,6 +10,10 @@ import { SqliteRecordStore } from "./record_store.ts";
 
 /** The stored half of a queue in a sqlite file; who holds a job is for `QueueLeases`. */
 export class SqliteJobs extends SqliteRecordStore implements JobRows {
+  readonly ages = new JobAges((from, end) =>
+    this.parts.reads.read({ op: "jobSummary", store: this.state.index, from, end })
+  );
+
   depth(): number {
     return this.state.depth;
   }
@@ -18,16 +23,17 @@ export class SqliteJobs extends SqliteRecordStore implements JobRows {
     return this.#jobs(await this.parts.reads.read({ op: "jobs", store, from, max, maxBytes }));
   }
 
-  async overdue(
+  overdue(
     before: Nanoseconds,
     spentAttempts: number,
     from: Offset,
     max: number,
   ): Promise<readonly Job[]> {
     const { index: store } = this.state;
-    return this.#jobs(
-      await this.parts.reads.read({ op: "overdueJobs", store, before, spentAttempts, from, max }),
-    );
+    return this.ages.overdue({ before, spentAttempts, from, max }, async (from, end, max) => {
+      const read = { op: "overdueJobs", store, before, spentAttempts, from, end, max } as const;
+      return this.#jobs(await this.parts.reads.read(read));
+    });
   }
 
   worst(max: number): Promise<readonly JobSketch[]> {
@@ -37,10 +43,12 @@ export class SqliteJobs extends SqliteRecordStore implements JobRows {
   async recordAttempt(offset: Offset, attempts: number, at: Nanoseconds): Promise<void> {
     const { index: store } = this.state;
     await this.parts.writes.write("relief", { op: "recordAttempt", store, offset, attempts, at });
+    this.ages.changed(offset);
   }
 
   async remove(offset: Offset): Promise<void> {
     await this.parts.writes.write("relief", { op: "removeJob", store: this.state.index, offset });
+    this.ages.changed(offset);
   }
 
   async deadLetter(
@@ -59,6 +67,7 @@ export class SqliteJobs extends SqliteRecordStore implements JobRows {
       offset,
       letter: packer.finish(),
     });
+    this.ages.changed(offset);
     return taken === undefined ? undefined : { offset: taken, message: letter };
   }
 

@@ -1,6 +1,8 @@
 import type { DatabaseSync, SQLOutputValue, StatementSync } from "node:sqlite";
 import { matches } from "../../../topics/filter.ts";
 import type { JobSketch, Position } from "../../contract.ts";
+import { SUMMARY_JOBS } from "../../index/job_ages.ts";
+import { NEVER } from "../../index/value_summary.ts";
 import { select } from "../../index/selector.ts";
 import type { Offset } from "../../record.ts";
 import type {
@@ -54,6 +56,7 @@ export class Reads {
   #topics: StatementSync;
   #jobs: StatementSync;
   #overdueJobs: StatementSync;
+  #jobSummary: StatementSync;
   #worstJobs: StatementSync;
   #sessionPositions: StatementSync;
   #holds: StatementSync;
@@ -103,8 +106,15 @@ export class Reads {
       "attempts, CAST(first_delivered AS TEXT), CAST(last_delivered AS TEXT) FROM queue_items ";
     this.#jobs = rows(`${job} WHERE channel = ? AND offset >= ? ORDER BY offset LIMIT ?`);
     this.#overdueJobs = rows(
-      `${job} WHERE channel = ? AND offset >= ? AND ` +
+      `${job} WHERE channel = ? AND offset >= ? AND offset < ? AND ` +
         "(timestamp > 0 AND timestamp < ? OR attempts >= ?) ORDER BY offset LIMIT ?",
+    );
+    this.#jobSummary = database.prepare(
+      "SELECT count(*) AS count, coalesce(max(offset), 0) AS last, " +
+        "coalesce(max(attempts), 0) AS mostAttempts, " +
+        "CAST(min(nullif(timestamp, 0)) AS TEXT) AS oldest FROM (SELECT offset, attempts, timestamp " +
+        "FROM queue_items WHERE channel = ? AND offset >= ? AND offset < ? ORDER BY offset " +
+        `LIMIT ${SUMMARY_JOBS})`,
     );
     this.#worstJobs = database.prepare(
       "SELECT offset, topic, timestamp, attempts, last_delivered FROM queue_items " +
@@ -169,10 +179,15 @@ export class Reads {
         return this.#packJobs(this.#overdueJobs, [
           this.channels[read.store],
           read.from,
+          read.end,
           read.before,
           read.spentAttempts,
           read.max,
         ], Infinity);
+      case "jobSummary": {
+        const row = this.#jobSummary.get(this.channels[read.store], read.from, read.end)!;
+        return { ...row, oldest: BigInt(row.oldest as string | null ?? NEVER) };
+      }
       case "worstJobs":
         return this.#worstJobs.all(this.channels[read.store], read.max).map((row) => ({
           offset: exact(row.offset),
