@@ -41,6 +41,7 @@ import { Wills } from "./lifecycle/wills.ts";
 import type { Channel } from "./channels/channel.ts";
 import type { Claim, ConnectRequest, PassedOver } from "./lifecycle/claim.ts";
 import { Withdrawals } from "./lifecycle/withdrawals.ts";
+import { Joins } from "./subscribing/joins.ts";
 
 /**
  * The broker core: what front doors talk to. It knows sessions, channels and stores, and no socket.
@@ -74,7 +75,7 @@ export class Broker {
     const provider = (name: string): Provider => providers.get(name)!;
     this.#providers = providers;
     this.#sessionProvider = provider(configuration.session.storage);
-    const broadcast = new Broadcast();
+    const broadcast = new Broadcast([...providers.values()]);
     const placements = placeChannels(configuration, provider, context, broadcast);
     this.#channels = placements.map(({ channel }) => channel);
     this.routes = new Routes(placements, context.limits);
@@ -110,18 +111,18 @@ export class Broker {
       this.#logPlace,
       (clientId, writes) => void this.sessions.endings.remains.leave(clientId, writes),
     );
+    const joins = new Joins(context, this.routes, broadcast, shares, {
+      store: retained,
+      order: broadcast.order,
+      broadcastLog: this.#broadcastLog,
+      logProvider: this.#sessionProvider,
+    });
     this.#subscriptions = new Subscriptions(
       context,
       this.routes,
-      broadcast,
       this.#broadcastLog,
       shares,
-      {
-        store: retained,
-        order: broadcast.order,
-        broadcastLog: this.#broadcastLog,
-        logProvider: this.#sessionProvider,
-      },
+      joins,
       sessionStore,
     );
     this.#parts = {
@@ -134,6 +135,7 @@ export class Broker {
       wills: this.#wills,
       exactlyOnce: this.exactlyOnce,
       subscriptions: this.#subscriptions,
+      joins,
       shares,
     };
     this.sessions = new Sessions(context, sessionStore, this.#parts);

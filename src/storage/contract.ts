@@ -416,6 +416,8 @@ export interface Provider {
   ingest(): IngestStore;
   /** Queues a publish entry. Never throws; the entry hears the outcome. */
   submit(entry: PublishEntry): void;
+  /** Only where entries wait for `publish_commit_interval`: commits what waits now. */
+  readonly hurry?: () => void;
   /**
    * True while the entries waiting are under the provider's bound; past it, connections with a
    * publish waiting on this provider are not read.

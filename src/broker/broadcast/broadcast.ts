@@ -5,6 +5,7 @@ import type { Grant, Session } from "../session/session.ts";
 import { logReaders } from "./log_reader.ts";
 import { liveQueues } from "./live_queue.ts";
 import { PublishOrder } from "./publish_order.ts";
+import type { Provider } from "../../storage/contract.ts";
 
 /** Topics whose subscribers are remembered between two changes of any subscription... */
 const CACHED_TOPICS = 8_192;
@@ -53,13 +54,17 @@ function divide(
  * sessions are owed it through the log, everybody else gets it from memory.
  */
 export class Broadcast {
-  readonly order = new PublishOrder();
+  readonly order: PublishOrder;
   readonly #tree = new SubscriptionTree<Session, Session>();
   readonly #subscribers = new Map<string, readonly Session[]>();
   /** Of messages that are owed at all, to topics in `#subscribers`. */
   readonly #audiences = new Map<string, RememberedAudience>();
   /** Sessions in both of them. */
   #remembered = 0;
+
+  constructor(providers: readonly Provider[] = []) {
+    this.order = new PublishOrder(providers);
+  }
 
   add(filter: string, subscriber: Session): void {
     this.#tree.add(filter, subscriber, subscriber);

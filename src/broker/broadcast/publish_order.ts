@@ -1,9 +1,12 @@
 import { InOrder, type Place } from "../../platform/in_order.ts";
 import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 import type { Session } from "../session/session.ts";
+import type { Provider } from "../../storage/contract.ts";
 
 /** Retained publishes of all clients, and the subscriptions between them, share one order. */
 const RETAINED = Symbol("retained");
+/** The writes of retained values that were delivered ahead of them. */
+const WRITES = Symbol("writes");
 
 /** Whether a stored value is one that the subscription will not hear live. */
 export type WasRetained = (record: StoredRecord) => boolean;
@@ -22,19 +25,40 @@ interface Newcomer {
  * 2. Retained publishes keep the order in which they were accepted, so everybody ends on the stored value.
  * 3. A subscription has a place among them: what was accepted before it is a retained value, what was
  *    accepted after it comes live, and nothing is both.
+ * 4. Nobody waits for `publish_commit_interval` but who is to be acknowledged. There a QoS 0 publish is
+ *    delivered ahead of its write, and what it or a subscription has to follow is committed at once.
  */
 export class PublishOrder {
-  readonly #order = new InOrder<string | typeof RETAINED>();
+  readonly #order = new InOrder<string | symbol>();
   readonly #newcomers = new Map<Session, Newcomer>();
   /** Those of them that heard something. */
   readonly #hearers = new Map<Session, Newcomer>();
   /** Retained publishes that had their place, and the offset after the highest of them. */
   #told = 0;
   #end: Offset = 0;
+  readonly #lingering: readonly Provider[];
+
+  constructor(providers: readonly Provider[]) {
+    this.#lingering = providers.filter(({ hurry }) => hurry !== undefined);
+  }
+
+  goesAhead({ qos }: Message): boolean {
+    return qos === 0 && this.#lingering.length > 0;
+  }
+
+  hurry(): void {
+    for (const provider of this.#lingering) provider.hurry!();
+  }
+
+  /** A retained value goes ahead of its write. Returns what hears its offset, or 0 of a refusal. */
+  writing(): (offset: Offset) => void {
+    const place = this.#order.enter(WRITES);
+    return (offset) => place(() => this.#end = Math.max(this.#end, offset + 1));
+  }
 
   /** No retained value is on its way to the store. */
   get retainedSettled(): boolean {
-    return this.#order.idle(RETAINED);
+    return this.#order.idle(RETAINED) && this.#order.idle(WRITES);
   }
 
   /** Undefined when `message` may be delivered at once. `stores`: something of it is written first. */
@@ -75,7 +99,8 @@ export class PublishOrder {
     this.#newcomers.set(session, newcomer);
     newcomer.waiting++;
     const since = this.#told;
-    this.#order.enter(RETAINED)(() => {
+    if (!this.retainedSettled) this.hurry();
+    this.#order.enter(RETAINED, WRITES)(() => {
       if (--newcomer.waiting === 0) {
         this.#newcomers.delete(session);
         this.#hearers.delete(session);

@@ -178,6 +178,7 @@ class RetainedValues implements Source {
         this.session.outbox.wake(this);
       },
     });
+    logProvider.hurry?.();
   }
 
   async #read(pass: Pass): Promise<void> {

@@ -78,7 +78,7 @@ export class Endings {
     const { groups, inMemory } = this.#leaveGroups(session);
     const reader = logReaders.of(session);
     const handed = reader === undefined ? NOTHING_HANDED : handedAtEnd(reader.window);
-    this.parts.subscriptions.leaveAll(session);
+    this.parts.joins.leaveAll(session);
     for (const channel of this.parts.appendChannels) channel.leave(session);
     reader?.close();
     for (const [member, entries] of inMemory) member.ended(entries);

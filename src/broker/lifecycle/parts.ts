@@ -8,6 +8,7 @@ import type { Wills } from "./wills.ts";
 import type { AccessControl } from "../../auth/acl/access.ts";
 import type { Routes } from "../routes.ts";
 import type { Broadcast } from "../broadcast/broadcast.ts";
+import type { Joins } from "../subscribing/joins.ts";
 
 /** The parts of the broker that the beginning and ending of a session touches. */
 export interface Parts {
@@ -20,5 +21,6 @@ export interface Parts {
   readonly wills: Wills;
   readonly exactlyOnce: ExactlyOnce;
   readonly subscriptions: Subscriptions;
+  readonly joins: Joins;
   readonly shares: Shares;
 }

@@ -91,7 +91,7 @@ export class Restoration {
     );
     this.sessions.registry.hold(session);
     for (const subscription of record.subscriptions) {
-      this.parts.subscriptions.restore(session, subscription);
+      this.parts.joins.record(session, subscription);
     }
     const inFlight = new Map<Offset, SessionImage["inFlight"][number][]>();
     for (const row of image.inFlight) {

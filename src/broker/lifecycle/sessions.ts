@@ -469,7 +469,7 @@ export class Sessions {
   #rejoin(session: Session): void {
     if (session.lifetime.joined) return;
     session.lifetime.joined = true;
-    this.parts.subscriptions.joinAll(session);
+    this.parts.joins.joinAll(session);
   }
 }
 

@@ -255,6 +255,9 @@ export class BroadcastPublication extends LoggedPublication {
   readonly #unmatched: boolean;
   /** Its place in the order of delivery; undefined when nothing has to be waited for. */
   #place: Place | undefined;
+  /** It does not wait for its write. */
+  #ahead = false;
+  #valueWritten: ((offset: Offset) => void) | undefined;
 
   constructor(
     publisher: Pipeline,
@@ -284,8 +287,19 @@ export class BroadcastPublication extends LoggedPublication {
 
   override submit(release?: Release): void {
     const stores = release !== undefined || this.logRow !== undefined || this.copies.length > 0;
-    this.#place = this.publisher.destinations.broadcast.order.publish(this.message, stores);
+    const { order } = this.publisher.destinations.broadcast;
+    const place = this.#place = order.publish(this.message, stores);
+    if (place === undefined || !order.goesAhead(this.message)) return super.submit(release);
+    this.#ahead = true;
+    if (this.message.retain) this.#valueWritten = order.writing();
+    const owned = ownedMessage(this.message);
     super.submit(release);
+    let waits = !this.#unmatched;
+    place(() => {
+      waits = false;
+      this.#deliver(owned, false);
+    });
+    if (waits) order.hurry();
   }
 
   protected requiredStored(): void {}
@@ -296,6 +310,7 @@ export class BroadcastPublication extends LoggedPublication {
 
   protected answered(logged: boolean): void {
     if (this.#unmatched) this.publisher.countUnmatched();
+    if (this.#ahead) return this.#valueWritten?.(this.required!.offset);
     if (this.#place === undefined) return this.#deliver(this.message, logged);
     // It may wait for an earlier one, and a read buffer does not.
     const owned = ownedMessage(this.message);
@@ -303,7 +318,8 @@ export class BroadcastPublication extends LoggedPublication {
   }
 
   protected override refused(): void {
-    this.#place?.(() => {});
+    if (this.#ahead) this.#valueWritten?.(0);
+    else this.#place?.(() => {});
   }
 
   #deliver(message: Message, logged: boolean): void {

@@ -6,28 +6,17 @@ import {
   type StoredSubscription,
 } from "../../storage/contract.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
-import { intersects } from "../../topics/filter.ts";
-import type { Broadcast } from "../broadcast/broadcast.ts";
 import type { AppendChannel } from "../channels/append.ts";
-import type { LatestChannel } from "../channels/latest.ts";
-import type { QueueChannel } from "../channels/queue.ts";
 import type { Context } from "../context.ts";
-import { DeclaredSlices } from "./declared_slices.ts";
-import {
-  FilterAdmission,
-  type FilterRequest,
-  isPlain,
-  isShared,
-  QUEUE_FORM,
-} from "./filter_admission.ts";
+import { FilterAdmission, type FilterRequest, isPlain, isShared } from "./filter_admission.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import { Reason, type ReasonCode, type Refusal } from "../reason.ts";
 import { traceRefusal } from "../refusing.ts";
-import { type RetainedParts, serveRetained } from "../broadcast/retained.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import { sharedInner, type Shares } from "../share/shares.ts";
 import type { Channel } from "../channels/channel.ts";
+import type { Grantable, Joins } from "./joins.ts";
 
 export { type FilterRequest, SubscribeProtocolError } from "./filter_admission.ts";
 
@@ -61,18 +50,9 @@ const TOO_MANY_SLICES: Refusal = {
  */
 const MOST_AT_ONCE = 10_000;
 
-interface Grantable {
-  readonly code: ReasonCode;
-  readonly subscription: StoredSubscription;
-  readonly request: FilterRequest;
-  /** The session did not hold the filter before. */
-  readonly fresh: boolean;
-}
-
-/** Which filters are granted, and what each of them begins. */
+/** SUBSCRIBE and UNSUBSCRIBE: which filters are granted, and what is stored before the answer. */
 export class Subscriptions {
   readonly #admission: FilterAdmission;
-  readonly #slices = new DeclaredSlices();
   readonly #tooMany: Refusal;
   /** Whose last word from here was `#tooMany`, and who has added no filter since. */
   readonly #full = new WeakSet<Session>();
@@ -80,10 +60,9 @@ export class Subscriptions {
   constructor(
     private readonly context: Context,
     private readonly routes: Routes<Channel>,
-    private readonly broadcast: Broadcast,
     private readonly broadcastLog: BroadcastLog,
     private readonly shares: Shares,
-    private readonly retained: RetainedParts,
+    private readonly joins: Joins,
     private readonly store: SessionStore,
   ) {
     this.#admission = new FilterAdmission(routes, context.limits);
@@ -120,7 +99,9 @@ export class Subscriptions {
       if (session.ended) return;
       this.#warn(session, request, outcomes, refused);
       this.#answer(outcomes, refused, answer);
-      if (refused === undefined) this.#begin(session, request, granted, positions);
+      if (refused === undefined) {
+        this.joins.begin(session, request.userProperties, granted, positions);
+      }
     } finally {
       founding.unlock();
     }
@@ -315,79 +296,6 @@ export class Subscriptions {
     }
   }
 
-  /** In the turn of the SUBACK: every filter is recorded before any of them replays. */
-  #begin(
-    session: Session,
-    request: SubscribeRequest,
-    granted: readonly Grantable[],
-    positions: ReadonlyMap<AppendChannel, Offset | undefined>,
-  ): void {
-    const deletions = (request.userProperties ?? []).some(([name]) => name === "saguin-deletions");
-    const passes: string[] = [];
-    const latest = new Map<
-      LatestChannel,
-      { filter: string; statePass: boolean; deletions: boolean }[]
-    >();
-    for (const { subscription } of granted) this.#record(session, subscription);
-    for (const { subscription, request: asked, fresh } of granted) {
-      const { filter } = subscription;
-      const wanted = asked.retainHandling === 0 || (asked.retainHandling === 1 && fresh);
-      this.#queue(filter)?.join(session);
-      if (!isPlain(filter)) continue;
-      if (wanted) passes.push(filter);
-      for (const channel of this.routes.touched(filter)) {
-        if (channel.kind === "append") {
-          this.#joinAppend(session, channel, positions.get(channel), asked.retainHandling === 2);
-        } else if (channel.kind === "latest") {
-          const requests = latest.get(channel) ?? [];
-          requests.push({ filter, statePass: wanted, deletions });
-          latest.set(channel, requests);
-        }
-      }
-    }
-    for (const [channel, requests] of latest) channel.join(session, requests);
-    if (passes.length > 0) serveRetained(session, passes, this.retained, this.context);
-  }
-
-  #joinAppend(
-    session: Session,
-    channel: AppendChannel,
-    stored: Offset | undefined,
-    fromNow: boolean,
-  ): void {
-    const known = channel.consumer(session);
-    const consumer = channel.join(session, stored, fromNow);
-    if (known !== undefined && fromNow) consumer.seek(channel.store.next());
-    consumer.unpause();
-  }
-
-  #record(session: Session, subscription: StoredSubscription): void {
-    const { filter } = subscription;
-    const plain = isPlain(filter);
-    const several = plain &&
-      this.routes.touched(filter).filter(({ kind }) => kind !== "queue").length > 1;
-    session.subscribe(subscription, several);
-    if (plain) {
-      this.broadcast.add(filter, session);
-      this.#declare(session, subscription);
-    } else if (isShared(filter)) this.shares.join(session, subscription);
-  }
-
-  #declare({ clientId }: Session, { filter, partitions }: StoredSubscription): void {
-    if (partitions === undefined) return this.#slices.withdraw(filter, clientId);
-    const other = this.#slices.declare(filter, clientId, partitions.count);
-    if (other === undefined) return;
-    this.context.log.warn(
-      "two clients divide the same filter into different numbers of partitions",
-      {
-        filter,
-        client: clientId,
-        partitions: partitions.count,
-        other,
-      },
-    );
-  }
-
   // ---------------------------------------------------------------------------------- unsubscribe
 
   /** One code for each filter; a store that cannot forget a filter leaves the client subscribed. */
@@ -401,7 +309,7 @@ export class Subscriptions {
         return filters.map(() => Reason.ImplementationSpecificError);
       }
       const codes = filters.map((filter) =>
-        this.#forget(session, filter) ? Reason.Success : Reason.NoSubscriptionExisted
+        this.joins.forget(session, filter) ? Reason.Success : Reason.NoSubscriptionExisted
       );
       this.shares.ended(end);
       return codes;
@@ -431,81 +339,10 @@ export class Subscriptions {
     }
   }
 
-  #forget(session: Session, filter: string): boolean {
-    if (!session.unsubscribe(filter)) return false;
-    this.#withdraw(session, filter);
-    if (!isPlain(filter)) return true;
-    for (const channel of this.routes.touched(filter)) {
-      if (channel.kind === "queue" || this.#stillReaches(session, channel)) continue;
-      if (channel.kind === "append") channel.consumer(session)?.pause();
-      else channel.leave(session);
-    }
-    return true;
-  }
-
-  /** Nothing new comes of the filter. */
-  #withdraw(session: Session, filter: string): void {
-    if (isShared(filter)) this.shares.leave(session, filter);
-    else if (isPlain(filter)) {
-      this.broadcast.remove(filter, session);
-      this.#slices.withdraw(filter, session.clientId);
-    } else this.#queue(filter)?.leave(session);
-  }
-
-  /** The queue that a pin names. */
-  #queue(filter: string): QueueChannel | undefined {
-    if (!filter.startsWith(QUEUE_FORM)) return undefined;
-    const channel = this.routes.channel(filter.slice(QUEUE_FORM.length));
-    return channel?.kind === "queue" ? channel : undefined;
-  }
-
-  #stillReaches(session: Session, channel: AppendChannel | LatestChannel): boolean {
-    const placement = this.routes.placement(channel.name);
-    if (placement === undefined) return false;
-    for (const filter of session.subscriptions.keys()) {
-      if (isPlain(filter) && placement.filters.some((claim) => intersects(claim, filter))) {
-        return true;
-      }
-    }
-    return false;
-  }
-
-  // ------------------------------------------------------------------------------ start and ending
-
-  /** A stored filter of a session that came back; nothing is delivered before it connects. */
-  restore(session: Session, subscription: StoredSubscription): void {
-    this.#record(session, subscription);
-  }
+  // ----------------------------------------------------------------------------------------- start
 
   /** Why a stored filter would be refused now. */
   refusalNow(session: Session, subscription: StoredSubscription): Refusal | undefined {
     return this.#admission.refusalNow(session, subscription);
-  }
-
-  /** The session connected for the first time since the start: it reads what its filters reach. */
-  joinAll(session: Session): void {
-    for (const { filter } of session.subscriptions.values()) {
-      this.#queue(filter)?.join(session);
-      if (!isPlain(filter)) continue;
-      for (const channel of this.routes.touched(filter)) {
-        if (channel.kind === "append") this.#joinAppend(session, channel, undefined, false);
-        else if (channel.kind === "latest") {
-          channel.join(session, [{ filter, statePass: true, deletions: false }]);
-        }
-      }
-    }
-  }
-
-  /** The session ended. */
-  leaveAll(session: Session): void {
-    for (const filter of session.subscriptions.keys()) {
-      // Its groups hear of it from whoever ends it, with what they get back.
-      if (isShared(filter)) continue;
-      this.#withdraw(session, filter);
-      if (!isPlain(filter)) continue;
-      for (const channel of this.routes.touched(filter)) {
-        if (channel.kind === "latest") channel.leave(session);
-      }
-    }
   }
 }

@@ -77,3 +77,24 @@ overBoth(
     await taken(again, "x", "new");
   },
 );
+
+overBoth(
+  "D17.14 under publish_commit_interval a QoS 0 broadcast reaches subscribers before its commit",
+  { providerKeys: "publish_commit_interval: 1s\npublish_commit_max_records: 1000" },
+  async (house) => {
+    using writer = await house.client({ clientId: "switch" });
+    using lamp = await house.client({ clientId: "lamp" });
+    await subscribed(lamp, "light");
+    const gate = house.faults.hold("submit");
+    await published(writer, "light", "on", AT_ONCE);
+    await published(writer, "light", "pressed", { qos: 0 });
+    await taken(lamp, "light", "on");
+    await taken(lamp, "light", "pressed");
+    using dashboard = await house.client({ clientId: "dashboard" });
+    await subscribed(dashboard, "light");
+    gate.open();
+    assert.equal((await taken(dashboard, "light", "on")).retain, true);
+    await nothingMore(lamp);
+  },
+  ["sqlite"],
+);

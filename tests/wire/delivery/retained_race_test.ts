@@ -1,14 +1,14 @@
 /** Retained and live delivery while publishers and subscribers act at random moments. */
 import assert from "node:assert/strict";
-import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
+import { BrokerProcess, configurationText, type Parts } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { EagerClient } from "../../support/eager_client.ts";
 import { text } from "../../support/house.ts";
 import { type Random, seeded } from "../../support/random.ts";
 import { until } from "../../support/wait.ts";
 
-/** Publishes and subscriptions over each provider; a campaign has a million over both. */
-const STEPS = CAMPAIGN > 1 ? Math.max(500_000, 4_000 * CAMPAIGN) : 4_000;
+/** Publishes and subscriptions over each store; a campaign has a million in all. */
+const STEPS = CAMPAIGN > 1 ? Math.max(340_000, 4_000 * CAMPAIGN) : 4_000;
 const ROUND_STEPS = 400;
 const PUBLISHERS = 3;
 const SUBSCRIBERS = 8;
@@ -91,11 +91,19 @@ async function round(port: number, random: Random, publishers: EagerClient[]): P
   await Promise.all([...values.keys()].map((topic) => publishers[0].publish(topic, "", 1, true)));
 }
 
-for (const provider of ["memory", "sqlite"] as const) {
+const STORES: Readonly<Record<string, Parts>> = {
+  memory: { provider: "memory" },
+  sqlite: {},
+  "commit interval": {
+    providerKeys: "publish_commit_interval: 2ms\npublish_commit_max_records: 1000",
+  },
+};
+
+for (const [provider, parts] of Object.entries(STORES)) {
   Deno.test(`D17.13 every subscriber ends on the last retained value, in order, with none missing or twice (${provider})`, async () => {
     const random = seeded(`retained race ${provider}`);
     await using broker = await BrokerProcess.start((place) =>
-      configurationText(place, { provider, logLevel: "error" })
+      configurationText(place, { ...parts, logLevel: "error" })
     );
     const publishers = await Promise.all(
       Array.from(

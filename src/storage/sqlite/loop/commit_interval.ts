@@ -37,11 +37,14 @@ export class CommitInterval {
   /** Whether what waits may be committed. The first question begins the interval. */
   isOver(): boolean {
     if (this.#over) return true;
-    this.#timer ??= this.timers.after(this.intervalMs, () => {
-      this.#over = true;
-      this.ended();
-    });
+    this.#timer ??= this.timers.after(this.intervalMs, () => this.end());
     return false;
+  }
+
+  /** What waits has waited long enough. */
+  end(): void {
+    this.#over = true;
+    this.ended();
   }
 
   /** A transaction takes what waited. Returns what is to be called when it has committed. */

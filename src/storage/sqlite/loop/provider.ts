@@ -115,8 +115,11 @@ export class SqliteProvider implements Provider {
   #workers: WorkerLink<never>[] = [];
   #keeper: Promise<WorkerLink<KeeperRequest>> | undefined;
 
+  readonly hurry?: () => void;
+
   constructor(private readonly options: SqliteProviderOptions) {
     this.name = options.name;
+    if (options.publishCommit.kind === "interval") this.hurry = () => this.#opened().writes.hurry();
   }
 
   async open(specs: readonly StoreSpec[]): Promise<void> {

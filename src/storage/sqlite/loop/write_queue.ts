@@ -122,6 +122,10 @@ export class WriteQueue {
     return publishCommit.kind === "interval" ? publishCommit.maxRecords : ENTRIES_PER_GROUP;
   }
 
+  hurry(): void {
+    if (this.#publishes.length > 0) this.#interval?.end();
+  }
+
   submit(entry: PublishEntry): void {
     const refusal = this.#closed ?? this.#refusing;
     if (refusal !== undefined) return entry.settled(refusal);
