@@ -3,6 +3,7 @@ import type { AmqpConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { ConnectionContext } from "./connection/context.ts";
 import type { AccessControl } from "../auth/acl/access.ts";
+import type { PublishBudgets } from "../auth/publish_rates.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import { FromMqtt } from "./crossing/from_mqtt.ts";
 import { ResponseTopics } from "./crossing/response_topics.ts";
@@ -19,6 +20,7 @@ import type { Channel } from "../broker/channels/channel.ts";
 export interface BrokerParts {
   readonly publisher: Publisher;
   readonly access: AccessControl;
+  readonly budgets: PublishBudgets;
   readonly channels: readonly Channel[];
 }
 
@@ -31,7 +33,7 @@ export class Amqp {
     private readonly configuration: AmqpConfiguration,
     private readonly context: Context,
     provider: Provider,
-    broker: BrokerParts,
+    private readonly broker: BrokerParts,
   ) {
     const { drain, timers, log, ids, clock, limits } = context;
     const { publisher, access, channels } = broker;
@@ -80,6 +82,7 @@ export class Amqp {
       host,
       publishing,
       access,
+      rates: this.broker,
       clock: context.clock,
       listener,
       offer: {

@@ -13,6 +13,7 @@ import { Inbound, type Reading } from "./inbound.ts";
 import { Intake } from "./intake.ts";
 import type { Publishing } from "../publishing/publishing.ts";
 import { type Refusal, refuse, Reply, replyText } from "../reply.ts";
+import { PublishPace } from "./publish_pace.ts";
 import { Outbound } from "./outbound.ts";
 import type { TuneOffer } from "./tuning.ts";
 import type { VirtualHost } from "../virtual_host.ts";
@@ -69,6 +70,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
   /** It is not read because it does not read. */
   #waitsForRoom = false;
   #heartbeats: Heartbeats | undefined;
+  #pace: PublishPace | undefined;
   /** It got as far as open-ok. */
   #opened = false;
   #closed!: () => void;
@@ -150,8 +152,12 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
 
   beforeNextFrame(): Promise<void> | undefined {
     if (this.#busy !== undefined) return this.#busy;
-    const blocked = this.#held !== undefined && this.host.alarm.reason !== undefined;
+    const blocked = this.#held !== undefined && !this.#admitsPublish();
     return blocked ? this.#intake.paused() : undefined;
+  }
+
+  #admitsPublish(): boolean {
+    return this.host.alarm.reason === undefined && this.#pace!.admits();
   }
 
   goOn(): void {
@@ -226,6 +232,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
       if (channel === 0) throw new WireFault(Reply.UnexpectedFrame, "content on channel 0");
       const to = this.channels.get(channel, "content");
       if (to.takesContent) this.#offender = "basic.publish";
+      if (type === FrameType.Body) this.#pace!.read(reader.end - reader.at);
       if (type === FrameType.Header) to.header(reader);
       else to.body(reader.bytes, reader.at, reader.end);
     }
@@ -246,7 +253,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
     if (!this.#opened) this.#handshake.outOfOrder(method.method);
     if (method.method === "channel.open") return this.channels.open(number);
     const channel = this.channels.get(number, method.method);
-    if (method.method === "basic.publish" && this.host.alarm.reason !== undefined) {
+    if (method.method === "basic.publish" && !this.#admitsPublish()) {
       // Read up to here and no further until publishes are taken again.
       this.#held = { channel, method, bytes };
     } else channel.method(method, bytes);
@@ -300,6 +307,12 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
     this.#handshakeTimer?.cancel();
     this.#handshakeTimer = undefined;
     this.#opened = true;
+    this.#pace = new PublishPace(
+      this.context.rates,
+      this.user,
+      this.host,
+      () => this.#intake.wake(),
+    );
     const { heartbeat } = this.#tuned;
     if (heartbeat > 0) {
       this.#heartbeats = new Heartbeats(heartbeat, this.context.clock, this.host.timers, {
@@ -342,6 +355,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
   stopWaiting(): void {
     this.#handshakeTimer?.cancel();
     this.#heartbeats?.stop();
+    this.#pace?.stop();
     this.#blocked.leave();
     this.#held = undefined;
     this.#intake.wake();

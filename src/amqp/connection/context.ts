@@ -1,6 +1,7 @@
 import type { Clock } from "../../platform/clock.ts";
 import type { Access } from "./login.ts";
 import type { Publishing } from "../publishing/publishing.ts";
+import type { Rates } from "./publish_pace.ts";
 import type { TuneOffer } from "./tuning.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 
@@ -9,6 +10,7 @@ export interface ConnectionContext {
   readonly host: VirtualHost;
   readonly publishing: Publishing;
   readonly access: Access;
+  readonly rates: Rates;
   readonly clock: Clock;
   readonly listener: string;
   readonly offer: TuneOffer;
