@@ -208,7 +208,7 @@ const CHECKS = {
 
   async shared_group() {
     const topic = unique("interop/shared");
-    const members = [await Client.open(5), await Client.open(5)];
+    const members = [await Client.open(4), await Client.open(5)];
     for (const member of members) await member.subscribe(`$share/group/${topic}`, 1);
     const writer = await Client.open(4);
     for (let i = 0; i < 20; i++) await writer.publish(topic, `${i}`);
@@ -224,8 +224,6 @@ const CHECKS = {
     }));
     for (const member of members) await member.nothing();
     assert.deepEqual(seen.sort((a, b) => a - b), Array.from({ length: 20 }, (_, i) => i));
-    // MQTT 3.1.1 knows no shared subscriptions.
-    await assert.rejects(() => writer.subscribe(`$share/group/${topic}`, 1));
     for (const client of [...members, writer]) await client.close();
   },
 

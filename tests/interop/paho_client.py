@@ -239,7 +239,7 @@ def shared_group():
     """The members of a group share what is published, each message with one of them."""
     topic = unique("interop/shared")
     five, four = mqtt.MQTTv5, mqtt.MQTTv311
-    with Client(five) as one, Client(five) as two, Client(four) as writer:
+    with Client(four) as one, Client(five) as two, Client(four) as writer:
         one.subscribe(f"$share/group/{topic}", 1)
         two.subscribe(f"$share/group/{topic}", 1)
         for number in range(20):
@@ -251,8 +251,6 @@ def shared_group():
         assert sorted(seen) == list(range(20)), seen
         one.nothing()
         two.nothing()
-        # MQTT 3.1.1 knows no shared subscriptions.
-        writer.refused(f"$share/group/{topic}")
 
 
 def seek():

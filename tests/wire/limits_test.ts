@@ -71,10 +71,12 @@ connect_timeout: 5s
     using trickles = await house.client({ clientId: "trickles", keepAlive: 10 });
     const bytes = encodePublish({ topic: "t", payload: "x".repeat(20) });
     for (let i = 0; i < 3; i++) {
+      const before = house.counters.bytesReceived;
       await trickles.send(bytes.subarray(i * 4, i * 4 + 4));
+      await until("the bytes", () => house.counters.bytesReceived >= before + 4);
       await house.time.pass(5_000);
     }
-    await house.time.pass(30_000);
+    await house.time.pass(10_000);
     await trickles.expectClose(0x8d);
     if (provider === "memory") return;
     using waits = await house.client({ clientId: "waits", keepAlive: 10 });

@@ -103,6 +103,7 @@ export class ToMqtt implements Elsewhere {
     } as const;
     const rules = host.permissions.rulesOf(user);
     publication.takenElsewhere = this.#isTaken(topic);
+    publication.user = user ?? "";
     publication.handOver = () => publisher.publish(request, "", publication, 0, rules, publication);
   }
 

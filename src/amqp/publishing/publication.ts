@@ -43,6 +43,8 @@ export class Publication implements PublishEntry, Copies, Answerer {
   handOver: (() => void) | undefined;
   /** Somebody takes it who is no AMQP queue: a subscriber, a channel. */
   takenElsewhere = false;
+  /** Whom MQTT traces a refusal to. */
+  user = "";
   /** A queue that had no room. The others keep their copies. */
   full: { readonly queue: AmqpQueue; readonly bound: Bound } | undefined;
   readonly #entries: QueueEntry<AmqpQueue>[] = [];
