@@ -1,6 +1,6 @@
 import { PositionLosses } from "./losses.ts";
 import { RecentRefusals } from "./recent_refusals.ts";
-import { RefusedClients } from "./refusals.ts";
+import { RefusedClients } from "./refused_clients.ts";
 import type { ReasonCode } from "./reason.ts";
 
 /** Counts by a label whose values the broker chooses, never a client. */

@@ -4,7 +4,7 @@ import type { Log } from "../platform/log.ts";
 import type { Context } from "./context.ts";
 import { Reason, type ReasonCode, type Refusal, refusalName } from "./reason.ts";
 import type { RefusalTrace } from "./recent_refusals.ts";
-import { cutToBytes } from "./refusals.ts";
+import { cutToBytes } from "./refused_clients.ts";
 
 /** Bytes that are kept of each text, since clients choose them. */
 const LONGEST_TEXT_BYTES = 512;

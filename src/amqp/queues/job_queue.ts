@@ -1,5 +1,5 @@
 import type { QueueChannel } from "../../broker/channels/queue.ts";
-import type { Held, Worker, WorkerState } from "../../broker/channels/queue_worker.ts";
+import type { LeasedJob, Worker, WorkerState } from "../../broker/channels/queue_worker.ts";
 import type { Offer } from "../../storage/contract.ts";
 import { utf8Length } from "../../storage/record.ts";
 import type { AmqpMessage } from "../message.ts";
@@ -17,7 +17,7 @@ import type { QueueItem, Source, Taker } from "./source.ts";
 class JobItem implements QueueItem {
   readonly durable = true;
   /** Set by the slot that was sent the job. */
-  held: Held | undefined;
+  held: LeasedJob | undefined;
 
   constructor(
     readonly source: JobQueue,
@@ -35,18 +35,18 @@ class Slot implements Worker {
   state: WorkerState = "away";
   subscribed = true;
   needed = 0;
-  #held: Held | undefined;
+  #held: LeasedJob | undefined;
 
   constructor(
     private readonly queue: JobQueue,
     readonly taker: Taker,
   ) {}
 
-  get held(): Held | undefined {
+  get held(): LeasedJob | undefined {
     return this.#held;
   }
 
-  set held(held: Held | undefined) {
+  set held(held: LeasedJob | undefined) {
     this.#held = held;
     this.queue.slotChanged(this);
   }

@@ -212,7 +212,7 @@ export class AppendConsumer implements Source, Flushable {
       this.#stepTo(Math.max(open, record.offset + 1));
       return true;
     }
-    if (!this.session.mayRead(record.message.topic, this.channel.name)) return this.#hold(record);
+    if (!this.session.mayRead(record.message.topic, this.channel.name)) return this.#stopAt(record);
     const qos = Math.min(grant.qos, record.message.qos) as 0 | 1 | 2;
     if (qos === 0 ? !this.session.outbox.resent() : !this.session.outbox.fits(bytes)) return false;
     const delivery = this.channel.delivery(record, grant, qos, this.session.outbox.level);
@@ -233,7 +233,7 @@ export class AppendConsumer implements Source, Flushable {
   }
 
   /** Never moved past what it may not read: it goes on here once that is granted. */
-  #hold({ offset, message }: StoredRecord): boolean {
+  #stopAt({ offset, message }: StoredRecord): boolean {
     this.session.outbox.park(this);
     if (this.#heldAt !== offset) {
       this.#heldAt = offset;

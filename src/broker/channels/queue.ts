@@ -14,7 +14,13 @@ import {
   type Verdict,
   verdictOf,
 } from "./queue_delivery.ts";
-import { type Held, QueueWorker, type Worker, type WorkerEvents, Workers } from "./queue_worker.ts";
+import {
+  type LeasedJob,
+  QueueWorker,
+  type Worker,
+  type WorkerEvents,
+  Workers,
+} from "./queue_worker.ts";
 import { JobOutcomes, type QueueStatistics, RETRY_MS } from "./queue_outcomes.ts";
 
 /** How long new jobs and new workers wait, so that those who come together share. Fixed. */
@@ -42,7 +48,7 @@ export class QueueChannel implements WorkerEvents {
   readonly statistics: QueueStatistics;
   readonly moves: DeadLetterMoves;
   readonly #workers = new Workers();
-  readonly #held = new Map<string, Held>();
+  readonly #held = new Map<string, LeasedJob>();
   readonly #outcomes: JobOutcomes;
   #serving = false;
   #tick: Timer | undefined;
@@ -76,7 +82,7 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /** What is with a worker now. */
-  get held(): Iterable<Held> {
+  get held(): Iterable<LeasedJob> {
     return this.#held.values();
   }
 
@@ -148,12 +154,12 @@ export class QueueChannel implements WorkerEvents {
    * One job at once, out of turn, for a worker that is in no pool; undefined when there is none now.
    * @throws StorageFailure
    */
-  async lend(worker: Worker): Promise<Held | undefined> {
+  async lend(worker: Worker): Promise<LeasedJob | undefined> {
     while (!this.#stopped) {
       const offer = await this.store.offer(this.context.clock.monotonic());
       if (offer === undefined) return undefined;
       if (!this.moves.isOverdue(offer.message)) {
-        const held = this.#hold(offer, worker, this.#newId());
+        const held = this.#lease(offer, worker, this.#newId());
         this.#outcomes.step("offered a job", held);
         return held;
       }
@@ -168,7 +174,7 @@ export class QueueChannel implements WorkerEvents {
    * What became of a job: done, failed, or `untouched`, which counts no attempt. Nothing for one that
    * was taken from its worker meanwhile. Resolves when it is stored.
    */
-  settle(held: Held, verdict: Verdict | "untouched"): Promise<void> {
+  settle(held: LeasedJob, verdict: Verdict | "untouched"): Promise<void> {
     if (this.#held.get(held.deliveryId) !== held) return Promise.resolve();
     return this.#end(held, verdict);
   }
@@ -263,7 +269,7 @@ export class QueueChannel implements WorkerEvents {
 
   #send(offer: Offer, worker: Worker, bytes: number): boolean {
     const deliveryId = this.#newId();
-    const held = this.#hold(offer, worker, deliveryId);
+    const held = this.#lease(offer, worker, deliveryId);
     this.#workers.put(worker, "busy");
     if (worker.send(offer, deliveryId, bytes)) {
       this.#outcomes.step("offered a job", held);
@@ -282,9 +288,9 @@ export class QueueChannel implements WorkerEvents {
     return this.context.ids.token(DELIVERY_ID_BYTES);
   }
 
-  #hold(offer: Offer, worker: Worker, deliveryId: string): Held {
+  #lease(offer: Offer, worker: Worker, deliveryId: string): LeasedJob {
     const offeredAt = this.context.clock.monotonic();
-    const held: Held = {
+    const held: LeasedJob = {
       offer,
       deliveryId,
       worker,
@@ -302,7 +308,7 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /** The visibility timeout begins. */
-  #startClock(held: Held): void {
+  #startClock(held: LeasedJob): void {
     const { clock, timers } = this.context;
     const { visibilityTimeoutMs } = this.policy;
     held.timeout = timers.after(visibilityTimeoutMs, () => this.#timedOut(held));
@@ -331,7 +337,7 @@ export class QueueChannel implements WorkerEvents {
     );
   }
 
-  #timedOut(held: Held): void {
+  #timedOut(held: LeasedJob): void {
     const { worker } = held;
     this.#endDelivery(held);
     this.#outcomes.track(this.#outcomes.giveBack(held, "timeout"));
@@ -360,7 +366,7 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /** The worker is done with a job, and free for the next. */
-  #end(held: Held, verdict: Verdict | "untouched"): Promise<void> {
+  #end(held: LeasedJob, verdict: Verdict | "untouched"): Promise<void> {
     const { worker } = held;
     this.#endDelivery(held);
     const done = verdict === "ack"
@@ -385,7 +391,7 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /** The Delivery ID is dead from here on, and the worker free. */
-  #endDelivery(held: Held): void {
+  #endDelivery(held: LeasedJob): void {
     const { worker } = held;
     this.#held.delete(held.deliveryId);
     held.timeout?.cancel();

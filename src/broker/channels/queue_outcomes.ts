@@ -3,7 +3,7 @@ import type { QueueStore } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { DeadLetterMoves } from "./dead_letter.ts";
-import type { Held } from "./queue_worker.ts";
+import type { LeasedJob } from "./queue_worker.ts";
 
 /** How long a queue waits after a store that failed. */
 export const RETRY_MS = 1_000;
@@ -38,7 +38,7 @@ export class JobOutcomes {
     private readonly available: () => void,
   ) {}
 
-  async resolve(held: Held): Promise<void> {
+  async resolve(held: LeasedJob): Promise<void> {
     const { offset } = held.offer;
     try {
       if (!await this.store.resolve(held.offer)) return;
@@ -50,7 +50,7 @@ export class JobOutcomes {
     }
   }
 
-  async giveBack(held: Held, loss: Loss): Promise<void> {
+  async giveBack(held: LeasedJob, loss: Loss): Promise<void> {
     const { offer } = held;
     const spend = loss !== "connection" || held.acknowledged;
     if (this.moves.isOverdue(offer.message)) {
@@ -69,7 +69,7 @@ export class JobOutcomes {
     }
   }
 
-  async #release(held: Held, loss: Loss, spend: boolean) {
+  async #release(held: LeasedJob, loss: Loss, spend: boolean) {
     const { offer, offeredAt } = held;
     const { clock } = this.context;
     // The gap runs from when the worker last had the job.
@@ -103,7 +103,7 @@ export class JobOutcomes {
   }
 
   /** One line a step of a job, for who asks for as much. */
-  step(msg: string, { offer, worker }: Held, why?: Loss): void {
+  step(msg: string, { offer, worker }: LeasedJob, why?: Loss): void {
     const { log } = this.context;
     if (!log.enabled("debug")) return;
     const { offset, attempt } = offer;

@@ -7,7 +7,7 @@ import type { WindowEntry } from "../session/window.ts";
 import type { Source } from "../session/outbox.ts";
 
 /** A job with a worker: from its offer until an answer, the timeout, or the connection's end. */
-export interface Held {
+export interface LeasedJob {
   readonly offer: Offer;
   /** Correlation Data of this delivery, as text; unguessable, one for each attempt. */
   readonly deliveryId: string;
@@ -29,7 +29,7 @@ export interface Worker {
   state: WorkerState;
   /** False once it takes no more; it stays known while it holds a job. */
   subscribed: boolean;
-  held: Held | undefined;
+  held: LeasedJob | undefined;
   /** Bytes of the job that found no room; 0 when none did. */
   needed: number;
   /** What operators know it by. */
@@ -81,7 +81,7 @@ export class QueueWorker implements Source, Worker {
   state: WorkerState = "away";
   /** False once it unsubscribed; it stays known while it holds a job, which it may still answer. */
   subscribed = true;
-  held: Held | undefined;
+  held: LeasedJob | undefined;
   needed = 0;
   /** The connection that was told to end: it is offered nothing more. */
   dismissed: ClientLink | undefined;

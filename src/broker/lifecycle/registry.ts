@@ -33,7 +33,7 @@ export class SessionRegistry {
     return session;
   }
 
-  hold(session: Session): void {
+  add(session: Session): void {
     this.#held.set(session.clientId, session);
   }
 

@@ -89,7 +89,7 @@ export class Restoration {
       session,
       new LogReader(session, broadcastLog, image.cursor, cut ? broadcastLog.store.next() : 0),
     );
-    this.sessions.registry.hold(session);
+    this.sessions.registry.add(session);
     for (const subscription of record.subscriptions) {
       this.parts.joins.record(session, subscription);
     }

@@ -301,7 +301,7 @@ export class Sessions {
           if (old.user === session.user) this.parts.wills.returned(old);
           session.lifetime.ready = this.#retire(session, old, passed, replacing!);
         }
-        this.registry.hold(session);
+        this.registry.add(session);
         if (session.lifetime.stored) {
           logReaders.set(
             session,

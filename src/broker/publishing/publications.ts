@@ -274,7 +274,7 @@ export class BroadcastPublication extends LoggedPublication {
     this.#unmatched = subscribers.length === 0 && groups.length === 0;
     const { debts, live } = this.#audience;
     this.reach = debts.length + SENT_AT_ONCE * live.length;
-    const keeping = groups.filter((group) => group.holds(message));
+    const keeping = groups.filter((group) => group.keeps(message));
     this.#debts = keeping.length === 0 ? debts : [...debts, ...keeping];
     this.#liveGroups = keeping.length === groups.length
       ? []
@@ -360,7 +360,7 @@ export class GroupedPublication extends LoggedPublication {
     this.destination = channel;
     this.required = channelRow(channel, message);
     this.reach = channelReach(channel, message);
-    this.#keeping = groups.filter((group) => group.holds(message));
+    this.#keeping = groups.filter((group) => group.keeps(message));
     this.logRow = this.#keeping.length === 0
       ? undefined
       : copyRow(publisher.destinations.broadcastLog, message);

@@ -128,7 +128,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   // ---------------------------------------------------------------------------------------- offers
 
   /** True when `message` is owed through the log: it may wait for a member. */
-  holds(message: Message): boolean {
+  keeps(message: Message): boolean {
     return this.kept && message.qos > 0 && this.#order.some(({ qos }) => qos > 0);
   }
 

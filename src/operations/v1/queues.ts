@@ -1,5 +1,5 @@
 import type { QueueChannel } from "../../broker/channels/queue.ts";
-import type { Held } from "../../broker/channels/queue_worker.ts";
+import type { LeasedJob } from "../../broker/channels/queue_worker.ts";
 import { type Clock, fromMilliseconds } from "../../platform/clock.ts";
 import type { JobSketch } from "../../storage/contract.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
@@ -8,7 +8,7 @@ import { MOST_ROWS, timestamp } from "./rows.ts";
 /** `queues/<channel>`: unresolved jobs, most attempts first, then the oldest. */
 export async function queue(channel: QueueChannel, clock: Clock): Promise<HttpResponse> {
   const jobs = await channel.store.worst(MOST_ROWS);
-  const held = new Map<number, Held>();
+  const held = new Map<number, LeasedJob>();
   for (const each of channel.held) held.set(each.offer.offset, each);
   return jsonResponse(200, {
     channel: channel.name,
@@ -18,7 +18,7 @@ export async function queue(channel: QueueChannel, clock: Clock): Promise<HttpRe
   });
 }
 
-function row(job: JobSketch, held: Held | undefined, clock: Clock) {
+function row(job: JobSketch, held: LeasedJob | undefined, clock: Clock) {
   const { offset, topic, attempts, storedAt, lastDelivered } = job;
   return {
     offset,
@@ -30,7 +30,7 @@ function row(job: JobSketch, held: Held | undefined, clock: Clock) {
   };
 }
 
-function whereabouts(held: Held | undefined, clock: Clock) {
+function whereabouts(held: LeasedJob | undefined, clock: Clock) {
   if (held === undefined) return { state: "waiting" };
   // Sent, and no PUBACK yet: the visibility timeout has not begun.
   if (!held.acknowledged) return { state: "delivering" };
