@@ -94,14 +94,14 @@ async function start(
 
 /**
  * Debian's mosquitto, keeping nothing, and holding nothing back from a subscriber, with the listeners of
- * `listeners`, one of which has `port`.
+ * `listeners`, one of which has `port`. A bridge of its own needs a `window`.
  */
-export async function mosquittoWith(listeners: string, port: number): Promise<Running> {
+export async function mosquittoWith(listeners: string, port: number, window = 0): Promise<Running> {
   const file = await Deno.makeTempFile({ suffix: ".conf" });
   await Deno.writeTextFile(
     file,
     `${listeners}set_tcp_nodelay true\npersistence false\nmax_connections -1\nlog_type none\n` +
-      `max_inflight_messages 0\nmax_queued_messages 0\n`,
+      `max_inflight_messages ${window}\nmax_queued_messages 0\n`,
   );
   const path = Deno.env.get("MOSQUITTO") ?? "/usr/sbin/mosquitto";
   try {
