@@ -23,6 +23,7 @@ import {
   type PassKind,
 } from "../latest_pass.ts";
 import { TopicsOnWire } from "./topics_on_wire.ts";
+import { ValuesAhead } from "./values_ahead.ts";
 import { WaitingValues } from "./waiting_values.ts";
 import { QUANTUM, type Source } from "../session/outbox.ts";
 import type { LatestStore } from "../../storage/contract.ts";
@@ -32,9 +33,6 @@ const WAITING_SHARE = 1 / 4;
 
 /** How long a pass waits before it reads again from a store that failed. */
 const READ_RETRY_MS = 1_000;
-
-/** Values handed over before their commit was reported; the report follows within a few turns. */
-const AHEAD_VALUES = 1_024;
 
 /** What a view needs of its channel. */
 interface ViewedChannel {
@@ -91,7 +89,7 @@ export class LatestView implements Source {
   #resuming: boolean;
   /** The connection this view gave up on: nothing more is sent on it. */
   #givenUp: ClientLink | undefined;
-  readonly #ahead = new Map<string, Offset>();
+  readonly #ahead = new ValuesAhead();
   readonly #onWire = new TopicsOnWire();
   /** A read failed and is not yet to be tried again. */
   #readFailed = false;
@@ -185,7 +183,7 @@ export class LatestView implements Source {
   changed(record: StoredRecord, order: number): void {
     const { topic } = record.message;
     this.#onWire.changed(topic, order);
-    if (this.#ahead.size > 0 && this.#wasAhead(topic, order)) return;
+    if (this.#ahead.reported(topic, order)) return;
     const grant = this.session.grant(record.message);
     if (grant === undefined) {
       // The session's own change, withheld: what waits of the topic is not its value any more.
@@ -201,13 +199,6 @@ export class LatestView implements Source {
     }
     this.#keep(record, order);
     this.session.outbox.wait(this);
-  }
-
-  #wasAhead(topic: string, order: number): boolean {
-    const ahead = this.#ahead.get(topic);
-    if (ahead === undefined) return false;
-    if (order >= ahead) this.#ahead.delete(topic);
-    return order <= ahead;
   }
 
   #keep(record: StoredRecord, order: number): void {
@@ -292,20 +283,10 @@ export class LatestView implements Source {
       const handed = this.#hand(record, offset, undefined, pass.kind !== "changes");
       if (handed === "blocked") return false;
       this.#waiting.delete(topic);
-      if (handed === "sent" && !this.channel.arrivals.has(offset)) this.#noteAhead(topic, offset);
+      if (handed === "sent" && !this.channel.arrivals.has(offset)) this.#ahead.sent(topic, offset);
     }
     pass.step();
     return true;
-  }
-
-  #noteAhead(topic: string, offset: Offset): void {
-    if (this.#ahead.size >= AHEAD_VALUES) {
-      for (const [oldest] of this.#ahead) {
-        this.#ahead.delete(oldest);
-        break;
-      }
-    }
-    this.#ahead.set(topic, offset);
   }
 
   #read(pass: Pass): void {

@@ -127,7 +127,9 @@ export function boundsScript(subject: Subject): void {
     await provider.append("events").savePosition(position, "connected");
     assert.equal((await released(provider, provider.append("audit"), "c1", 7))?.offset, 1);
 
-    assert.equal(await submit(provider, [appended(provider.append("events"), full)]), "full");
+    // Two jobs and a hold have given their room back.
+    const larger = message("t", KILOBYTE.repeat(4));
+    assert.equal(await submit(provider, [appended(provider.append("events"), larger)]), "full");
     assert.equal(counters(provider.append("events")), before);
     const { removed } = await provider.append("events").trim(0n, 20_000);
     assert.ok(removed > 0);

@@ -44,6 +44,8 @@ Deno.test("S24 the copy for a snapshot is one turn, and what comes after it is n
   await submit(provider, [appended(store, message("t", "c"))]);
   await store.trim(0n, 0);
   const events = copy.channels.find(({ name }) => name === "events")!;
-  assert.deepEqual(events.records.map(({ message }) => text(message)), ["a", "b"]);
+  const copied: string[] = [];
+  events.packed!.walk(0, ({ message }) => copied.push(text(message)) > 0);
+  assert.deepEqual(copied, ["a", "b"]);
   assert.deepEqual([events.next, events.floor], [3, 1]);
 });

@@ -11,11 +11,8 @@ import type {
 } from "../../../src/storage/sqlite/messages.ts";
 import { Unpacker } from "../../../src/storage/sqlite/packing.ts";
 import type { WorkerLink } from "../../../src/storage/sqlite/loop/worker_link.ts";
-import {
-  MOST_WAITING_ENTRIES,
-  type WriteClass,
-  WriteQueue,
-} from "../../../src/storage/sqlite/loop/write_queue.ts";
+import { type WriteClass, WriteQueue } from "../../../src/storage/sqlite/loop/write_queue.ts";
+import { MOST_WAITING_ENTRIES } from "../../../src/storage/sqlite/loop/waiting_entries.ts";
 import { until } from "../../support/wait.ts";
 import { message } from "./support/provider.ts";
 
@@ -370,20 +367,20 @@ Deno.test("accepting ends at the bound on what waits and begins again at half", 
   const rig = new Rig();
   let resumed = 0;
   for (let i = 0; i < MOST_WAITING_ENTRIES - 1; i++) rig.publish("p");
-  assert.equal(rig.queue.accepting, true);
+  assert.equal(rig.queue.waiting.accepting, true);
   rig.publish("p");
-  assert.equal(rig.queue.accepting, false);
-  rig.queue.onceAccepting(() => resumed++);
+  assert.equal(rig.queue.waiting.accepting, false);
+  rig.queue.waiting.onceAccepting(() => resumed++);
   await turn();
-  while (rig.queue.waitingEntries > MOST_WAITING_ENTRIES / 2) {
+  while (rig.queue.waiting.entries > MOST_WAITING_ENTRIES / 2) {
     assert.equal(resumed, 0);
     await rig.commit();
   }
-  assert.equal(rig.queue.accepting, true);
+  assert.equal(rig.queue.waiting.accepting, true);
   assert.equal(resumed, 1);
   while (rig.running) await rig.commit();
   assert.equal(resumed, 1);
-  assert.equal(rig.queue.waitingBytes, 0);
+  assert.equal(rig.queue.waiting.bytes, 0);
 });
 
 Deno.test("S197 with acknowledge synced a publish is settled when its commit is on the disk, session writes at once", async () => {
@@ -417,10 +414,10 @@ Deno.test("I16 publishes that reach very many are settled in turns, and what was
   rig.publish("d");
   const commit = rig.commit();
   assert.deepEqual(rig.settled, ["a@1"], "the others have turns of their own");
-  assert.deepEqual([rig.queue.waitingEntries, rig.queue.waitingBytes], [4, 30]);
+  assert.deepEqual([rig.queue.waiting.entries, rig.queue.waiting.bytes], [4, 30]);
   await commit;
   while (rig.running) await rig.commit();
-  await until("all to be settled", () => rig.queue.waitingEntries === 0);
+  await until("all to be settled", () => rig.queue.waiting.entries === 0);
   assert.deepEqual(rig.settled, ["a@1", "b@2", "c@3", "r", "d@5"]);
 });
 

@@ -30,7 +30,6 @@ import { LogKeeper } from "./log_keeper.ts";
 import type {
   Answer,
   Failure,
-  KeeperRequest,
   Opened,
   ReaderRequest,
   StoredHold,
@@ -40,8 +39,8 @@ import { ReadPool } from "./read_pool.ts";
 import { SqliteSessions } from "./sessions.ts";
 import { pullBackPositions, recoverHolds, sweepPositions } from "./start_sweeps.ts";
 import { sayUnclaimed } from "../unclaimed.ts";
-import { workerName, type WorkerRole } from "../worker_name.ts";
-import { WorkerLink } from "./worker_link.ts";
+import { Threads } from "./threads.ts";
+import type { WorkerLink } from "./worker_link.ts";
 import { WriteQueue } from "./write_queue.ts";
 import type { AmqpStore } from "../../amqp.ts";
 import type { IngestStore, IngestTable } from "../../ingest.ts";
@@ -111,14 +110,17 @@ export class SqliteProvider implements Provider {
   #errors = 0;
   #failing = false;
   #closing: Promise<StorageFailure | undefined> | undefined;
-  /** Every worker started, the writer first. */
-  #workers: WorkerLink<never>[] = [];
-  #keeper: Promise<WorkerLink<KeeperRequest>> | undefined;
+  readonly #threads: Threads;
 
   readonly hurry?: () => void;
 
   constructor(private readonly options: SqliteProviderOptions) {
     this.name = options.name;
+    this.#threads = new Threads(
+      options,
+      () => this.#open?.watch.missing === true,
+      (cause) => this.#died(cause),
+    );
     if (options.publishCommit.kind === "interval") this.hurry = () => this.#opened().writes.hurry();
   }
 
@@ -127,12 +129,12 @@ export class SqliteProvider implements Provider {
     const lock = ProviderLock.take(filePath + ".lock", name);
     try {
       const publishWaits = new SharedArrayBuffer(4);
-      const writer = this.#start<WriterRequest>("writer");
+      const writer = this.#threads.start<WriterRequest>("writer");
       // It gets ready while the writer opens the file.
       const reader = this.options.readConnections === 0
         ? undefined
-        : this.#start<ReaderRequest>("reader");
-      const opened = await this.#first<Opened>(writer, {
+        : this.#threads.start<ReaderRequest>("reader");
+      const opened = await this.#threads.ask(writer, {
         ask: "open",
         filePath,
         revision: this.options.revision,
@@ -143,9 +145,11 @@ export class SqliteProvider implements Provider {
         publishWaits,
         amqp: this.options.amqp === true,
         ...(this.options.ingest !== undefined && { ingest: this.options.ingest }),
-      });
+      }) as Opened;
       const channels = specs.map((spec) => spec.channel);
-      if (reader !== undefined) await this.#first(reader, { ask: "open", filePath, channels });
+      if (reader !== undefined) {
+        await this.#threads.ask(reader, { ask: "open", filePath, channels });
+      }
       this.#open = this.#assemble(channels, specs, opened, new Int32Array(publishWaits), {
         lock,
         writer,
@@ -155,64 +159,10 @@ export class SqliteProvider implements Provider {
       warnOfPlace(filePath, name, this.options.log);
       sayUnclaimed(opened.unclaimed, name, this.options.log);
     } catch (error) {
-      for (const worker of this.#workers) worker.terminate();
-      this.#workers = [];
+      this.#threads.terminate();
       lock.abandon();
       throw error;
     }
-  }
-
-  #start<Request>(role: WorkerRole): WorkerLink<Request> {
-    const worker = this.options.spawn(workerName(role, this.name));
-    const { log, filePath: path } = this.options;
-    const link = new WorkerLink<Request>(
-      worker,
-      (cause) => this.#died(cause),
-      (said, fields) => log.info(said, { provider: this.name, path, ...fields }),
-    );
-    this.#workers.push(link as WorkerLink<never>);
-    return link;
-  }
-
-  /** Starts a worker beside the writer and opens its connection. */
-  async #another<Request extends ReaderRequest | KeeperRequest>(
-    role: "reader" | "keeper",
-    channels: readonly string[],
-  ): Promise<WorkerLink<Request>> {
-    const { filePath } = this.options;
-    // It would create what it does not find.
-    if (this.#open?.watch.missing) throw new Error(`there is no file at ${filePath} any more`);
-    const link = this.#start<Request>(role);
-    await this.#first(link as WorkerLink<ReaderRequest>, { ask: "open", filePath, channels });
-    return link;
-  }
-
-  /** Started when it is first needed; where that fails, when it is needed again. */
-  async #anotherKeeper(channels: readonly string[]): Promise<WorkerLink<KeeperRequest>> {
-    try {
-      return await this.#another("keeper", channels);
-    } catch (error) {
-      this.#keeper = undefined;
-      throw error;
-    }
-  }
-
-  /** The answer of a worker to a request nobody queues for. */
-  #first<T>(
-    worker: WorkerLink<WriterRequest> | WorkerLink<ReaderRequest> | WorkerLink<KeeperRequest>,
-    request: WriterRequest | ReaderRequest | KeeperRequest,
-  ): Promise<T> {
-    const { filePath } = this.options;
-    return new Promise((resolve, reject) => {
-      (worker as WorkerLink<unknown>).ask<Answer>(request, [], (answer, death) => {
-        if (death !== undefined) {
-          reject(
-            new StorageFailure("failed", `storage ${filePath}: a worker ended: ${death.message}`),
-          );
-        } else if ("value" in answer) resolve(answer.value as T);
-        else reject(new StorageFailure(answer.failure.kind, answer.failure.text));
-      });
-    });
   }
 
   #assemble(
@@ -234,7 +184,7 @@ export class SqliteProvider implements Provider {
       filePath,
       most: options.readConnections,
       reader,
-      another: () => this.#another("reader", channels),
+      another: () => this.#threads.another("reader", channels),
       writer,
       notStarted: (error) =>
         log.warn("cannot start another read worker", { provider, error: errorText(error) }),
@@ -278,7 +228,7 @@ export class SqliteProvider implements Provider {
       provider,
       pageSize: opened.pageSize,
       clock: options.clock,
-      keeper: () => this.#keeper ??= this.#anotherKeeper(channels),
+      keeper: () => this.#threads.keeper(),
       log,
       resetLog,
     });
@@ -426,10 +376,10 @@ export class SqliteProvider implements Provider {
     this.#opened().writes.submit(entry);
   }
   get accepting(): boolean {
-    return this.#opened().writes.accepting;
+    return this.#opened().writes.waiting.accepting;
   }
   onceAccepting(resume: () => void): void {
-    this.#opened().writes.onceAccepting(resume);
+    this.#opened().writes.waiting.onceAccepting(resume);
   }
 
   /** Transactions, reads and flushes that failed since the start (`saguin_storage_errors_total`). */
@@ -438,8 +388,12 @@ export class SqliteProvider implements Provider {
     return this.#errors + (open?.flusher.failures ?? 0) + (open?.reads.failures ?? 0);
   }
 
-  restamp(step: ClockStep): Promise<void> {
-    return this.#opened().restamping.run(step);
+  async restamp(step: ClockStep): Promise<void> {
+    const { restamping, stores } = this.#opened();
+    await restamping.run(step);
+    for (const store of stores.values()) {
+      if (store instanceof QueueLeases) (store.rows as SqliteJobs).ages.restamp();
+    }
   }
 
   statistics(): ProviderStatistics {
@@ -453,10 +407,10 @@ export class SqliteProvider implements Provider {
         publishMost: writes.publishMost,
         unflushedMs: flusher.unflushedMs,
         flushFailing: flusher.failing || watch.missing,
-        workers: this.#workers.length,
+        workers: this.#threads.count,
       },
-      waitingEntries: writes.waitingEntries,
-      waitingBytes: writes.waitingBytes,
+      waitingEntries: writes.waiting.entries,
+      waitingBytes: writes.waiting.bytes,
       commits: writes.commits,
       entries: writes.entries,
     };
@@ -499,11 +453,7 @@ export class SqliteProvider implements Provider {
     await open.reads.drain(closed);
     open.watch.close();
     try {
-      const [, ...beside] = this.#workers;
-      for (const worker of beside) {
-        await this.#first(worker as WorkerLink<ReaderRequest>, { ask: "close" });
-      }
-      const whole = await this.#first<boolean>(open.writer, { ask: "close" });
+      const whole = await this.#threads.close();
       if (!whole) this.#sayNotWhole("another program reads it");
     } catch (error) {
       // The data is committed either way: the next open replays the log.
@@ -511,7 +461,7 @@ export class SqliteProvider implements Provider {
     }
     const gone = await open.watch.lost();
     open.flusher.close();
-    for (const worker of this.#workers) worker.terminate();
+    this.#threads.terminate();
     open.lock.release();
     if (gone === undefined) log.debug("storage is closed", { provider: this.name, path: filePath });
     return gone;

@@ -1,4 +1,3 @@
-import { withStampsPutRight } from "./restamping.ts";
 import type { PublishCommit } from "../../../config/configuration.ts";
 import type { Timers } from "../../../platform/timers.ts";
 import { type ClosedBy, type PublishEntry, StorageFailure, type Urgency } from "../../contract.ts";
@@ -19,6 +18,8 @@ import { Outcomes } from "./outcomes.ts";
 import { Packer } from "../packing.ts";
 import { PublishGroup } from "./publish_group.ts";
 import { type QueuedWrite, SessionTurns } from "./session_turns.ts";
+import { withStampsPutRight } from "./restamping.ts";
+import { WaitingEntries } from "./waiting_entries.ts";
 import type { WorkerLink } from "./worker_link.ts";
 
 /** Entries of one transaction where `publish_commit_max_records` says nothing. */
@@ -27,10 +28,6 @@ const ENTRIES_PER_GROUP = 256;
 const BYTES_PER_GROUP = 8 * 1024 * 1024;
 /** Writes that relieve, of one transaction. */
 const RELIEFS_PER_GROUP = 64;
-
-/** Bounds on what waits: past either, publishers are not read; at half they are again. */
-export const MOST_WAITING_ENTRIES = 16_384;
-export const MOST_WAITING_BYTES = 32 * 1024 * 1024;
 
 /** Where a write stands that is no publish: sessions by urgency, the rest in publish turns. */
 export type WriteClass = Urgency | "relief" | "maintenance";
@@ -85,8 +82,7 @@ export class WriteQueue {
 
   readonly #interval: CommitInterval | undefined;
 
-  waitingEntries = 0;
-  waitingBytes = 0;
+  readonly waiting = new WaitingEntries();
   commits = 0;
   entries = 0;
   /** Publish transactions by what closed them, and the entries they stored. */
@@ -97,18 +93,16 @@ export class WriteQueue {
     unbatched: 0,
   };
   publishRecords = 0;
-  accepting = true;
-  #onceAccepting: (() => void)[] = [];
   #groupsUnanswered = 0;
   /** Publish groups, which are told in the order of their commits. */
   readonly #outcomes = new Outcomes(() => {
     if (this.#onceIdle !== undefined) this.#pumpSoon();
   });
-  readonly #heard = (entry: PublishEntry) => this.#settled(1, entry.bytes);
+  readonly #heard = (entry: PublishEntry) => this.waiting.settled(entry.bytes);
 
   constructor(private readonly options: WriteQueueOptions) {
     const { publishCommit, timers } = options;
-    if (publishCommit.kind !== "interval" || this.#releases > 0) return;
+    if (publishCommit.kind !== "interval") return;
     this.#interval = new CommitInterval(publishCommit.intervalMs, timers, () => {
       this.#signal();
       this.#pump();
@@ -132,11 +126,7 @@ export class WriteQueue {
     this.#publishes.push(entry);
     if (isRelease(entry)) this.#releases++;
     this.#interval?.add(entry);
-    this.waitingEntries++;
-    this.waitingBytes += entry.bytes;
-    if (this.waitingEntries >= MOST_WAITING_ENTRIES || this.waitingBytes >= MOST_WAITING_BYTES) {
-      this.accepting = false;
-    }
+    this.waiting.add(entry.bytes);
     this.#signal();
     this.#pumpSoon();
   }
@@ -181,11 +171,6 @@ export class WriteQueue {
     this.#pumpSoon();
   }
 
-  onceAccepting(resume: () => void): void {
-    if (this.accepting) queueMicrotask(resume);
-    else this.#onceAccepting.push(resume);
-  }
-
   /** Refuses new work, and resolves when all that is queued has been answered. */
   drain(closed: StorageFailure): Promise<void> {
     this.#closed = closed;
@@ -217,7 +202,7 @@ export class WriteQueue {
   #dismiss(failure: StorageFailure): void {
     const refused: Outcome = { failure: { kind: failure.kind, text: failure.message } };
     for (let entry = this.#publishes.shift(); entry; entry = this.#publishes.shift()) {
-      this.#settled(1, entry.bytes);
+      this.waiting.settled(entry.bytes);
       this.#hear(() => entry!.settled(failure));
     }
     this.#releases = 0;
@@ -269,7 +254,7 @@ export class WriteQueue {
     const waiting = this.#publishes.length;
     if (waiting === 0) return false;
     return this.#interval === undefined || this.#closed !== undefined ||
-      waiting >= this.publishMost || this.#interval.isOver();
+      this.#releases > 0 || waiting >= this.publishMost || this.#interval.isOver();
   }
 
   #signal(): void {
@@ -365,20 +350,6 @@ export class WriteQueue {
     failure: StorageFailure | undefined,
   ): void {
     this.#outcomes.add(group.decided(answer, failure, this.#heard, this.options.thrown));
-  }
-
-  /** Entries that wait no longer; counted before they hear of it, so that they may submit again. */
-  #settled(entries: number, bytes: number): void {
-    this.waitingEntries -= entries;
-    this.waitingBytes -= bytes;
-    if (
-      this.accepting || this.waitingEntries > MOST_WAITING_ENTRIES / 2 ||
-      this.waitingBytes > MOST_WAITING_BYTES / 2
-    ) return;
-    this.accepting = true;
-    const resumes = this.#onceAccepting;
-    this.#onceAccepting = [];
-    for (const resume of resumes) queueMicrotask(resume);
   }
 
   #runWrites(group: QueuedWrite[]): void {
