@@ -1,6 +1,5 @@
-import type { Copies, Copying, Origin } from "../../broker/publishing/copies.ts";
+import type { Copies, Copying, Offered, Origin } from "../../broker/publishing/copies.ts";
 import { InOrder } from "../../platform/in_order.ts";
-import type { PublishRequest } from "../../broker/publishing/publish.ts";
 import { Reason, type Refusal } from "../../broker/reason.ts";
 import { type Message, NO_HEADERS, utf8Length } from "../../storage/record.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
@@ -29,7 +28,7 @@ export class FromMqtt implements Copying {
   }
 
   /** A publish that is to be acknowledged is refused while a durable queue has no room for its copy. */
-  noRoom({ topic, payload, properties }: PublishRequest): Refusal | undefined {
+  noRoom({ topic, payload, properties }: Offered): Refusal | undefined {
     if (this.#topics.bindingCount === 0 || skipCause(topic) !== undefined) return undefined;
     const boundOf = (queue: AmqpQueue) =>
       queue.stored ? queue.boundReached(payload.length, true) : undefined;

@@ -109,6 +109,7 @@ export class Wills {
         clientId,
         {
           user: will.user,
+          promised: true,
           answered: (_token, refusal) => {
             if (refusal === undefined) this.context.counters.willsPublished.add(cause);
             else {

@@ -1,5 +1,6 @@
 import type { Provider, PublishRow, ReleaseRow } from "../../storage/contract.ts";
 import type { Message } from "../../storage/record.ts";
+import type { Refusal } from "../reason.ts";
 
 /**
  * What one publish writes beside the record, the log entry and the retained value it is: copies in AMQP
@@ -32,8 +33,15 @@ export const NO_COPIES: readonly Copies[] = Object.freeze([]);
 /** Where a publish came in. */
 export type Origin = "mqtt" | "amqp";
 
+/** A publish that is not accepted yet. */
+export interface Offered extends Pick<Message, "topic" | "payload"> {
+  readonly properties: Message["properties"] & { readonly userProperties?: Message["headers"] };
+}
+
 /** Whoever takes copies of what clients publish. */
 export interface Copying {
+  /** Why a publish of MQTT is not to be acknowledged: a copy that it is owed has no room. */
+  noRoom?(publish: Offered): Refusal | undefined;
   /** Of a publish that was admitted and is no job; undefined when it is not for them. */
   copies(message: Message, origin: Origin): Copies | undefined;
 }

@@ -153,7 +153,7 @@ export class ExactlyOnce {
     const route = publisher.destinations.routes.route(topic);
     const full = exchanges.held.size >= this.receiveMaximum && exchanges.bytes >= MOST_HELD_BYTES;
     const refusal = publisher.refusal(request, route, session.access?.rules) ??
-      (full ? this.tooMany : undefined);
+      (full ? this.tooMany : publisher.noRoom(request, route));
     if (refusal !== undefined) return publisher.refuse(request, clientId, answerer, token, refusal);
     const channel = route.kind === "channel" ? route.channel : undefined;
     const message = channel === undefined

@@ -29,6 +29,8 @@ export interface PublishRequest {
 
 /** Who is answered once a publish is stored or refused. One object for many publishes. */
 export interface Answerer {
+  /** It was accepted long ago and cannot be sent again, so a full AMQP queue does not refuse it. */
+  readonly promised?: true;
   /** Whom a refusal is traced to. */
   readonly user?: string;
   /** `token` is the one given with the publish. Called once for each, maybe before `publish` returns. */

@@ -73,6 +73,18 @@ export class Publisher implements Pipeline {
     return this.#packetRefusal(request);
   }
 
+  /** Why a publish that is to be acknowledged cannot be, for want of room for one of its copies. */
+  noRoom(request: PublishRequest, route: Route): Refusal | undefined {
+    if (request.qos === 0 || route.kind === "channel" && route.channel.kind === "queue") {
+      return undefined;
+    }
+    for (const each of this.copying) {
+      const refusal = each.noRoom?.(request);
+      if (refusal !== undefined) return refusal;
+    }
+    return undefined;
+  }
+
   #packetRefusal(request: PublishRequest): Refusal | undefined {
     const { userProperties } = request.properties;
     if (userProperties !== undefined) {
@@ -209,7 +221,8 @@ export class Publisher implements Pipeline {
     copies?: Copies,
   ): void {
     const route = this.destinations.routes.route(request.topic);
-    const refusal = this.refusal(request, route, rules);
+    const refusal = this.refusal(request, route, rules) ??
+      (copies !== undefined || answerer.promised ? undefined : this.noRoom(request, route));
     if (refusal !== undefined) {
       copies?.refused(false);
       return this.refuse(request, clientId, answerer, token, refusal);
