@@ -10,6 +10,7 @@ import { beyondColumn, schemaFault, schemaVersion, tableNames } from "../sqlite/
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { partFault } from "../sqlite/workers/upgrade.ts";
 import { type CheckedChannel, letterOf, OffsetCheck } from "./entries.ts";
+import { checkAmqpTables } from "./amqp_tables.ts";
 import { checkIngestTables } from "./ingest_tables.ts";
 import { type Checked, type CheckReport, Findings } from "./report.ts";
 import { checkSessionRows } from "./session_rows.ts";
@@ -75,6 +76,7 @@ class DatabaseCheck {
       this.#checkOwners(table);
     }
     this.#checkDeadLetters(channels);
+    checkAmqpTables(this.database, this.report);
     this.#entries += checkIngestTables(this.database, this.report);
     const log = channels.find(({ name }) => name === BROADCAST_LOG);
     this.report.progress("sessions");

@@ -1,0 +1,49 @@
+import type { DatabaseSync } from "node:sqlite";
+import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
+import { partVersion } from "../sqlite/workers/upgrade.ts";
+import { type CheckReport, Findings } from "./report.ts";
+
+const MESSAGES = "SELECT 'queue ' || queue_id || ', position ' || seq AS place FROM amqp_msg WHERE";
+
+/** The exchanges whose names begin with `amq.` are always there, and are not stored. */
+const unknown = (column: string) =>
+  `${column} NOT GLOB 'amq.*' AND ${column} NOT IN (SELECT name FROM amqp_exchange)`;
+
+const FAULTS: readonly (readonly [sinceVersion: number, kind: string, select: string])[] = [
+  [1, "has messages of no queue", `${MESSAGES} queue_id NOT IN (SELECT id FROM amqp_queue)`],
+  [1, "has messages without property flags", `${MESSAGES} length(props) < 2`],
+  [
+    1,
+    "has exchanges of no known type",
+    `SELECT name AS place FROM amqp_exchange
+     WHERE type NOT IN ('direct', 'fanout', 'topic', 'headers')`,
+  ],
+  [
+    1,
+    "has bindings without an end",
+    `SELECT exchange || ' to queue ' || queue_id AS place FROM amqp_bind
+     WHERE ${unknown("exchange")} OR queue_id NOT IN (SELECT id FROM amqp_queue)`,
+  ],
+  [
+    2,
+    "has bindings without an end",
+    `SELECT exchange || ' to ' || destination AS place FROM saguin_amqp_exchange_bind
+     WHERE ${unknown("exchange")} OR ${unknown("destination")}`,
+  ],
+  [
+    2,
+    "has messages with a priority, a time to live or a delivery count out of range",
+    `${MESSAGES} priority NOT BETWEEN 0 AND 255 OR ttl_ms < 0 OR deliveries < 0`,
+  ],
+];
+
+/** The AMQP tables of a file, in whatever version it has them. */
+export function checkAmqpTables(database: DatabaseSync, report: CheckReport): void {
+  const version = partVersion(database, AMQP_TABLES);
+  const findings = new Findings(report, "AMQP");
+  for (const [, kind, select] of FAULTS.filter(([since]) => since <= version)) {
+    report.progress("AMQP");
+    for (const { place } of database.prepare(select).iterate()) findings.add(kind, String(place));
+  }
+  findings.end();
+}
