@@ -18,6 +18,7 @@ import { DOCUMENT_WORKER } from "../config/worker_name.ts";
 import { type Lapse, lapseOf, passwordMark, USER_REMOVED } from "../auth/login.ts";
 import type { Login } from "../storage/contract.ts";
 import type { Door } from "../mqtt/doors/door.ts";
+import { EVERY_AMQP_NAME, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 
 /** Who clients are and what they may do, by the files that were read last. One for the process. */
 export class Identities {
@@ -61,8 +62,14 @@ export class Identities {
     return this.#credentials;
   }
 
-  /** Says at which doors an ACL file meets clients that nobody asks who they are. */
+  /** Says what an ACL file grants without naming it. */
   warn(log: Log): void {
+    for (const role of rolesWithEveryAmqpName(this.configuration, this.access.acl)) {
+      log.warn("acl_file has no amqp: rule, so a role has every AMQP queue and exchange", {
+        role,
+        write: EVERY_AMQP_NAME,
+      });
+    }
     for (const { name } of doorsWithoutIdentity(this.configuration, this.access.acl)) {
       log.warn(
         "clients of a listener are not asked who they are; they get what acl_file grants to *",

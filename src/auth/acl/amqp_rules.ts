@@ -1,4 +1,5 @@
 /** What an ACL file says of AMQP queues and exchanges, by their names. */
+import type { Configuration } from "../../config/configuration.ts";
 import type { AclDocument, AmqpRule, AmqpVerb, UserEntry } from "./document.ts";
 import { Pattern } from "./pattern.ts";
 
@@ -50,6 +51,14 @@ export class AmqpRules {
     return (verb, name) =>
       granted.some(({ verbs, names }) => verbs.includes(verb) && names.matches(name));
   }
+}
+
+/** Each is worth a warning at the start and from `--check-config`, where AMQP listens. */
+export function rolesWithEveryAmqpName(
+  { amqp }: Configuration,
+  acl: { readonly amqp: AmqpRules } | undefined,
+): string[] {
+  return amqp === undefined ? [] : acl?.amqp.rolesGrantedBySilence ?? [];
 }
 
 /** The pattern of a rule as it reads for `user`. */
