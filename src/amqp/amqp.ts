@@ -71,6 +71,10 @@ export class Amqp {
     return amqp;
   }
 
+  get maxMessageSize(): number {
+    return this.configuration.maxMessageSize;
+  }
+
   get handshakeTimeoutMs(): number {
     return this.configuration.handshakeTimeoutMs;
   }

@@ -51,6 +51,10 @@ export class Permissions {
     access.onReplaced(() => this.#logins.clear());
   }
 
+  get hasAclFile(): boolean {
+    return this.access.acl !== undefined;
+  }
+
   #login(user: string | null) {
     const { acl } = this.access;
     if (acl === undefined || user === null) return undefined;

@@ -1,3 +1,4 @@
+import { CROSSING_EXCHANGE } from "./exchanges/exchange.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 
 /**
@@ -6,7 +7,7 @@ import type { VirtualHost } from "./virtual_host.ts";
  */
 export function applyRights(host: VirtualHost): void {
   const { permissions, log } = host;
-  for (const source of [...host.queues.values(), ...host.jobQueues.values()]) {
+  for (const source of host.sources()) {
     for (const taker of source.takers) {
       const { user } = taker;
       if (permissions.toConsume(user, source.name) === undefined) continue;
@@ -16,6 +17,15 @@ export function applyRights(host: VirtualHost): void {
     }
   }
   for (const binding of host.bindings()) {
+    if (
+      permissions.hasAclFile && binding.boundBy === null &&
+      binding.exchange.name === CROSSING_EXCHANGE
+    ) {
+      log.warn("a binding to amq.topic belongs to no user, and acl_file does not narrow it", {
+        destination: binding.destination.name,
+        key: binding.routingKey,
+      });
+    }
     const refusal = permissions.toBind(binding);
     if (refusal !== undefined && !binding.suspended) {
       log.warn("an AMQP binding routes nothing while its user lacks the right", {

@@ -9,6 +9,8 @@ import type { Timers } from "../platform/timers.ts";
 import type { AmqpStore } from "../storage/amqp.ts";
 import type { Provider } from "../storage/contract.ts";
 import { Alarm } from "./alarm.ts";
+import type { TuneOffer } from "./connection/tuning.ts";
+import type { Refusal } from "./reply.ts";
 import { AmqpCounters } from "./counters.ts";
 import {
   type Binding,
@@ -21,7 +23,7 @@ import { DeadLetters } from "./publishing/dead_letters.ts";
 import { AmqpQueue, type QueueHost, type QueueOptions } from "./queues/queue.ts";
 import { Removals } from "./queues/removals.ts";
 import type { Source } from "./queues/source.ts";
-import { EMPTY_TABLE } from "./wire/table.ts";
+import { EMPTY_TABLE, type FieldTable } from "./wire/table.ts";
 
 /** Random bytes in the address of direct replies. Knowing it is the permission to send there. */
 const REPLY_TOKEN_BYTES = 16;
@@ -55,6 +57,19 @@ export interface HostSurroundings {
   readonly drain: AckDrain;
 }
 
+/** A connection past its handshake, as operators see it. */
+export interface OpenConnection {
+  readonly name: string;
+  readonly address: string;
+  readonly claimedUser: string;
+  readonly channels: { readonly size: number };
+  readonly agreed: TuneOffer;
+  readonly clientProperties: FieldTable;
+  /** An alarm holds one of its publishes back. */
+  readonly blocked: boolean;
+  raise(refusal: Refusal, method: undefined): void;
+}
+
 /** What the memory has forgotten and the store has to: run in order, in the turn of object changes. */
 export type StoredPart = () => Promise<void>;
 
@@ -76,6 +91,7 @@ export class VirtualHost implements QueueHost {
   readonly residence = { bytes: 0 };
   readonly alarm: Alarm;
   readonly counters = new AmqpCounters();
+  readonly connections = new Set<OpenConnection>();
   readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, AmqpQueue>();
   /** `queue` channels of the broker under their names; they take the place of an AMQP queue. */
@@ -125,6 +141,10 @@ export class VirtualHost implements QueueHost {
   /** The queue that the default exchange has under this key. */
   addressed(key: string): AmqpQueue | undefined {
     return this.queues.get(key) ?? this.#replies.get(key);
+  }
+
+  sources(): Source[] {
+    return [...this.queues.values(), ...this.jobQueues.values()];
   }
 
   *bindings(): Iterable<Binding> {

@@ -14,6 +14,7 @@ export const SCOPED_ROUTES: readonly string[] = [
   "/v1/operations/refused",
   "/v1/operations/sessions",
   "/v1/operations/users",
+  "/api",
 ];
 
 /** Routes with a name in one level more, of a queue or of a table. */

@@ -9,6 +9,8 @@ import type { AmqpConfiguration, Configuration, TcpDoor } from "../config/config
 import type { Admission } from "../doors/admission.ts";
 import { errorText } from "../platform/log.ts";
 import type { Provider } from "../storage/contract.ts";
+import { managementRoutes } from "../amqp/management/routes.ts";
+import type { ApiRoute } from "../operations/api.ts";
 import type { Family } from "../operations/metrics/exposition.ts";
 import type { Scrape } from "../operations/metrics/family.ts";
 import { amqpFamilies } from "./amqp_metrics.ts";
@@ -91,6 +93,11 @@ export class AmqpService {
   /** What the page shows of it, once it has joined. */
   overview(): object {
     return amqpOverview(this.#amqp!);
+  }
+
+  /** The routes below `/api`, once it has joined. */
+  get api(): readonly ApiRoute[] {
+    return managementRoutes(this.#amqp!, this.all.brokerId);
   }
 
   serve(context: Context, admission: Admission): void {

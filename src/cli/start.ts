@@ -149,6 +149,7 @@ export async function startBroker(
       bridges: bridges && (() => bridges.reports()),
       ingest: ingest?.store,
       amqp: amqp && (() => amqp.overview()),
+      api: amqp?.api,
     });
     bridges?.start();
     log.info("the broker is running", { version: VERSION, revision: REVISION, pid: Deno.pid });

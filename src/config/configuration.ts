@@ -96,6 +96,8 @@ export interface OperationsConfiguration {
   readonly doors: readonly OperationsDoor[];
   /** At least a minute. */
   readonly minScrapeIntervalMs: number;
+  /** Operators may change things. Some door has a password file then. */
+  readonly actions: boolean;
 }
 
 export type OperationsDoor = OperationsTcpDoor | OperationsUnixDoor;

@@ -203,6 +203,7 @@ function resolveOperations(operations: Block | undefined): OperationsConfigurati
       resolveOperationsDoor(door, operations)
     ),
     minScrapeIntervalMs: number(operations, "min_scrape_interval"),
+    actions: operations.flag("actions") === true,
   };
 }
 

@@ -18,7 +18,8 @@ export interface Peer {
 
 /** Served, or an answer; `why` is for the log and holds nothing of a credential. */
 export type Decision =
-  | { readonly served: true }
+  /** `operator`: a name of the password file that no scopes narrow, and that may therefore act. */
+  | { readonly served: true; readonly operator?: string }
   | {
     readonly served: false;
     readonly status: 400 | 401 | 403;
@@ -100,7 +101,8 @@ function byName(name: string, path: string, operators: PasswordFile | undefined)
       : refused(403, "the name has no entry in the password file of this door", name);
   }
   const { scopes } = entry;
-  if (scopes === undefined || path === OPEN_TO_OPERATORS) return SERVED;
+  if (scopes === undefined) return { served: true, operator: name };
+  if (path === OPEN_TO_OPERATORS) return SERVED;
   if (scopes.some((scope) => scopeCovers(scope, path))) return SERVED;
   return refused(403, "the scopes of this name do not reach this route", name);
 }

@@ -6,11 +6,17 @@ import { type HttpRequest, type HttpResponse, textResponse } from "./http/messag
 
 /** What a path answers with. */
 export interface Route {
-  readonly methods: readonly ("GET" | "HEAD")[];
+  readonly methods: readonly ("GET" | "HEAD" | "POST" | "PUT" | "DELETE")[];
   /** `rest` is what of the path stands for something, still percent-encoded; otherwise empty. */
-  readonly answer: (request: HttpRequest, rest: string) => HttpResponse | Promise<HttpResponse>;
+  readonly answer: (
+    request: HttpRequest,
+    rest: string,
+    operator?: string,
+  ) => HttpResponse | Promise<HttpResponse>;
   /** Answered before anybody is asked who they are. */
   readonly open?: true;
+  /** Its path is one level and a `/`, and stands for every path below. */
+  readonly deep?: true;
 }
 
 /** Routes by path; one that ends in `/` stands for the paths with one level more. */
@@ -49,18 +55,20 @@ export class Router {
         ["Allow", methods.join(", ")],
       ]);
     }
-    if (route.open === undefined) {
-      const { head, path } = request;
-      const decision = await decide(head, path, peer, door.operators, this.checker);
-      if (!decision.served) return this.#refuse(request, door, decision);
-    }
-    return await route.answer(request, rest);
+    if (route.open) return await route.answer(request, rest);
+    const { head, path } = request;
+    const decision = await decide(head, path, peer, door.operators, this.checker);
+    if (!decision.served) return this.#refuse(request, door, decision);
+    return await route.answer(request, rest, decision.operator);
   }
 
   #find(path: string): { readonly route: Route; readonly rest: string } | undefined {
     const route = this.routes.get(path);
     // "/" is a path of its own; every other route that ends so needs its last level.
     if (route !== undefined && (path === "/" || !path.endsWith("/"))) return { route, rest: "" };
+    const top = path.slice(0, path.indexOf("/", 1) + 1);
+    const above = this.routes.get(top);
+    if (above?.deep) return { route: above, rest: path.slice(top.length) };
     const slash = path.lastIndexOf("/") + 1;
     if (slash < 2 || slash === path.length) return undefined;
     const parent = this.routes.get(path.slice(0, slash));

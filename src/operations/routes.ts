@@ -4,6 +4,8 @@ import type { Broker } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import type { IngestStore } from "../storage/ingest.ts";
+import { Actions } from "./actions.ts";
+import { type ApiRoute, apiRoute } from "./api.ts";
 import { health } from "./health.ts";
 import { jsonResponse, textResponse } from "./http/message.ts";
 import type { Family } from "./metrics/exposition.ts";
@@ -38,6 +40,8 @@ export interface RouteParts {
   readonly extensions?: readonly Family<Scrape>[];
   /** The part of the overview that AMQP has; undefined where it is not configured. */
   readonly amqp?: () => object;
+  /** The routes below `/api`, which come with AMQP. */
+  readonly api?: readonly ApiRoute[];
   /** One row for each bridge; undefined where there is none. */
   readonly bridges?: () => readonly object[];
   /** The ingest tables; undefined where there are none. */
@@ -67,6 +71,7 @@ export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes
   const config = new ConfigRoute(parts.settings);
   const ingest = new IngestRoute(parts.ingest);
   const page = pageResponse();
+  const actions = new Actions(configuration.operations?.actions === true, broker.context.log);
   return new Map<string, Route>([
     ["/", { methods: ["GET", "HEAD"], answer: () => page }],
     ["/health", {
@@ -75,6 +80,7 @@ export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes
       answer: () => health(turn, clock, clockwork),
     }],
     ["/metrics", { methods: ["GET", "HEAD"], answer: () => scrapes.answer() }],
+    ...parts.api ? [["/api/", apiRoute(parts.api, actions, clock)] as const] : [],
     listing("acl", ({ query }) => acl(credentials().acl, query)),
     listing("bridges", () => jsonResponse(200, { bridges: parts.bridges?.() ?? [] })),
     listing("config", ({ query }) => config.answer(query)),

@@ -27,6 +27,7 @@ import {
   readMethod,
 } from "../wire/methods.ts";
 import { Reader } from "../wire/reader.ts";
+import type { FieldTable } from "../wire/table.ts";
 
 /** Unfinished contents of one connection: two of the largest at once, or many small ones. */
 const LARGEST_CONTENTS_AT_ONCE = 2;
@@ -55,7 +56,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
   readonly #closing: Closing;
   readonly #handshake: Handshake;
   #handshakeTimer: Timer | undefined;
-  #tuned: TuneOffer;
+  agreed: TuneOffer;
   readonly outbound: Outbound;
   readonly #inbound: Inbound;
   readonly #reader = new Reader();
@@ -88,7 +89,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
     this.maxMessageBytes = context.maxMessageBytes;
     this.maxUnacked = context.maxUnacked;
     this.address = arrival.address;
-    this.#tuned = offer;
+    this.agreed = offer;
     this.#intake = new Intake(context.publishBatch);
     const most = Math.max(LEAST_PARTIAL_BYTES, context.maxMessageBytes * LARGEST_CONTENTS_AT_ONCE);
     this.partial = { bytes: 0, most };
@@ -297,7 +298,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
   }
 
   tuned(tuned: TuneOffer): void {
-    this.#tuned = tuned;
+    this.agreed = tuned;
     this.channels.most = tuned.channelMax;
     this.#inbound.maximumPayload = tuned.frameMax;
     this.outbound.frames.frameMax = tuned.frameMax;
@@ -307,13 +308,14 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
     this.#handshakeTimer?.cancel();
     this.#handshakeTimer = undefined;
     this.#opened = true;
+    this.host.connections.add(this);
     this.#pace = new PublishPace(
       this.context.rates,
       this.user,
       this.host,
       () => this.#intake.wake(),
     );
-    const { heartbeat } = this.#tuned;
+    const { heartbeat } = this.agreed;
     if (heartbeat > 0) {
       this.#heartbeats = new Heartbeats(heartbeat, this.context.clock, this.host.timers, {
         lastWriteAt: () => this.outbound.lastWriteAt,
@@ -329,6 +331,18 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
     }
     this.#blocked.join(this.#handshake.capabilities.connectionBlocked);
     this.#log("an AMQP client connected", "info");
+  }
+
+  get name(): string {
+    return `${this.address} -> ${this.context.listener}`;
+  }
+
+  get clientProperties(): FieldTable {
+    return this.#handshake.clientProperties;
+  }
+
+  get blocked(): boolean {
+    return this.#held !== undefined;
   }
 
   get user(): string {
@@ -353,6 +367,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
   }
 
   stopWaiting(): void {
+    this.host.connections.delete(this);
     this.#handshakeTimer?.cancel();
     this.#heartbeats?.stop();
     this.#pace?.stop();

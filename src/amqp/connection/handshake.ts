@@ -14,6 +14,7 @@ import { agree, serverProperties, type TuneOffer } from "./tuning.ts";
 import { WireFault } from "../wire/fault.ts";
 import type { Arguments, Method, MethodName, MethodOf } from "../wire/methods.ts";
 import { encodeText } from "../wire/text.ts";
+import { EMPTY_TABLE } from "../wire/table.ts";
 
 /** How long a wrong password waits for its end where the client cannot be told. */
 const WRONG_PASSWORD_MS = 1_000;
@@ -56,6 +57,7 @@ export class Handshake {
   givenUser = "";
   /** What the client calls itself. */
   name = "";
+  clientProperties = EMPTY_TABLE;
   capabilities: Capabilities = NO_CAPABILITIES;
 
   constructor(
@@ -93,6 +95,7 @@ export class Handshake {
     const { options, events } = this;
     this.#state = "login";
     this.capabilities = capabilitiesOf(method.clientProperties);
+    this.clientProperties = method.clientProperties;
     this.name = clientName(method.clientProperties);
     const credentials = credentialsOf(method);
     if (isRefusal(credentials)) return events.raise(credentials, method.method);

@@ -183,6 +183,15 @@ function checkOperators(operations: Block, doors: readonly Door[], findings: Fin
     const says = "opens no door; write listen: with tcp: or unix:, or remove the block";
     findings.add(operations.place, operations.path, says);
   }
+  const actions = operations.settings.get("actions");
+  const hasFile = (block: Block) => block.settings.has("password_file") || block.blamed;
+  if (
+    actions?.value === true && !hasFile(operations) && !doors.some(({ block }) => hasFile(block))
+  ) {
+    const says = "lets nobody act, since no door has a password_file; " +
+      "write broker.operations.password_file";
+    findings.add(actions.place, actions.path, says, actions.text);
+  }
   for (const { block, kind } of doors) {
     const setting = block.settings.get("address");
     if (kind !== "tcp" || setting === undefined) continue;

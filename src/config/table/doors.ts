@@ -181,6 +181,12 @@ export const DOOR_KEYS: readonly Key[] = [
     doc: "Operators of every operations door that names no file of its own.",
   },
   {
+    path: "broker.operations.actions",
+    kind: flag,
+    default: "false",
+    doc: "Whether operators may change things through the listener; needs a password_file.",
+  },
+  {
     path: "broker.operations.min_scrape_interval",
     kind: seconds("60s"),
     default: "60s",

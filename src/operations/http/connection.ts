@@ -4,6 +4,7 @@ import {
   headEnd,
   parseRequestHead,
   type RequestHead,
+  single,
 } from "../../doors/request_head.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
@@ -22,6 +23,8 @@ export const HEAD_MS = 10_000;
 /** How long an answer may take to be made, and again to be taken by the client. */
 export const ANSWER_MS = 30_000;
 
+const LONGEST_BODY_BYTES = 4 * 1024 * 1024;
+
 /** What of a body nobody asked for is read, so that the answer is not lost in a reset. */
 const UNREAD_BODY_BYTES = 64 * 1024;
 const UNREAD_BODY_MS = 1_000;
@@ -36,7 +39,7 @@ export interface HttpSurroundings {
 
 /**
  * One HTTP/1.1 connection: a request, its answer, the next request. Every length and every wait has a
- * bound; nothing of a request's body is looked at.
+ * bound; a request with a body is the last of its connection.
  */
 export class HttpConnection {
   #buffer = new Uint8Array(FIRST_HEAD_BYTES);
@@ -83,9 +86,15 @@ export class HttpConnection {
       return false;
     }
     const open = staysOpen(request.head);
-    const response = await this.#answer(request);
+    let unread = hasBody(request.head);
+    const body = async () => {
+      const read = await this.#readBody(request.head);
+      unread = "status" in read;
+      return read;
+    };
+    const response = await this.#answer({ ...request, body });
     await this.#write(response, request.head, open);
-    if (hasBody(request.head)) await this.#passOver();
+    if (unread) await this.#passOver();
     return open;
   }
 
@@ -115,6 +124,25 @@ export class HttpConnection {
       }
       this.#have += count;
     }
+  }
+
+  async #readBody(head: RequestHead): Promise<Uint8Array | BadRequest> {
+    if (!hasBody(head)) return new Uint8Array();
+    const length = single(head, "content-length") ?? "";
+    if (head.fields.has("transfer-encoding") || !/^\d+$/.test(length)) {
+      return { status: 411, reason: "a body needs a Content-Length" };
+    }
+    if (+length > LONGEST_BODY_BYTES) {
+      return { status: 413, reason: `a body may have ${LONGEST_BODY_BYTES} bytes` };
+    }
+    const body = new Uint8Array(+length);
+    body.set(this.#buffer.subarray(0, Math.min(this.#have, body.length)));
+    for (let at = this.#have; at < body.length;) {
+      const count = await this.link.read(body.subarray(at));
+      if (count === null) return { status: 400, reason: "the body ended early" };
+      at += count;
+    }
+    return body;
   }
 
   #takeHead(end: number): RequestHead | BadRequest {

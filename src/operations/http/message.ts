@@ -1,12 +1,14 @@
-import type { RequestHead } from "../../doors/request_head.ts";
+import type { BadRequest, RequestHead } from "../../doors/request_head.ts";
 
-/** A request of the operations listener: a head, since no route takes a body. */
+/** A request of the operations listener. */
 export interface HttpRequest {
   readonly method: string;
   /** As sent, percent-encoding included, without the query. */
   readonly path: string;
   readonly query: URLSearchParams;
   readonly head: RequestHead;
+  /** Reads the body, once. Nothing of it is kept before a route asks. */
+  body(): Promise<Uint8Array | BadRequest>;
 }
 
 /** An answer; what every answer carries (`Date`, `Content-Length`, ...) is added on the wire. */

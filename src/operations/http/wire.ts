@@ -1,14 +1,18 @@
-/** HTTP/1.1 on the wire (RFC 9112), as far as a listener that only answers GET and HEAD needs it. */
+/** HTTP/1.1 on the wire (RFC 9112), as far as this listener needs it. */
 import { type BadRequest, listed, type RequestHead, single } from "../../doors/request_head.ts";
 import type { HttpRequest, HttpResponse } from "./message.ts";
 
 const REASONS: ReadonlyMap<number, string> = new Map([
   [200, "OK"],
+  [201, "Created"],
+  [204, "No Content"],
   [400, "Bad Request"],
   [401, "Unauthorized"],
   [403, "Forbidden"],
   [404, "Not Found"],
   [405, "Method Not Allowed"],
+  [411, "Length Required"],
+  [413, "Content Too Large"],
   [431, "Request Header Fields Too Large"],
   [500, "Internal Server Error"],
   [503, "Service Unavailable"],
@@ -16,7 +20,7 @@ const REASONS: ReadonlyMap<number, string> = new Map([
 ]);
 
 /** Whether the head belongs to a request that can be answered; HTTP/1.0 needs no Host. */
-export function readRequest(head: RequestHead): HttpRequest | BadRequest {
+export function readRequest(head: RequestHead): Omit<HttpRequest, "body"> | BadRequest {
   if (head.version !== "1.1" && head.version !== "1.0") {
     return { status: 505, reason: "this listener speaks HTTP/1.1" };
   }
@@ -44,7 +48,7 @@ function originForm(target: string): string | undefined {
   return rest.startsWith("/") ? rest : `/${rest}`;
 }
 
-/** What follows the head belongs to this request, and is not read. */
+/** What follows the head belongs to this request. */
 export function hasBody(head: RequestHead): boolean {
   if (head.fields.has("transfer-encoding")) return true;
   return head.fields.has("content-length") && single(head, "content-length") !== "0";
@@ -81,7 +85,7 @@ export function encodeResponse(
   let head = `HTTP/1.1 ${response.status} ${REASONS.get(response.status) ?? ""}\r\n` +
     `Date: ${now.toUTCString()}\r\n` +
     `Content-Type: ${response.contentType}\r\n` +
-    `Content-Length: ${body.length}\r\n` +
+    (response.status === 204 ? "" : `Content-Length: ${body.length}\r\n`) +
     "Cache-Control: no-store\r\n" +
     "X-Content-Type-Options: nosniff\r\n";
   if (response.gzipped !== undefined) head += "Vary: Accept-Encoding\r\n";

@@ -1,0 +1,136 @@
+/** `/api` in the manner of RabbitMQ's management API: paths, JSON, errors and lists. Its routes are given. */
+import type { Clock } from "../platform/clock.ts";
+import type { Actions } from "./actions.ts";
+import { type HttpRequest, type HttpResponse, jsonResponse, textResponse } from "./http/message.ts";
+import { Pace } from "../platform/pace.ts";
+import type { Route } from "./router.ts";
+
+type Json = Record<string, unknown>;
+
+export interface ApiRoute {
+  readonly method: string;
+  /** Below `/api/`. A level `{name}` stands for any, and is given to `answer` under that name. */
+  readonly path: string;
+  /** Whether it changes something; by default every method but GET does. */
+  readonly acts?: (body: Json) => boolean;
+  readonly answer: (
+    call: { names: Record<string, string>; body: Json; query: URLSearchParams },
+  ) => Promise<{ readonly status: number; readonly json?: object; readonly rows?: Iterable<Json> }>;
+}
+
+const LARGEST_PAGE = 500;
+
+export function apiRoute(routes: readonly ApiRoute[], actions: Actions, clock: Clock): Route {
+  const answer: Route["answer"] = async (request, rest, operator) => {
+    const levels = levelsOf(rest);
+    if (levels === undefined) return failure(400, "the path is not percent-encoded UTF-8");
+    const here = routes.filter(({ path }) => namesIn(levels, path) !== undefined);
+    if (here.length === 0) return failure(404, "saguin does not have this route of the API");
+    const route = here.find(({ method }) => method === request.method.replace("HEAD", "GET"));
+    if (route === undefined) {
+      const allowed = here.map(({ method }) => method).join(", ");
+      return { ...failure(405, `this route takes ${allowed}`), headers: [["Allow", allowed]] };
+    }
+    const bytes = await request.body();
+    if ("status" in bytes) return failure(bytes.status, bytes.reason);
+    const body = objectIn(bytes);
+    if (body === undefined) return failure(400, "the body is not a JSON object");
+    const work = async () => {
+      const { query } = request;
+      const { status, json, rows } = await route.answer({
+        names: namesIn(levels, route.path)!,
+        body,
+        query,
+      });
+      if (rows !== undefined) return await list(rows, request, new Pace(clock));
+      return json === undefined
+        ? textResponse(status, "")
+        : jsonResponse(status, columns(json, status === 200 ? query : undefined));
+    };
+    return route.acts?.(body) ?? route.method !== "GET"
+      ? actions.run(request, operator, work)
+      : work();
+  };
+  return { methods: ["GET", "HEAD", "POST", "PUT", "DELETE"], deep: true, answer };
+}
+
+function failure(status: number, reason: string): HttpResponse {
+  return jsonResponse(status, {
+    error: status === 404 ? "Object Not Found" : "bad_request",
+    reason,
+  });
+}
+
+function levelsOf(rest: string): string[] | undefined {
+  try {
+    return rest.replace(/\/$/, "").split("/").map(decodeURIComponent);
+  } catch {
+    return undefined;
+  }
+}
+
+function namesIn(levels: readonly string[], path: string): Record<string, string> | undefined {
+  const wanted = path.split("/");
+  if (wanted.length !== levels.length) return undefined;
+  const names: Record<string, string> = {};
+  for (const [i, level] of wanted.entries()) {
+    if (level.startsWith("{")) names[level.slice(1, -1)] = levels[i];
+    else if (level !== levels[i]) return undefined;
+  }
+  return names;
+}
+
+function objectIn(bytes: Uint8Array): Json | undefined {
+  try {
+    const value = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes) || "{}");
+    return typeof value === "object" && value !== null && !Array.isArray(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The fields that `columns` names. `a.b` keeps all of `a`. */
+function columns(row: object, query: URLSearchParams | undefined): object {
+  const wanted = query?.get("columns");
+  if (!wanted || Array.isArray(row)) return row;
+  const names = wanted.split(",").map((column) => column.split(".")[0]);
+  return Object.fromEntries(Object.entries(row).filter(([name]) => names.includes(name)));
+}
+
+/** A list under `name`, `sort`, `sort_reverse`, `columns`, `page` and `page_size`. */
+async function list(
+  rows: Iterable<Json>,
+  { query }: HttpRequest,
+  pace: Pace,
+): Promise<HttpResponse> {
+  const [page, size] = [Number(query.get("page") ?? 1), Number(query.get("page_size") ?? 100)];
+  if (![page, size].every((n) => Number.isInteger(n) && n > 0) || size > LARGEST_PAGE) {
+    return failure(400, `page counts from 1, and page_size is from 1 to ${LARGEST_PAGE}`);
+  }
+  if (query.get("use_regex") === "true") return failure(400, "use_regex is not supported");
+  const found: { readonly order: string | number; readonly text: string }[] = [];
+  const part = (query.get("name") ?? "").toLowerCase();
+  let total = 0;
+  for (const row of rows) {
+    total++;
+    await pace.breathe();
+    if (!String(row.name ?? "").toLowerCase().includes(part)) continue;
+    const by = row[query.get("sort") ?? "name"];
+    const order = typeof by === "number" ? by : typeof by === "object" ? "" : String(by);
+    found.push({ order, text: JSON.stringify(columns(row, query)) });
+  }
+  found.sort((a, b) => a.order < b.order ? -1 : a.order > b.order ? 1 : 0);
+  if (query.get("sort_reverse") === "true") found.reverse();
+  const shown = query.has("page") ? found.slice((page - 1) * size, page * size) : found;
+  const items = `[${shown.map(({ text }) => text).join(",")}]`;
+  if (!query.has("page")) return { ...textResponse(200, items), contentType: "application/json" };
+  return jsonResponse(200, {
+    items: JSON.parse(items),
+    item_count: shown.length,
+    filtered_count: found.length,
+    total_count: total,
+    page,
+    page_size: size,
+    page_count: Math.ceil(found.length / size),
+  });
+}
