@@ -17,7 +17,7 @@ import { meantKey, unknownKey } from "./unknown.ts";
 export interface Surroundings {
   /** The bytes of a file. @throws whatever the system says */
   readonly readFile: (path: string) => Uint8Array;
-  /** What this version does not do; the tests of rooms to come pass less. */
+  /** What this version does not do; the tests of features to come pass less. */
   readonly notBuilt: readonly string[];
   /** Bytes of a database file that holds nothing yet, against which `max_bytes` is checked. */
   readonly emptyDatabaseBytes: number;

@@ -24,7 +24,7 @@ export type { Urgency };
 /** Why a store could not keep or read: `full` becomes `0x97`, `failed` becomes `0x83`. */
 export type FailureKind = "full" | "failed";
 
-/** The one exception of this room. */
+/** The one exception of this module. */
 export class StorageFailure extends Error {
   constructor(readonly kind: FailureKind, message: string, options?: { cause?: unknown }) {
     super(message, options);

@@ -149,7 +149,7 @@ export class Deliveries {
     return consumer;
   }
 
-  /** Its deliveries stay out. */
+  /** The consumer's deliveries stay unsettled, and may still be acknowledged. */
   cancel(tag: string): void {
     const consumer = this.#consumers.get(tag);
     if (consumer === undefined) return;

@@ -25,7 +25,7 @@ export type LoginOutcome =
   }
   | { readonly admitted: false; readonly why: "wrong" | "denied" | "busy" };
 
-/** Who may log in here and publish what; what stands behind it is no business of this room. */
+/** Who may log in here and publish what; what stands behind it is no business of this module. */
 export interface Access {
   /** `gone` is asked before work is done for nobody. */
   login(credentials: Credentials, gone: () => boolean): Promise<LoginOutcome>;

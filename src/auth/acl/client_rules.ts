@@ -41,7 +41,7 @@ export interface ClientRules {
 /** Every configured channel by name, derived dead-letter channels included. */
 export type Channels = ReadonlyMap<string, Channel>;
 
-/** Without an ACL file. */
+/** The rules of every client where there is no ACL file. */
 export class EverythingAllowed implements ClientRules {
   readonly mayDisconnect = true;
   readonly mayConnectAmqp = true;

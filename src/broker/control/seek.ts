@@ -106,7 +106,7 @@ async function move(
   }
 }
 
-/** Never clamps. */
+/** Finds the offset of a target. One out of range is refused, never moved into it. */
 async function resolve(
   store: AppendStore,
   payload: Uint8Array,

@@ -263,7 +263,7 @@ export class Restoration {
     return undefined;
   }
 
-  /** Groups that no session holds any more. */
+  /** Ends the groups that no session holds any more. */
   async #endGroups(): Promise<void> {
     const { shares } = this.parts;
     const end = shares.memberless();

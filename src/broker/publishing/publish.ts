@@ -23,7 +23,7 @@ import type { Answerer, Destinations, Pipeline, PublishRequest } from "./pipelin
 
 export type { Answerer, PublishRequest };
 
-/** Of a topic that is what it should be: the client may not write there. */
+/** The topic is valid, but the client may not write there. */
 export const NO_GRANT: Refusal = {
   code: Reason.NotAuthorized,
   reason: "no grant to publish to this topic",

@@ -149,7 +149,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     return Promise.resolve();
   }
 
-  /** Queue first, then log, in one turn. */
+  /** The job leaves the queue and then enters the log, within one turn. */
   deadLetter(
     offset: Offset,
     letter: Message,

@@ -32,7 +32,7 @@ export interface MemoryProviderOptions {
   readonly name: string;
   /** Undefined: no bound. */
   readonly maxBytes: number | undefined;
-  /** One largest record. */
+  /** The reserve has room for one record of the largest size. */
   readonly reserveBytes: number;
   readonly clock: Clock;
   readonly log: Log;
@@ -146,7 +146,7 @@ export class MemoryProvider implements Provider {
     throw new TypeError(`provider ${this.name} is a memory provider, which has no AMQP tables`);
   }
 
-  /** As with AMQP. */
+  /** The configuration refuses ingest on a memory provider, so nothing calls this. */
   ingest(): never {
     throw new TypeError(`provider ${this.name} is a memory provider, which has no ingest tables`);
   }

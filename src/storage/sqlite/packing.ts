@@ -28,7 +28,7 @@ const RETAIN = 1, QOS_SHIFT = 1, GROUP_COPY = 8;
 const USER_FLAGS_SHIFT = 4;
 
 /**
- * The flags of a message as one number, the same in a pack and in every SELECT of this room. SQLite
+ * The flags of a message as one number, the same in a pack and in every SELECT of this module. SQLite
  * gives all bit operators one precedence.
  */
 export const FLAGS_SQL = "retain | (qos << 1)";
@@ -225,7 +225,7 @@ export class Unpacker {
 }
 
 /**
- * Columns of a message as every SELECT of this room names them, for `RowPacker.add`: the time in two
+ * Columns of a message as every SELECT of this module names them, for `RowPacker.add`: the time in two
  * halves, since a Number holds neither and a BigInt for every integer column would be slow.
  */
 export function messageColumns(flagsSql: string, client = "client", onlyFor = "NULL"): string {

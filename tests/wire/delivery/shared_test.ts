@@ -1,4 +1,4 @@
-/** 03 section 9 and 02a section 5: shared subscriptions and their groups. */
+/** Shared subscriptions and their groups. */
 import assert from "node:assert/strict";
 import {
   durable,
@@ -48,7 +48,7 @@ async function durableMember(
   return client;
 }
 
-rules("03 section 9: shared groups", {
+rules("shared groups", {
   channels: CHANNELS,
   limits: "session_queue_bytes: 16KiB\nmax_message_size: 8KiB\nmax_topic_levels: 6",
 }, {
