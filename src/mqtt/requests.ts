@@ -22,6 +22,7 @@ import type {
 import type { Pacing } from "./pacing.ts";
 import { TopicAliases } from "./topic_aliases.ts";
 import { forgetApplied } from "../broker/publishing/exactly_once.ts";
+import type { ControlTopic } from "../broker/routes.ts";
 
 /** Subscribers whose deliveries a publish may begin, and publishes, after which the clock is looked at. */
 const REACHED_A_LOOK = 1_024;
@@ -121,7 +122,7 @@ export class Requests {
       return false;
     }
     if (route.kind === "control") {
-      pacing.busy = this.#control(request);
+      pacing.busy = this.#control(request, route.request.verb);
       return false;
     }
     const token = this.answers.push(qos, packetId, bytes);
@@ -161,15 +162,20 @@ export class Requests {
   }
 
   /** At QoS 2 a request is carried out once, when its PUBLISH first comes. */
-  async #control(request: PublishPacket): Promise<void> {
+  async #control(request: PublishPacket, verb: ControlTopic["verb"]): Promise<void> {
     await this.pacing.allAnswered();
     const { session, broker } = this;
     if (!this.link.open) return;
     const { qos, packetId } = request;
     const token = this.answers.push(qos, packetId, request.payload.byteLength);
     const applies = qos !== 2 || broker.exactlyOnce.apply(session, packetId);
-    const refusal = applies ? await broker.request(session, this.link, request) : undefined;
-    if (refusal === undefined) return this.answers.answered(token, undefined);
+    // A worker that has lost its state uses an identifier again for another job. Its Correlation Data tells
+    // them apart, so an answer is always looked at, and a true repeat finds its lease over.
+    const looks = applies || verb === "response";
+    const refusal = looks ? await broker.request(session, this.link, request) : undefined;
+    if (refusal === undefined || (!applies && request.dup)) {
+      return this.answers.answered(token, undefined);
+    }
     // A PUBREC that refuses ends the exchange (MQTT 5 4.3.3).
     forgetApplied(session, packetId);
     broker.publisher.refuse(request, session.clientId, this.answers, token, refusal);

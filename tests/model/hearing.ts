@@ -170,9 +170,7 @@ export class Hearing {
     const { model } = this;
     const what = `job ${job.offset} of ${job.queue}`;
     if (packet.dup) {
-      // The session sends its packets again; the delivery is dead, and nothing holds a job by it.
-      if (model.working.ids.has(job.deliveryId) || job.deliveryId === "") return;
-      throw new Broken("15", `${what} came to ${peer.client} again, and never before`);
+      throw new Broken("D14.29", `${what} came to ${peer.client} again under its old identifier`);
     }
     if (packet.properties.responseTopic !== `$saguin/queue/${job.queue}/response`) {
       // A packet that the session sends again on resume would carry a dead id.

@@ -344,25 +344,22 @@ export class QueueChannel implements WorkerEvents {
     this.#arrive(worker);
   }
 
-  /**
-   * A worker's answer. Resolves when its outcome is stored; never says what that
-   * was, for the worker is not told.
-   */
-  answer(
+  /** A worker's answer. Resolves when its outcome is stored: to false when its lease is over. */
+  async answer(
     session: Session,
     correlationData: Uint8Array | undefined,
     payload: Uint8Array,
-  ): Promise<void> {
-    const held = this.#held.get(deliveryIdOf(correlationData));
+  ): Promise<boolean> {
+    const deliveryId = deliveryIdOf(correlationData);
+    const held = this.#held.get(deliveryId);
     const verdict = verdictOf(payload);
-    if (held === undefined) return this.#ignored(session, "no delivery in progress has this id");
-    if (held.worker !== this.#workers.get(session)) {
-      return this.#ignored(session, "another session holds the job", held.offer.offset);
-    }
-    if (verdict === undefined) {
-      return this.#ignored(session, "the payload is neither ack nor return", held.offer.offset);
-    }
-    return this.#end(held, verdict);
+    if (held === undefined) this.#ignored(session, "no delivery in progress has this id");
+    else if (held.worker !== this.#workers.get(session)) {
+      this.#ignored(session, "another session holds the job", held.offer.offset);
+    } else if (verdict === undefined) {
+      this.#ignored(session, "the payload is neither ack nor return", held.offer.offset);
+    } else await this.#end(held, verdict);
+    return held !== undefined || deliveryId === "";
   }
 
   /** The worker is done with a job, and free for the next. */
@@ -380,14 +377,13 @@ export class QueueChannel implements WorkerEvents {
     return done;
   }
 
-  #ignored(session: Session, why: string, offset?: Offset): Promise<void> {
+  #ignored(session: Session, why: string, offset?: Offset): void {
     this.context.log.warn("ignored an answer to a queue", {
       queue: this.name,
       client: session.clientId,
       offset,
       why,
     });
-    return Promise.resolve();
   }
 
   /** The Delivery ID is dead from here on, and the worker free. */

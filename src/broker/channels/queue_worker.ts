@@ -143,9 +143,9 @@ export class QueueWorker implements Source, Worker {
     proceed();
   }
 
-  /** A packet sent stays sent (MQTT-4.4.0-1); its Delivery ID is dead, so its answer does nothing. */
+  /** The job went back with the connection, and another worker may have it (MQTT 5 section 4.8.2). */
   resend(_entry: WindowEntry): boolean {
-    return true;
+    return false;
   }
 }
 

@@ -1,10 +1,9 @@
 import type { Refusal } from "../reason.ts";
-import { type ControlParts, type ControlRequest, notAllowed } from "./request.ts";
+import { type ControlParts, type ControlRequest, notAllowed, refusal } from "./request.ts";
 
-/**
- * A worker's answer for a job it holds. Success says that it arrived: an answer that
- * changes nothing is logged and gets the same.
- */
+const LAPSED = refusal("the lease of this job is no longer current: the answer changes nothing");
+
+/** A worker's answer for a job it holds. One that comes too late is told so. */
 export async function response(
   parts: ControlParts,
   request: ControlRequest,
@@ -16,6 +15,6 @@ export async function response(
   if (!parts.verbs(session, queue).includes("consume")) return notAllowed("consume", name);
   // What a connection held went back when another took over its session.
   if (session.link !== link) return undefined;
-  await queue.answer(session, publish.properties.correlationData, publish.payload);
-  return undefined;
+  const current = await queue.answer(session, publish.properties.correlationData, publish.payload);
+  return current ? undefined : LAPSED;
 }

@@ -493,15 +493,15 @@ Deno.test("D14.19 a connection's end returns its jobs at once, unspent without P
   assert.equal(labels(last(other)).get("saguin-attempt"), "1");
   await rig.puback(other, last(other));
   await rig.cut(other);
-  // Resumed: the unacknowledged packet goes again, and its answer does nothing.
+  // Resumed: the unacknowledged packet does not go again, and its answer does nothing.
   const link = new RecordingLink();
   worker.outbox.resume(link);
   await quiet();
-  assert.deepEqual(link.deliveries.map(({ dup }) => dup), [true]);
+  assert.deepEqual(link.deliveries.map(({ dup }) => dup), []);
   await rig.answer(worker, offer, "ack");
   assert.equal(rig.queue.store.depth(), 1);
   await rig.time.pass(TICK);
-  assert.equal(labels(link.deliveries[1]).get("saguin-attempt"), "2");
+  assert.equal(labels(link.deliveries[0]).get("saguin-attempt"), "2");
 });
 
 Deno.test("D14.16 D14.17 a returned job waits its gap, from the answer", async () => {

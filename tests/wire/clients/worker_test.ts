@@ -40,11 +40,11 @@ async function offered(house: House, client: WireClient, payload?: string): Prom
  * Answers, and takes the PUBACK, which is success whatever the answer comes to. The next offer, when it
  * came before the PUBACK.
  */
-async function answer(client: WireClient, { properties }: Offer, word: string) {
+async function answer(client: WireClient, { properties }: Offer, word: string, expected = 0) {
   const { reply, code } = await request(client, properties.responseTopic!, word, {
     correlationData: properties.correlationData,
   });
-  assert.equal(code, 0);
+  assert.equal(code, expected);
   return reply;
 }
 
@@ -201,7 +201,7 @@ rules("workers", { channels: CHANNELS }, {
     const again = await second.expectPublish("jobs/6.7", "work");
     assert.equal(attempt(again), 2);
     // The first worker comes too late, and is not told so.
-    await answer(client, offer, "ack");
+    await answer(client, offer, "ack", 0x83);
     await answer(second, again, "ack");
   },
 
@@ -259,7 +259,7 @@ rules("workers", { channels: CHANNELS }, {
     await nothingMore(second);
   },
 
-  "06 6.11 a connection's end gives its job back; what is sent again on resume is dead": async (
+  "06 6.11 a connection's end gives its job back, and it is not sent again on resume": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "6.11w" });
@@ -272,9 +272,8 @@ rules("workers", { channels: CHANNELS }, {
     const again = await offered(house, second, "work");
     assert.equal(attempt(again), 1);
     const resumed = (await durable(house, "6.11")).client;
-    // Sent again by the session, as every unacknowledged packet is; its id is dead.
-    await resumed.expectPublish("jobs/6.11", "work");
-    await answer(resumed, offer, "ack");
+    await nothingMore(resumed);
+    await answer(resumed, offer, "ack", 0x83);
     await house.time.pass(TICK_MS);
     await nothingMore(second);
     await answer(second, again, "ack");
@@ -324,7 +323,7 @@ overBoth(
     const again = await offered(house, second, "work");
     assert.equal(attempt(again), 2);
     assert.notDeepEqual(again.properties.correlationData, offer.properties.correlationData);
-    await answer(second, { ...again, properties: offer.properties }, "ack");
+    await answer(second, { ...again, properties: offer.properties }, "ack", 0x83);
     await answer(second, again, "ack");
     await house.time.pass(30_000);
     await nothingMore(second);

@@ -112,13 +112,42 @@ rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
     assert.deepEqual(property(second, "saguin-attempt"), ["2"]);
     assert.deepEqual(property(second, "saguin-id"), property(first, "saguin-id"));
     await answer(slow, first, "ack");
-    await slow.expectPuback(packetId);
+    const { properties } = await slow.expectPuback(packetId, 0x83);
+    assert.match(properties.reasonString!, /no longer current/);
     await answer(other, second, "ack");
     await other.expectPuback(packetId);
     const queue = house.broker.routes.channel("jobs");
     assert.ok(queue?.kind === "queue");
     assert.equal(queue.store.depth(), 0);
   },
+
+  "D14.29 a worker that comes back may use the identifier of an unfinished QoS 2 answer again":
+    async (house) => {
+      using writer = await house.client({ clientId: "d14.29w" });
+      const queue = house.broker.routes.channel("jobs");
+      assert.ok(queue?.kind === "queue");
+      for (const job of ["first", "second"]) {
+        using client = (await durable(house, "d14.29")).client;
+        await subscribed(client, "$saguin/queue/jobs");
+        await published(writer, "jobs/d14.29", job);
+        await house.time.pass(200);
+        const { responseTopic, correlationData } =
+          (await taken(client, "jobs/d14.29", job)).properties;
+        for (const dup of [false, true]) {
+          await client.publish({
+            topic: responseTopic!,
+            payload: "ack",
+            qos: 2,
+            packetId: 1,
+            dup,
+            properties: { correlationData },
+          });
+          await client.expectPubrec(1);
+        }
+        assert.equal(queue.store.depth(), 0);
+        await client.disconnect();
+      }
+    },
 
   "D2.2 PUBACK is not work done: a worker that goes after it has its job done again": async (
     house,
@@ -226,12 +255,8 @@ rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
       const offer = await client.expectPublish("jobs/d6.24");
       const { client: over } = await durable(house, "d6.24");
       await client.expectClose(0x8e);
-      // The packet goes again with the session; its Delivery ID is dead.
-      const resent = await over.expectPublish("jobs/d6.24");
-      assert.deepEqual([resent.packetId, resent.dup], [offer.packetId, true]);
-      await over.puback(resent.packetId);
-      await answer(over, resent, "ack");
-      await over.expectPuback(packetId);
+      await answer(over, offer, "ack");
+      await over.expectPuback(packetId, 0x83);
       await house.time.pass(400);
       const again = await taken(over, "jobs/d6.24");
       assert.deepEqual(property(again, "saguin-attempt"), ["1"], "the attempt was not spent");
