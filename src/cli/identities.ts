@@ -10,7 +10,7 @@ import { PasswordChecker } from "../auth/password_checker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Findings } from "../config/finding.ts";
 import { REAL_SURROUNDINGS } from "../config/walk.ts";
-import type { Identify } from "../mqtt/connection.ts";
+import type { Identify } from "../mqtt/handshake.ts";
 import type { Log } from "../platform/log.ts";
 import type { Change } from "./reload.ts";
 import { inSlices } from "../platform/steps.ts";

@@ -1,7 +1,4 @@
-import type { ClientRules } from "../auth/acl/client_rules.ts";
-import type { Claimed, Identification } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";
-import { BAD_CREDENTIALS } from "../broker/lifecycle/connect_access.ts";
 import type { Delivery, Ending } from "../broker/session/link.ts";
 import { greets } from "../broker/publishing/relays.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/reason.ts";
@@ -10,10 +7,16 @@ import type { Session } from "../broker/session/session.ts";
 import type { Departure } from "../broker/lifecycle/sessions.ts";
 import { errorText } from "../platform/log.ts";
 import { Answers } from "./answers.ts";
-import { acceptance, type Granted, keepAliveSeconds, shortened } from "./connack.ts";
+import { acceptance, shortened } from "./connack.ts";
 import { type MalformedPacket, OversizePacket } from "./codec/fault.ts";
-import { admitConnect, type ConnectRules, identified } from "./connect.ts";
 import type { ByteLink } from "../doors/byte_link.ts";
+import {
+  type Arrival,
+  type ConnectionContext,
+  decideConnect,
+  type Rejection,
+  type Welcome,
+} from "./handshake.ts";
 import { KeepAlive } from "./keep_alive.ts";
 import { OutputQueue } from "./output_queue.ts";
 import {
@@ -26,34 +29,6 @@ import { Pacing } from "./pacing.ts";
 import { type PacketTaker, readPackets } from "./reading.ts";
 import { type Requester, Requests } from "./requests.ts";
 import { returnCode } from "./return_codes.ts";
-import type { Login } from "../storage/contract.ts";
-
-/** What every connection of a door is given. */
-export interface ConnectionContext {
-  readonly broker: Broker;
-  readonly rules: ConnectRules;
-  readonly listener: string;
-  readonly identify: Identify;
-}
-
-/** Says who a client of a door is; `gone` is asked before work is spent on one that has left. */
-export type Identify = (claimed: Claimed, gone: () => boolean) => Promise<Identification>;
-
-/** One connection as its door knows it, and what the door wants to hear of it. */
-export interface Arrival {
-  /** Peer address as logs print it. */
-  readonly address: string;
-  /** The user name that a certificate or a proxy proved before the CONNECT; undefined: nobody's. */
-  readonly proved: string | undefined;
-  readonly certificate?: Login["certificate"];
-  /** The CONNECT has been read: `limits.connect_timeout` is over. */
-  opened(): void;
-  /**
-   * The connection ends, by the broker's decision or the client's: its place is free before the last
-   * packet is written. Told as often as it is noticed.
-   */
-  ending(): void;
-}
 
 const TAKEN_OVER: Ending = {
   code: Reason.SessionTakenOver,
@@ -217,28 +192,19 @@ export class MqttConnection implements Requester, PacketTaker {
     if (packet.maximumPacketSize !== undefined) {
       packets.maximumPacketSize = packet.maximumPacketSize;
     }
-    const admitted = admitConnect(packet, this.context.rules);
-    if ("code" in admitted) return await this.#refuse(packet.clientId, packet.userName, admitted);
-    const { assignedClientId } = admitted;
-    const login = await this.#identify(packet);
-    if (!this.reading) return;
-    if ("code" in login) {
-      return await this.#refuse(packet.clientId, packet.userName, login);
-    }
-    const request = this.#broker.permit(identified(admitted.request, login));
-    if ("code" in request) return await this.#refuse(packet.clientId, login.user, request);
-    const rules = request.access?.rules;
-    const claim = await this.#broker.connect(request);
-    if ("code" in claim) return await this.#refuse(request.clientId, request.user, claim);
+    const decided = await decideConnect(packet, this.context, this.arrival, () => !this.reading);
+    if (decided === undefined) return;
+    if ("refusal" in decided) return await this.#refuse(decided);
+    const { request, login, claim } = decided;
     if ("passedOver" in claim) {
       // A newer CONNECT of the client id owns the session already.
-      if (!this.#accept(packet, claim, assignedClientId, rules)) return this.#abort();
+      if (!this.#accept(packet, decided)) return this.#abort();
       return this.end(TAKEN_OVER);
     }
     if (!this.reading) return claim.abandon();
-    if (!this.#accept(packet, claim, assignedClientId, rules)) {
+    if (!this.#accept(packet, decided)) {
       claim.abandon();
-      return await this.#refuse(request.clientId, login.user, NO_CONNACK_FITS);
+      return await this.#refuse({ ...request, refusal: NO_CONNACK_FITS });
     }
     await this.output.flushed();
     if (this.output.failed || !this.reading) return claim.abandon();
@@ -270,41 +236,21 @@ export class MqttConnection implements Requester, PacketTaker {
     if (!await claim.session.lifetime.ready) this.end(NOT_ENDED);
   }
 
-  /** The user, or why there is none to serve. */
-  async #identify(packet: ConnectPacket): Promise<Login | Refusal> {
-    const { userName, password } = packet;
-    const claimed = { proved: this.arrival.proved, user: userName, password };
-    const identity = await this.context.identify(claimed, () => !this.reading);
-    if ("user" in identity) {
-      return {
-        ...identity,
-        listener: this.listener,
-        keepAlive: keepAliveSeconds(packet, this.#broker.context.limits),
-        assignedId: packet.clientId === "" || undefined,
-        certificate: this.arrival.certificate,
-      };
-    }
-    const { refused, cause } = identity;
-    if (refused === "bad credentials") return { ...BAD_CREDENTIALS, cause };
-    return { code: Reason.ServerBusy, reason: "the server is busy", cause };
-  }
-
   /** Writes the CONNACK; false when none is small enough. */
   #accept(
     packet: ConnectPacket,
-    granted: Granted,
-    assignedClientId: string | undefined,
-    rules: ClientRules | undefined,
+    { claim, assignedClientId, request }: Welcome,
   ): boolean {
+    const rules = request.access?.rules;
     const { context: { limits }, exactlyOnce: { receiveMaximum } } = this.#broker;
     this.#relays = greets(packet.userProperties);
     this.#broker.publisher.relays.active ||= this.#relays;
-    const connack = acceptance(packet, granted, assignedClientId, limits, receiveMaximum, rules);
+    const connack = acceptance(packet, claim, assignedClientId, limits, receiveMaximum, rules);
     const { packets } = this.output;
     return packets.connack(connack) || packets.connack(shortened(connack));
   }
 
-  async #refuse(clientId: string, user: string | undefined, refusal: Refusal): Promise<void> {
+  async #refuse({ clientId, user, refusal }: Rejection): Promise<void> {
     this.arrival.ending();
     refusedConnection(this.#broker.context, { clientId, user: user ?? "" }, refusal);
     this.#broker.context.log.warn("refused a connection", {

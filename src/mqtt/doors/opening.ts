@@ -4,7 +4,8 @@ import type { Place } from "../../doors/admission.ts";
 import { type Accepted, carry, type Layer } from "../../doors/layers.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { ConnectRules } from "../connect.ts";
-import { type Arrival, type Identify, MqttConnection } from "../connection.ts";
+import { MqttConnection } from "../connection.ts";
+import type { Arrival, Identify } from "../handshake.ts";
 import { answerBusy } from "./busy.ts";
 
 /** How long a socket waits for a slot, and how long it may exist without one. */
