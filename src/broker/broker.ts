@@ -42,6 +42,7 @@ import type { Channel } from "./channels/channel.ts";
 import type { Claim, ConnectRequest, PassedOver } from "./lifecycle/claim.ts";
 import { Withdrawals } from "./lifecycle/withdrawals.ts";
 import { Joins } from "./subscribing/joins.ts";
+import { ConsumerGroups } from "./channels/consumer_groups.ts";
 
 /**
  * The broker core: what front doors talk to. It knows sessions, channels and stores, and no socket.
@@ -54,6 +55,7 @@ export class Broker {
   readonly sessions: Sessions;
   readonly withdrawals: Withdrawals;
   readonly shares: Shares;
+  readonly groups: ConsumerGroups;
   readonly budgets: PublishBudgets;
   readonly #subscriptions: Subscriptions;
   readonly #control: ControlTopics;
@@ -94,6 +96,7 @@ export class Broker {
     ]);
     const shares = new Shares(this.#broadcastLog, context, configuration.share.expiresAfterMs);
     this.shares = shares;
+    this.groups = new ConsumerGroups(context, this.routes, shares);
     this.publisher = new Publisher(context, {
       routes: this.routes,
       broadcast,
@@ -122,6 +125,7 @@ export class Broker {
       this.routes,
       this.#broadcastLog,
       shares,
+      this.groups,
       joins,
       sessionStore,
     );
@@ -143,6 +147,7 @@ export class Broker {
     this.#control = new ControlTopics(
       context,
       this.routes,
+      this.groups,
       configuration.channels,
       (clientId) => this.hangUp(clientId),
       ({ access }, channel) => access?.rules.verbs(channel.name) ?? VERBS[channel.kind],
@@ -202,6 +207,7 @@ export class Broker {
       this.#parts,
     );
     await restoration.load();
+    await this.groups.restore(this.#parts.appendChannels);
     await this.#restoreHolds();
     await this.withdrawals.review();
     await restoration.settle();
@@ -252,8 +258,8 @@ export class Broker {
     return await this.sessions.claim(request);
   }
 
-  disconnected(session: Session, link: ClientLink, how: Departure): Promise<void> {
-    return this.sessions.disconnected(session, link, how);
+  async disconnected(session: Session, link: ClientLink, how: Departure): Promise<void> {
+    await Promise.all([this.groups.flush(session), this.sessions.disconnected(session, link, how)]);
   }
 
   /** `answer` is called once, in the turn in which the SUBACK is due. */
@@ -349,6 +355,7 @@ export class Broker {
    */
   async close(): Promise<boolean> {
     let whole = true;
+    await this.groups.stop();
     await this.context.drain.flush("departed");
     await this.#broadcastLog.flush();
     for (const [name, provider] of this.#providers) {

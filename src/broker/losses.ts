@@ -7,11 +7,11 @@ export const MOST_LOSSES = 1_000;
 
 /** One time that retention passed a reader's position. */
 export interface Passing {
-  /** `mqtt:<client id>` or `bridge:<rule>`. */
+  /** `mqtt:<client id>`, `bridge:<rule>` or `group:<name>`. */
   readonly reader: string;
   readonly channel: string;
-  /** A connected consumer, a session that came back, or an outbound rule. */
-  readonly kind: "consumer" | "session" | "bridge";
+  /** A connected consumer, a session that came back, an outbound rule, or a group. */
+  readonly kind: "consumer" | "session" | "bridge" | "group";
   /** The reader was told. */
   readonly reported: boolean;
   readonly position: Offset;

@@ -18,3 +18,13 @@ export function readerEnded(
   if (held(reader.slice(SESSION_PREFIX.length))) return false;
   return expiry === 0 || lastSeen + BigInt(expiry) * 1000n * NANOSECONDS_PER_MS < now;
 }
+
+/** The name under which the positions of `$share/<ShareName>/<filter>` are stored. */
+export function groupReader(group: string): string {
+  return "group:" + group.slice("$share/".length);
+}
+
+/** The group whose position this is; undefined for any other reader. */
+export function groupOfReader(reader: string): string | undefined {
+  return reader.startsWith("group:") ? "$share/" + reader.slice("group:".length) : undefined;
+}

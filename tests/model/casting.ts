@@ -5,6 +5,7 @@ import {
   channelOf,
   type Facts,
   type Group,
+  isAppend,
   matches,
   type Owed,
   type Publish,
@@ -22,7 +23,7 @@ export class Casting {
     // An empty payload names no publish.
     if (publish.qos === 0 || publish.empty) return;
     for (const session of facts.sessions.values()) {
-      if (session.expiry === 0 || session.unsure) continue;
+      if (session.unsure || (session.expiry === 0 && !isAppend(channel))) continue;
       if (channel === undefined && holds(session, publish)) {
         at(session.owed, publish.mark, (): Owed => ({ state: "owed", ack: undefined }));
       }
@@ -132,6 +133,7 @@ export class Casting {
 
   /** What waits goes on waiting only where others that are there for certain have the filter. */
   #withoutMember(facts: Facts, group: Group, client: string, unseen: boolean): void {
+    if (readsLog(group.filter)) return;
     const others = [...facts.sessions.values()].filter((session) =>
       session.client !== client && session.expiry > 0 && !session.unsure &&
       session.connection !== undefined && session.subscriptions.get(group.filter)?.sure === true
@@ -176,9 +178,11 @@ export class Casting {
 
   connectionGone(facts: Facts, session: SessionFacts): void {
     for (const { ack } of session.owed.values()) if (ack?.state === "sent") ack.state = "maybe";
-    for (const { given } of facts.groups.values()) {
-      for (const { client, acked } of given.values()) {
-        if (client === session.client && acked?.state === "sent") acked.state = "maybe";
+    for (const { filter, given } of facts.groups.values()) {
+      for (const each of given.values()) {
+        if (each.client !== session.client) continue;
+        if (each.acked?.state === "sent") each.acked.state = "maybe";
+        if (readsLog(filter)) each.free = true;
       }
     }
   }
@@ -227,12 +231,21 @@ export class Casting {
 
   finishGroups(facts: Facts): void {
     for (const { filter, owed, given } of facts.groups.values()) {
+      const hasMember = [...facts.sessions.values()].some(({ unsure, subscriptions }) =>
+        !unsure && subscriptions.get(filter)?.sure === true
+      );
+      if (readsLog(filter) && !hasMember) continue;
       for (const mark of owed) {
-        if (given.has(mark)) continue;
+        if (readsLog(filter) ? given.get(mark)?.acked !== undefined : given.has(mark)) continue;
         throw new Broken("18", `${filter} was owed ${mark} and nobody got it`);
       }
     }
   }
+}
+
+/** The group has a position in an append channel: it outlives its members, and a lost link gives back. */
+function readsLog(filter: string): boolean {
+  return isAppend(channelOf(sharedFilter(filter)!));
 }
 
 /** A plain subscription at QoS 1 or 2 that was there when the publish was asked for. */

@@ -62,9 +62,9 @@ export class Hearing {
     const { topic, qos, packetId } = packet;
     const kind = this.#kind(peer.client, packet);
     const channel = channelOf(topic) ?? "";
-    // A group's copy of a record comes from the log, and names no offset.
-    // Nor does a deletion that found no value and was not stored.
-    // Nor does what was sent to a 3.1.1 client before, and now again.
+    // What a group gets is followed by its mark.
+    // No offset comes with a deletion that found no value and was not stored.
+    // Nor with what was sent to a 3.1.1 client before, and now again.
     const told = peer.level === 5 && channel !== "" && kind !== "shared" && !unstored(packet) &&
       !(packet.dup && property(packet, "saguin-offset") === undefined);
     const offset = told

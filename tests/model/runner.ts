@@ -312,6 +312,8 @@ export class Runner {
     const session = this.model.session(client);
     // Another connection may own the session by now.
     if (peer?.level !== 5 || session === undefined) return;
+    // The seek of a member may be its group's.
+    if (session.subscriptions.has(`$share/g/${channel}/#`)) return;
     const floor = this.model.facts.floors.get(channel)!;
     const next = this.model.facts.nexts.get(channel)!;
     const below = floor > 1;

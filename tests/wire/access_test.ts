@@ -388,6 +388,8 @@ Deno.test("02b 7.5.6 a shared group hands a message to a member that may read it
   await two.expectSilence(SILENCE_MS);
   await guarded.reload({ acl: grants("#", "x") });
   await guarded.publish(all, "log/a", "5");
+  // A record is never skipped: the group was held at it.
+  await dev.expectPublish("log/a", "4");
   await dev.expectPublish("log/a", "5");
 });
 

@@ -14,6 +14,7 @@ import type { Grant, Session } from "../session/session.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import { AppendConsumer } from "./append_consumer.ts";
 import { Tail } from "../tail.ts";
+import type { Passing } from "../losses.ts";
 
 /** Hears of a new record; without one, of records that it has to look for with its cursor. */
 export type Watcher = (record: StoredRecord | undefined) => void;
@@ -33,7 +34,7 @@ export class AppendChannel {
   positionsLost = 0;
   readonly tail = new Tail();
   readonly #consumers = new Map<Session, AppendConsumer>();
-  readonly #watchers = new Set<Watcher>();
+  readonly #watchers = new Map<Watcher, ((floor: Offset) => void) | undefined>();
   #watched: SubscriptionTree<Watcher, Watcher> | undefined;
   /** The floor that consumers were last told of. */
   #floor: Offset = 0;
@@ -69,7 +70,7 @@ export class AppendChannel {
     if (offset > this.#end) {
       for (const consumer of this.#consumers.values()) consumer.sendBack();
       this.#end = offset + 1;
-      for (const watcher of this.#watchers) watcher(undefined);
+      for (const watcher of this.#watchers.keys()) watcher(undefined);
       return;
     }
     this.#end = offset + 1;
@@ -84,12 +85,17 @@ export class AppendChannel {
 
   /**
    * Wakes a reader that is no session, once for each of its filters that a new record matches.
+   * @param trimmed hears of each new floor
    * @return what ends it
    */
-  watch(filters: readonly string[], watcher: Watcher): () => void {
+  watch(
+    filters: readonly string[],
+    watcher: Watcher,
+    trimmed?: (floor: Offset) => void,
+  ): () => void {
     const watched = this.#watched ??= new SubscriptionTree();
     for (const filter of filters) watched.add(filter, watcher, watcher);
-    this.#watchers.add(watcher);
+    this.#watchers.set(watcher, trimmed);
     return () => {
       for (const filter of filters) watched.remove(filter, watcher);
       this.#watchers.delete(watcher);
@@ -109,6 +115,7 @@ export class AppendChannel {
     if (floor === this.#floor) return;
     this.#floor = floor;
     for (const consumer of this.#consumers.values()) consumer.trimmed(floor);
+    for (const trimmed of this.#watchers.values()) trimmed?.(floor);
   }
 
   /** The delivery of `record`; made once for all who are owed it alike in a row. */
@@ -142,7 +149,7 @@ export class AppendChannel {
   /** Retention passed the position of a session that reads here, or of a reader by its name. */
   passed(
     reader: Session | string,
-    kind: "consumer" | "session" | "bridge",
+    kind: Passing["kind"],
     position: Offset,
     floor: Offset,
   ): void {

@@ -27,6 +27,7 @@ export class ControlTopics {
   constructor(
     context: Context,
     routes: Routes<Channel>,
+    groups: ControlParts["groups"],
     channels: readonly ChannelConfiguration[],
     hangUp: (clientId: string) => boolean,
     verbs: Verbs = (_session, channel) => VERBS[channel.kind],
@@ -35,6 +36,7 @@ export class ControlTopics {
     this.#parts = {
       context,
       routes,
+      groups,
       channels: new Map(channels.map((channel) => [channel.name, channel])),
       hangUp,
       verbs,

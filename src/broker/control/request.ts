@@ -7,6 +7,7 @@ import { Reason, type Refusal } from "../reason.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import type { Channel } from "../channels/channel.ts";
+import type { ConsumerGroups } from "../channels/consumer_groups.ts";
 
 /** One request as it arrived: who asks, on which connection, and what. */
 export interface ControlRequest {
@@ -32,6 +33,7 @@ export type Verbs = (session: Session, channel: Channel) => readonly Verb[];
 export interface ControlParts {
   readonly context: Context;
   readonly routes: Routes<Channel>;
+  readonly groups: Pick<ConsumerGroups, "readers" | "forget">;
   /** As configured, derived dead-letter channels included. */
   readonly channels: ReadonlyMap<string, ChannelConfiguration>;
   hangUp(clientId: string): boolean;

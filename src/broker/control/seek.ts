@@ -17,21 +17,31 @@ import {
   type ControlRequest,
   correlationData,
   notAllowed,
+  payloadText,
   refusal,
   reply,
   utf8,
 } from "./request.ts";
 import { parseSeekTarget } from "./seek_target.ts";
+import type { GroupReader } from "../channels/group_reader.ts";
+import { soughtGroups } from "./seek_group.ts";
 
 /** Why a position is not moved: the words are the reply's payload. */
 interface Refused {
-  readonly word: "below-floor" | "beyond-end" | "no-session" | "malformed" | "storage";
+  readonly word:
+    | "below-floor"
+    | "beyond-end"
+    | "no-session"
+    | "no-group"
+    | "has-members"
+    | "malformed"
+    | "storage";
   readonly reason: string;
   readonly labels?: Headers;
 }
 
 /**
- * Moves the asking session's own position on an `append` channel. Every outcome is a
+ * Moves the asking session's own position on an `append` channel, or a group's. Every outcome is a
  * reply; a refusal is told twice, but not to a 3.1.1 client, whose connection it would cost.
  */
 export async function seek(
@@ -56,35 +66,45 @@ export async function seek(
       labels: link.level === 5 ? labels : undefined,
     });
   };
-  const refused = await move(parts, request, channel, (offset) => say(String(offset)));
+  const refused = await move(parts, request, channel, say);
   if (refused === undefined) return undefined;
   say(refused.word, refused.labels);
   return link.level === 4 ? undefined : refusal(refused.reason);
 }
 
-/** `moved` is told the offset once it is stored, before any record from there is sent. */
+/** `say` is told the offset once it is stored, before any record from there is sent. */
 async function move(
   parts: ControlParts,
-  { session, link, publish }: ControlRequest,
+  request: ControlRequest,
   channel: AppendChannel,
-  moved: (offset: Offset) => void,
+  say: (word: string) => void,
 ): Promise<Refused | undefined> {
+  const { session, link, publish } = request;
   const { context } = parts;
   const { clock } = context;
   const payload = publish.payload.slice();
-  if (parseSeekTarget(payload, clock.wall()) === undefined) {
+  const groups = soughtGroups(parts, request, channel);
+  if (groups?.length === 0) {
+    return {
+      word: "no-group",
+      reason: "no group of that name that this client may join reads the channel",
+    };
+  }
+  const forgets = groups !== undefined && payloadText(payload) === "forget";
+  if (!forgets && parseSeekTarget(payload, clock.wall()) === undefined) {
     return {
       word: "malformed",
       reason: "the payload is neither an offset, -1, a duration such as 12h, nor an RFC 3339 time",
     };
   }
-  if (!session.durable) {
+  if (groups === undefined && !session.durable) {
     return {
       word: "no-session",
       reason: "only a session with a Session Expiry Interval above 0 has a position to move",
     };
   }
   try {
+    if (forgets) return await forget(parts, groups, say);
     // A duration counts back from the time after a step that is under way.
     const place = await withoutStep(clock, () => resolve(channel.store, payload, clock));
     if (typeof place !== "number") return place;
@@ -92,7 +112,11 @@ async function move(
     if (session.link !== link || session.ended) {
       return { word: "no-session", reason: "another connection has taken the client id over" };
     }
-    await store(parts, session, channel, place, moved);
+    const moved = () => say(String(place));
+    if (groups === undefined) await store(parts, session, channel, place, moved);
+    for (const group of groups ?? []) {
+      await group.seek(place, group === groups?.at(-1) ? moved : () => {});
+    }
     return undefined;
   } catch (error) {
     if (!(error instanceof StorageFailure)) throw error;
@@ -187,4 +211,17 @@ async function store(
     channel.join(session, offset, false).pause();
     moved(offset);
   }
+}
+
+async function forget(
+  parts: ControlParts,
+  groups: readonly GroupReader[],
+  say: (word: string) => void,
+): Promise<Refused | undefined> {
+  for (const reader of groups) {
+    if (await parts.groups.forget(reader)) continue;
+    return { word: "has-members", reason: "a session still subscribes to the group" };
+  }
+  say("forgotten");
+  return undefined;
 }

@@ -6,7 +6,7 @@ import type { Parts } from "./parts.ts";
 import type { SessionRegistry } from "./registry.ts";
 import { Remains } from "./remains.ts";
 import type { Session } from "../session/session.ts";
-import { type HandedAtEnd, handedAtEnd, type Returning } from "../share/group.ts";
+import { type HandedAtEnd, handedAtEnd, type Returning } from "../share/handed.ts";
 import { Member } from "../share/member.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
@@ -99,6 +99,7 @@ export class Endings {
     }
     const inMemory = new Map<Member, WindowEntry[]>();
     for (const entry of session.outbox.window.entries()) {
+      entry.source.sessionEnded?.(entry);
       if (!(entry.source instanceof Member)) continue;
       const entries = inMemory.get(entry.source);
       if (entries === undefined) inMemory.set(entry.source, [entry]);

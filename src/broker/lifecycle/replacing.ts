@@ -1,7 +1,7 @@
 import { type GroupImage, type SessionStore, StorageFailure } from "../../storage/contract.ts";
 import type { Parts } from "./parts.ts";
 import type { Session } from "../session/session.ts";
-import { handedAtEnd, type Returning } from "../share/group.ts";
+import { handedAtEnd, type Returning } from "../share/handed.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import { sessionRecord } from "../broadcast/session_record.ts";
 

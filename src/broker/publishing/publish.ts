@@ -249,10 +249,10 @@ export class Publisher implements Pipeline {
     publication.submit();
   }
 
-  /** Shared groups that get records of `channel`; none get jobs. */
+  /** Shared groups that get records of `channel` as they come. They read an append channel, and get no jobs. */
   #groupsOver(channel: Destination, topic: string): readonly ShareGroup[] {
     const { shares } = this.destinations;
-    return shares.isEmpty || channel.kind === "queue" ? NO_GROUPS : shares.matching(topic);
+    return shares.isEmpty || channel.kind !== "latest" ? NO_GROUPS : shares.matching(topic);
   }
 
   #toBroadcast(

@@ -408,6 +408,9 @@ export class Outbox implements Taker {
     this.#resends = [];
     this.#waiting.clear();
     this.window.detach();
+    for (const entry of this.window.entries()) {
+      if (entry.source.takesBack?.(entry)) this.window.remove(entry);
+    }
     for (const source of this.#sources) source.detached?.();
   }
 }

@@ -18,6 +18,10 @@ export interface WindowSource {
    * The session was resumed: true re-sends the entry under its identifier, false drops it.
    */
   resend(entry: WindowEntry): boolean;
+  /** The connection is gone. True: the delivery goes to somebody else, and leaves this window. */
+  takesBack?(entry: WindowEntry): boolean;
+  /** The session has ended with the delivery unfinished. */
+  sessionEnded?(entry: WindowEntry): void;
 }
 
 /** One QoS 1 or 2 delivery on the wire, from its PUBLISH to its PUBACK or PUBCOMP. */
@@ -36,7 +40,7 @@ export interface WindowEntry {
   readonly source: WindowSource;
   readonly offset: Offset;
   /** The source's era when it was sent; an acknowledgement from a closed one moves nothing. */
-  readonly era: number;
+  era: number;
   delivery: Delivery;
   /** Charged against `limits.session_queue_bytes`. */
   readonly bytes: number;

@@ -154,6 +154,10 @@ export class Backlog implements Flushable, Borrower {
     }
   }
 
+  hasBelow(offset: Offset): boolean {
+    return offset > 0 && (this.#first?.offset ?? offset) < offset;
+  }
+
   get #first(): Owed | undefined {
     return this.#returned.first ?? this.#owed.first;
   }

@@ -19,29 +19,48 @@ import { Member } from "./member.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import { pumpTurns } from "../session/pump_turns.ts";
 import { LiveBacklog, type Offered } from "./live_backlog.ts";
+import { Members } from "./members.ts";
 
 /** Deliveries handed out in one go before other work has its turn. */
 const QUANTUM = 256;
 
+/** A ShareName that ends so keeps each topic with one member. */
+const ORDERED = ":ordered";
+
+/** Where a group's messages come from: the broadcast log, memory, or an append channel. */
+export interface Feed {
+  /** Something waits for a member to have room. */
+  readonly waiting: boolean;
+  /** Members or their room may have changed. False: it has no step to take. */
+  prepare(): boolean;
+  /** Deals with one message. False: it can do nothing more for now. */
+  step(): boolean;
+}
+
 /**
  * One shared group, `$share/<ShareName>/<filter>`: each message goes to one of its
- * members, who take turns in the order of their client ids.
+ * members.
  *
- * As long as a member's session outlives its connection, QoS 1 and 2 messages are owed to the group
- * through the broadcast log and wait there for a member; others wait in memory, and only for a
- * member that is connected.
+ * Append channels are read by feeds that their folder adds. Of everything else, QoS 1 and 2 messages are
+ * owed through the broadcast log as long as a member's session outlives its connection; the rest waits in
+ * memory, and only for a member that is connected.
  */
 export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   /** The session store keeps a cursor of it: set by whoever stored it, cleared by whoever ended it. */
   kept = false;
-  readonly #members = new Map<Session, Member>();
-  /** By client id. */
-  #order: Member[] = [];
-  /** Whose turn was last. */
-  #last = "";
+  readonly members: Members;
+  /** Hears of every join and leave. */
+  membersChanged: (() => void) | undefined;
+  /** In the order of their turns. */
+  #feeds: Feed[];
+  #channels = 0;
+  #pumpAsked = false;
   #pumping = false;
   readonly backlog: Backlog;
   readonly #live: LiveBacklog;
+  readonly #logFeed: Feed;
+  /** What the log held for it below this offset at the start goes first: it may be copies of older records. */
+  logFirstBelow: Offset = 0;
   /** Deliveries handed to members so far. */
   #handed = 0;
   /** The log was told of the bound, and the group has not caught up since. */
@@ -57,16 +76,35 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   ) {
     this.backlog = new Backlog(this, broadcastLog, context, expiresAfterMs, 0);
     this.#live = new LiveBacklog(this, context);
+    this.members = new Members(name.endsWith(`${ORDERED}/${filter}`));
+    this.#logFeed = listFeed(this.backlog, () => this.#nextOfLog());
+    this.#feeds = [this.#logFeed, listFeed(this.#live, () => this.#nextOfMemory())];
+  }
+
+  addFeed(feed: Feed): void {
+    this.#feeds = [...this.#feeds, feed];
+    this.#channels++;
+    this.pumpSoon();
+  }
+
+  removeFeed(feed: Feed): void {
+    this.#feeds = this.#feeds.filter((each) => each !== feed);
+    this.#channels--;
+  }
+
+  /** It has a position in some append channel. */
+  get readsChannels(): boolean {
+    return this.#channels > 0;
   }
 
   // --------------------------------------------------------------------------------------- members
 
   get size(): number {
-    return this.#members.size;
+    return this.members.all.length;
   }
 
   get connected(): boolean {
-    return this.#order.some(({ session }) => session.outbox.connected);
+    return this.members.all.some(({ session }) => session.outbox.connected);
   }
 
   get progress(): number {
@@ -74,52 +112,51 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   get mayBeReading(): boolean {
-    return this.#order.some(({ session }) => session.outbox.mayBeReading);
+    return this.members.all.some(({ session }) => session.outbox.mayBeReading);
   }
 
   member(session: Session): Member | undefined {
-    return this.#members.get(session);
+    return this.members.of(session);
   }
 
   /** The session has the group's filter, or changed its options. */
   join(session: Session, subscription: StoredSubscription): void {
-    const known = this.#members.get(session);
+    const known = this.members.of(session);
     if (known !== undefined) {
       known.subscription = subscription;
       return;
     }
     const member = new Member(this, session, subscription);
-    this.#members.set(session, member);
-    this.#order.push(member);
-    this.#order.sort((a, b) => a.session.clientId < b.session.clientId ? -1 : 1);
+    this.members.add(member);
     session.outbox.addSource(member);
     logReaders.of(session)?.addSource(member);
-    if (this.backlog.length + this.#live.length > 0) session.outbox.wait(member);
+    session.outbox.wake(member);
+    this.membersChanged?.();
   }
 
   /** The session is a member no more. What it has on its wire stays with it. */
   leave(session: Session): void {
-    const member = this.#members.get(session);
+    const member = this.members.of(session);
     if (member === undefined) return;
-    this.#members.delete(session);
-    this.#order = this.#order.filter((each) => each !== member);
+    this.members.remove(member);
     session.outbox.removeSource(member);
     logReaders.of(session)?.removeSource(member);
-    if (this.#live.length > 0) queueMicrotask(() => this.pump());
+    this.pumpSoon();
+    this.membersChanged?.();
   }
 
   /** True while some member's session outlives its connection. */
   get someKept(): boolean {
-    return this.#order.some((member) => member.kept);
+    return this.members.all.some((member) => member.kept);
   }
 
   /** A member other than `session` whose session the store keeps. */
   otherKept(session: Session): boolean {
-    return this.#order.some((member) => member.session !== session && member.kept);
+    return this.members.all.some((member) => member.session !== session && member.kept);
   }
 
   carrier(): string | undefined {
-    return this.#order.find(({ kept, session }) =>
+    return this.members.all.find(({ kept, session }) =>
       kept && !session.lifetime.frozen && !session.ended
     )
       ?.session.clientId;
@@ -129,7 +166,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
 
   /** True when `message` is owed through the log: it may wait for a member. */
   keeps(message: Message): boolean {
-    return this.kept && message.qos > 0 && this.#order.some(({ qos }) => qos > 0);
+    return this.kept && message.qos > 0 && this.members.all.some(({ qos }) => qos > 0);
   }
 
   /** One more message of the log is owed to the group; what waits already goes first. */
@@ -153,7 +190,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     if (isExpired(message, this.context.clock.wall())) return true;
     const member = this.#choose(message, bytes, ofChannel);
     if (member !== undefined) this.#sendFromMemory(member, 0, message, bytes, ofChannel);
-    else if (this.#order.some((each) => this.#suits(each, message, ofChannel))) return false;
+    else if (this.members.all.some((each) => this.#suits(each, message, ofChannel))) return false;
     else this.context.counters.sessionDeliveriesDropped.add("no_shared_member");
     return true;
   }
@@ -171,22 +208,44 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     );
   }
 
-  /** Hands out what waits, as far as members can take it. */
+  /** Hands out what waits, from each feed in turn, as far as members can take it. */
   pump(): void {
     if (this.#pumping) return;
     this.#pumping = true;
     try {
-      for (let handed = 0; handed < QUANTUM; handed++) {
-        const logged = this.#nextOfLog();
-        if (this.#nextOfMemory() || logged) continue;
-        if (this.backlog.length + this.#live.length > 0) this.#wait();
-        else this.#overflowing = false;
-        return;
-      }
-      pumpTurns.ask(() => this.pump());
+      const logFirst = this.backlog.hasBelow(this.logFirstBelow);
+      const due = logFirst ? [this.#logFeed] : this.#feeds.filter((feed) => feed.prepare());
+      this.#takeTurns(due);
+      if (due.length > 0 || (logFirst && !this.backlog.hasBelow(this.logFirstBelow))) {
+        this.pumpSoon();
+      } else if (this.#feeds.some(({ waiting }) => waiting)) this.#wait();
+      if (this.backlog.length + this.#live.length === 0) this.#overflowing = false;
     } finally {
       this.#pumping = false;
     }
+  }
+
+  /** Leaves in `due` the feeds that could go on. Whichever had room first is asked last the next time. */
+  #takeTurns(due: Feed[]): void {
+    const [first] = due;
+    const before = this.context.counters.delivered;
+    const contested = due.length > 1;
+    for (let steps = 0, at = 0; steps < QUANTUM && due.length > 0; steps++) {
+      at %= due.length;
+      if (due[at].step()) at++;
+      else due.splice(at, 1);
+    }
+    if (!contested || this.context.counters.delivered === before) return;
+    this.#feeds = [...this.#feeds.filter((feed) => feed !== first), first];
+  }
+
+  pumpSoon(): void {
+    if (this.#pumpAsked) return;
+    this.#pumpAsked = true;
+    pumpTurns.ask(() => {
+      this.#pumpAsked = false;
+      this.pump();
+    });
   }
 
   /** False: nothing of the log can go now. */
@@ -210,30 +269,26 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
 
   /** No member may read it, whoever has room: waiting for one would hold up what follows. */
   #isForbidden(message: Message): boolean {
-    return this.#order.length > 0 && !this.#order.some((member) => member.mayReceive(message));
+    return this.members.all.length > 0 &&
+      !this.members.all.some((member) => member.mayReceive(message));
   }
 
   /** Whoever makes room first goes on. */
   #wait(): void {
-    for (const member of this.#order) {
+    for (const member of this.members.all) {
       if (member.session.link !== undefined) member.session.outbox.park(member);
     }
   }
 
-  /** The next in turn who can take the message; undefined for nobody. */
+  /** Who gets the message now; undefined for nobody. */
   #choose(message: Message, bytes: number, ofChannel: boolean): Member | undefined {
-    const order = this.#order;
-    let start = 0;
-    while (start < order.length && order[start].session.clientId <= this.#last) start++;
-    for (let i = 0; i < order.length; i++) {
-      const member = order[(start + i) % order.length];
-      if (!member.ready || !this.#fits(member, message, bytes)) continue;
-      if (!this.#suits(member, message, ofChannel)) continue;
-      this.#handed++;
-      this.#last = member.session.clientId;
-      return member;
-    }
-    return undefined;
+    const member = this.members.choose(
+      this.members.sliceOf(message.topic),
+      (each) => this.#suits(each, message, ofChannel),
+      (each) => this.#fits(each, message, bytes),
+    );
+    if (member !== undefined) this.#handed++;
+    return member;
   }
 
   #fits(member: Member, message: Message, bytes: number): boolean {
@@ -336,7 +391,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   options(session: Session) {
-    const member = this.#members.get(session);
+    const member = this.members.of(session);
     return {
       retainAsPublished: member?.subscription.retainAsPublished ?? false,
       identifiers: member?.identifiers ?? [],
@@ -369,33 +424,12 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 }
 
-/** What a member's ending session had of a group and gives back, to be stored with the ending. */
-export interface Returning {
-  readonly group: HandingGroup;
-  readonly offset: Offset;
-  readonly bytes: number;
-}
-
-/** What a session had from groups in its log window, as its ending sorts it. */
-export interface HandedAtEnd {
-  /** QoS 1 unacknowledged, or queued for no connection: due again. */
-  readonly returning: readonly Returning[];
-  /** QoS 2 sent without a PUBREC: for no other member (MQTT-4.8.2-5). */
-  readonly dropped: readonly Returning[];
-  /** QoS 2 with a PUBREC: delivered. */
-  readonly delivered: readonly Returning[];
-}
-
-export function handedAtEnd(window: LogWindow): HandedAtEnd {
-  const returning: Returning[] = [];
-  const dropped: Returning[] = [];
-  const delivered: Returning[] = [];
-  for (const { entry, group } of window.handed()) {
-    const { state, qos, offset } = entry;
-    const handed = { group, offset, bytes: recordSize(entry.delivery.message) };
-    if (state === "storing" || (state === "sent" && qos === 1)) returning.push(handed);
-    else if (state === "sent") dropped.push(handed);
-    else delivered.push(handed);
-  }
-  return { returning, dropped, delivered };
+function listFeed(list: { readonly length: number }, step: () => boolean): Feed {
+  return {
+    get waiting() {
+      return list.length > 0;
+    },
+    prepare: () => list.length > 0,
+    step,
+  };
 }

@@ -8,11 +8,15 @@ import { logReaders } from "../broadcast/log_reader.ts";
 
 /** What a member tells its group. */
 interface Group {
+  readonly members: { changed(): void };
+  pumpSoon(): void;
   pump(): void;
   leave(session: Session): void;
   finishedInMemory(offset: Offset): void;
   endedInMemory(entries: readonly WindowEntry[]): void;
 }
+
+const NO_IDENTIFIERS: readonly number[] = [];
 
 /**
  * One session in one shared group: what its subscription asks, and the window source of what it is
@@ -20,6 +24,8 @@ interface Group {
  */
 export class Member implements Source {
   subscription: StoredSubscription;
+  /** The group knows that it is connected. */
+  #present = false;
 
   constructor(
     private readonly group: Group,
@@ -49,7 +55,7 @@ export class Member implements Source {
   /** What a delivery of the group carries of this member's subscription. */
   get identifiers(): readonly number[] {
     const { identifier } = this.subscription;
-    return identifier === undefined ? [] : [identifier];
+    return identifier === undefined ? NO_IDENTIFIERS : [identifier];
   }
 
   mayReceive({ topic }: Message): boolean {
@@ -64,7 +70,15 @@ export class Member implements Source {
   }
 
   pump(): void {
+    if (!this.#present) this.group.members.changed();
+    this.#present = true;
     this.group.pump();
+  }
+
+  detached(): void {
+    this.#present = false;
+    this.group.members.changed();
+    this.group.pumpSoon();
   }
 
   acknowledged(entry: WindowEntry): void {

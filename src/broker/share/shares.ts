@@ -56,7 +56,9 @@ export class Shares {
     let groups = this.#matching.get(topic);
     if (groups === undefined) {
       const found: ShareGroup[] = [];
-      this.#tree.match(topic, (group) => found.push(group));
+      this.#tree.match(topic, (group) => {
+        if (group.size > 0 || group.kept) found.push(group);
+      });
       groups = found.length === 0 ? NO_GROUPS : found;
       if (this.#matching.size >= CACHED_TOPICS) this.#matching.clear();
       this.#matching.set(topic, groups);
@@ -85,7 +87,7 @@ export class Shares {
   /** The cursors were stored. Its session joins in this turn. */
   founded(images: readonly GroupImage[]): void {
     for (const { name, cursor } of images) {
-      const group = this.#make(name);
+      const group = this.make(name);
       group.kept = true;
       group.backlog.begin(cursor);
     }
@@ -106,25 +108,26 @@ export class Shares {
       if (group === undefined) continue;
       group.kept = false;
       group.backlog.clear();
-      this.#forgetIfEmpty(group);
+      this.forgetIfEmpty(group);
     }
   }
 
   // --------------------------------------------------------------------------------------- members
 
   join(session: Session, subscription: StoredSubscription): void {
-    this.#make(subscription.filter).join(session, subscription);
+    this.make(subscription.filter).join(session, subscription);
+    this.#matching.clear();
   }
 
-  /** The session has the filter no more. A group nobody is in goes, once its cursor is removed. */
+  /** The session has the filter no more. A group nobody is in goes, once nothing of it is stored. */
   leave(session: Session, name: string): void {
     const group = this.#groups.get(name);
     if (group === undefined) return;
     group.leave(session);
-    this.#forgetIfEmpty(group);
+    this.forgetIfEmpty(group);
   }
 
-  #make(name: string): ShareGroup {
+  make(name: string): ShareGroup {
     let group = this.#groups.get(name);
     if (group === undefined) {
       const inner = sharedInner(name);
@@ -137,11 +140,12 @@ export class Shares {
     return group;
   }
 
-  #forgetIfEmpty(group: ShareGroup): void {
+  forgetIfEmpty(group: ShareGroup): void {
     if (group.size > 0 || group.kept) return;
+    this.#matching.clear();
+    if (group.readsChannels) return;
     this.#groups.delete(group.name);
     this.#tree.remove(group.filter, group);
-    this.#matching.clear();
   }
 
   // ----------------------------------------------------------------------------------------- start
@@ -149,6 +153,7 @@ export class Shares {
   /** Brings back the cursors of the store; members join as their sessions are restored. */
   restore(images: readonly GroupImage[]): void {
     this.founded(images.filter(({ name }) => sharedInner(name) !== undefined));
+    for (const group of this.#groups.values()) group.logFirstBelow = this.broadcastLog.end;
   }
 
   /** The group that handed over what a restored session has on its wire, though it be gone since. */

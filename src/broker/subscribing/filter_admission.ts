@@ -133,7 +133,9 @@ export class FilterAdmission {
     if ("code" in inner || partitions === undefined) return inner;
     return {
       code: Reason.ImplementationSpecificError,
-      reason: "saguin-filter does not apply to a shared subscription: the broker picks the member",
+      reason:
+        "saguin-filter does not apply to a shared subscription: the broker picks the member, " +
+        "by topic if the ShareName ends in :ordered",
     };
   }
 

@@ -17,6 +17,7 @@ import type { Session } from "../session/session.ts";
 import { sharedInner, type Shares } from "../share/shares.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { Grantable, Joins } from "./joins.ts";
+import type { ConsumerGroups } from "../channels/consumer_groups.ts";
 
 export { type FilterRequest, SubscribeProtocolError } from "./filter_admission.ts";
 
@@ -62,6 +63,7 @@ export class Subscriptions {
     private readonly routes: Routes<Channel>,
     private readonly broadcastLog: BroadcastLog,
     private readonly shares: Shares,
+    private readonly groups: ConsumerGroups,
     private readonly joins: Joins,
     private readonly store: SessionStore,
   ) {
@@ -87,12 +89,17 @@ export class Subscriptions {
     const outcomes = this.#decide(session, request);
     const granted = outcomes.filter((outcome): outcome is Grantable => !("reason" in outcome));
     const positions = await this.#positions(session, granted);
-    const founding = await this.#founding(session, granted);
+    const shared = granted.map(({ request }) => request).filter(({ filter }) => isShared(filter));
+    const names = shared.map(({ filter }) => filter);
+    const unlock = await this.shares.lock(names);
+    // A stored session that is the first to hold a group founds its cursor in the broadcast log.
+    const founded = session.lifetime.stored ? this.shares.missing(names) : [];
     try {
       const refused = await this.#storeStarts(session, positions) ??
-        await this.#save(session, granted, founding.images);
+        await this.#openGroups(shared) ??
+        await this.#save(session, granted, founded);
       if (refused === undefined) {
-        this.shares.founded(founding.images);
+        this.shares.founded(founded);
         if (granted.some(({ fresh }) => fresh)) this.#full.delete(session);
       }
       // A connection lost meanwhile hears nothing; what is stored holds all the same.
@@ -103,7 +110,8 @@ export class Subscriptions {
         this.joins.begin(session, request.userProperties, granted, positions);
       }
     } finally {
-      founding.unlock();
+      this.groups.opened(names);
+      unlock();
     }
   }
 
@@ -150,19 +158,6 @@ export class Subscriptions {
       if (code >= 0x80) this.context.counters.subscriptionsRefused.add(code);
     }
     answer(codes, reason);
-  }
-
-  /** The cursors of groups that a stored session is the first to hold, and nobody else meanwhile. */
-  async #founding(
-    session: Session,
-    granted: readonly Grantable[],
-  ): Promise<{ readonly images: readonly GroupImage[]; readonly unlock: () => void }> {
-    const names = session.lifetime.stored
-      ? granted.map(({ subscription }) => subscription.filter).filter(isShared)
-      : [];
-    if (names.length === 0) return { images: [], unlock: () => {} };
-    const unlock = await this.shares.lock(names);
-    return { images: this.shares.missing(names), unlock };
   }
 
   #decide(session: Session, request: SubscribeRequest): (Grantable | Refusal)[] {
@@ -264,6 +259,17 @@ export class Subscriptions {
           lastSeen: this.context.clock.wall(),
         }, "answering");
       }));
+      return undefined;
+    } catch (error) {
+      return this.#notStored(error);
+    }
+  }
+
+  async #openGroups(shared: readonly FilterRequest[]): Promise<Refusal | undefined> {
+    try {
+      for (const { filter, retainHandling } of shared) {
+        await this.groups.open(filter, retainHandling === 2);
+      }
       return undefined;
     } catch (error) {
       return this.#notStored(error);

@@ -75,6 +75,7 @@ class ControlRig extends Rig {
     this.#control = new ControlTopics(
       context,
       this.#routes,
+      { readers: () => [], forget: () => Promise.resolve(false) },
       [
         { name: "events", type: "append", filter: "ev/{a,b}/#" },
         { name: "state", type: "latest", filter: "state/#" },

@@ -106,8 +106,8 @@ overBoth("D20.1 a record at QoS 0 waits for what is sent again before it", {
   again.close();
 });
 
-overBoth("D9.5 I8 a group's copy of a record keeps its identity over a restart", {
-  channels: CHANNELS,
+overBoth("D9.5 I8 a group's copy of a value keeps its identity over a restart", {
+  channels: "log:\n  type: latest\n  filter: log/#",
   snapshots: true,
 }, async (house) => {
   const { client } = await durable(house, "r");

@@ -117,7 +117,7 @@ overBoth(
     for (
       const [topic, payload] of [
         ["plain/x", "a's"],
-        ["log/x", "b's"],
+        ["values/x", "b's"],
         ["plain/x", "a's too"],
         ["values/x", "waits"],
         ["plain/x", "waits too"],
@@ -125,7 +125,7 @@ overBoth(
     ) await published(writer, topic, payload);
     const one = await first.expectPublish("plain/x", "a's");
     const two = await first.expectPublish("plain/x", "a's too");
-    await short.expectPublish("log/x", "b's");
+    await short.expectPublish("values/x", "b's");
     await house.time.pass(400);
     await house.settled();
     {
@@ -140,7 +140,7 @@ overBoth(
       await taken(a, "plain/x", "waits too");
       await nothingMore(a);
       const { client: b } = await durable(killed, "b", { expiry: 50 });
-      assert.equal((await taken(b, "log/x", "b's")).dup, true);
+      assert.equal((await taken(b, "values/x", "b's")).dup, true);
       await nothingMore(b);
       a.close();
       b.close();

@@ -77,7 +77,7 @@ rules("shared groups", {
       }
     },
 
-  "D9.1 a group gets no replay, no state, no retained value and no job, and one whose filter lies inside a queue is granted":
+  "D9.1 a group gets the records of a log, but no state, no retained value and no job, and one whose filter lies inside a queue is granted":
     async (
       house,
     ) => {
@@ -86,9 +86,11 @@ rules("shared groups", {
         await published(writer, topic, "before", { retain: true });
       }
       using client = await member(house, "d9.1", "$share/g/+/d9.1");
+      await taken(client, "log/d9.1", "before");
       await nothingMore(client);
       using inside = await member(house, "d9.1i", "$share/g/jobs/d9.1");
-      using all = await member(house, "d9.1a", "$share/g/#");
+      using all = await house.client({ clientId: "d9.1a" });
+      await subscribed(all, "$share/g/#", 1, { retainHandling: 2 });
       await published(writer, "jobs/d9.1", "a job");
       await house.time.pass(400);
       for (const each of [client, inside, all]) await nothingMore(each);
@@ -96,8 +98,7 @@ rules("shared groups", {
       const got = await taken(client, "log/d9.1", "after");
       assert.deepEqual(
         got.properties.userProperties!.map(([name]) => name),
-        ["saguin-id", "saguin-timestamp"],
-        "an offset would tell nobody anything",
+        ["saguin-id", "saguin-offset", "saguin-timestamp", "saguin-channel"],
       );
     },
 
@@ -179,7 +180,7 @@ rules("shared groups", {
       const before = house.counters.sessionDeliveriesDropped.get("no_shared_member");
       await published(writer, "plain/d9.2", "QoS 0 is not kept", { qos: 0 });
       for (let i = 0; i < 4; i++) {
-        await published(writer, ["plain/d9.2", "log/d9.2", "values/d9.2"][i % 3], String(i));
+        await published(writer, ["plain/d9.2", "other/d9.2", "values/d9.2"][i % 3], String(i));
       }
       assert.equal(house.counters.sessionDeliveriesDropped.get("no_shared_member"), before + 1);
       const { client: again } = await durable(house, "d9.2", { properties: { receiveMaximum: 1 } });
@@ -187,7 +188,7 @@ rules("shared groups", {
       // While something waits, what comes joins its end though another member could take it.
       using other = await house.client({ clientId: "d9.2o", properties: { receiveMaximum: 1 } });
       await subscribed(other, "$share/g/+/d9.2");
-      const second = await other.expectPublish("log/d9.2", "1");
+      const second = await other.expectPublish("other/d9.2", "1");
       await published(writer, "plain/d9.2", "4");
       await again.puback(first.packetId);
       await again.expectPublish("values/d9.2", "2");
@@ -220,7 +221,7 @@ rules("shared groups", {
           [[1], [2]],
         );
         assert.deepEqual(got.map((each) => property(each, "saguin-offset").length).sort(), [
-          0,
+          topic.startsWith("log") ? 1 : 0,
           topic.startsWith("log") ? 1 : 0,
         ]);
       }
@@ -231,20 +232,20 @@ rules("shared groups", {
 
   "D9.5 the publisher is answered after the group's copy is stored": async (house, provider) => {
     if (provider === "memory") return;
-    const client = await durableMember(house, "d9.5b", "$share/g/log/d9.5b");
+    const client = await durableMember(house, "d9.5b", "$share/g/values/d9.5b");
     client.close();
     await house.away("d9.5b");
     using writer = await house.client({ clientId: "d9.5bw" });
     const rows = () =>
-      house.rows("SELECT topic FROM records WHERE topic = 'log/d9.5b' AND group_copy = 1")
+      house.rows("SELECT topic FROM records WHERE topic = 'values/d9.5b' AND group_copy = 1")
         .length;
-    await published(writer, "log/d9.5b", "one");
+    await published(writer, "values/d9.5b", "one");
     assert.equal(rows(), 1);
-    await publishedTwice(writer, "log/d9.5b", "two");
+    await publishedTwice(writer, "values/d9.5b", "two");
     assert.equal(rows(), 2);
     const { client: again } = await durable(house, "d9.5b");
-    await taken(again, "log/d9.5b", "one");
-    assert.equal((await taken(again, "log/d9.5b", "two")).qos, 1);
+    await taken(again, "values/d9.5b", "one");
+    assert.equal((await taken(again, "values/d9.5b", "two")).qos, 1);
     await house.time.pass(400);
     await until("the copies to leave the log", () => rows() === 0);
     again.close();

@@ -1,0 +1,415 @@
+import { ageOf, type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
+import { errorText } from "../../platform/log.ts";
+import { Serial } from "../../platform/serial.ts";
+import type { Urgency } from "../../storage/contract.ts";
+import { groupReader } from "../../storage/readers.ts";
+import { type Offset, type QoS, recordSize, type StoredRecord } from "../../storage/record.ts";
+import type { Context } from "../context.ts";
+import type { Flushable } from "../drain.ts";
+import type { Delivery } from "../session/link.ts";
+import type { WindowEntry, WindowSource } from "../session/window.ts";
+import type { Feed, ShareGroup } from "../share/group.ts";
+import type { Member } from "../share/member.ts";
+import { Acknowledged, sameStanding, type Standing } from "./acknowledged.ts";
+import type { AppendChannel } from "./append.ts";
+import { AppendCursor } from "./append_cursor.ts";
+import { Lanes, type OpenRecord } from "./group_lanes.ts";
+
+/** How far an ordered group reads past records whose member has no room, to serve the others. */
+const AHEAD_RECORDS = 2_048;
+const AHEAD_BYTES = 4 * 1024 * 1024;
+
+/** So many acknowledgements are written without waiting for the interval: a crash would repeat them. */
+const UNWRITTEN_RECORDS = 2_048;
+
+const READ_RETRY_MS = 1_000;
+
+/** How far a group is behind in one channel. */
+export interface Lag {
+  /** The lowest offset that is not acknowledged. */
+  readonly position: Offset;
+  /** Unacknowledged records; what is not read yet counts whether the filter matches it or not. */
+  readonly records: number;
+  /** The age of the oldest of them. */
+  readonly seconds: number;
+  /** Those that are with a member. */
+  readonly inFlight: number;
+}
+
+/**
+ * One shared group's reading of one append channel: a stored position, and which member holds which
+ * record now. Only the position outlives the broker; what was with a member is then handed out anew.
+ *
+ * ```
+ * unread --cursor--> waiting in its lane --hand--> with a member --PUBACK, PUBCOMP--> done
+ *                            ^                           |
+ *                            '-- its link is lost (QoS 1), or its session ends
+ * ```
+ */
+export class GroupReader implements Feed, WindowSource, Flushable {
+  readonly neverSkips = true;
+  readonly #cursor: AppendCursor;
+  /** In ascending order. */
+  readonly #open = new Map<Offset, OpenRecord>();
+  #lanes = new Lanes();
+  #acknowledged: Acknowledged;
+  /** Moves with every seek: what was sent before it counts no more. */
+  #era = 0;
+  /**
+   * `following` has read everything and stands at the channel's end, wherever that moves. `resting` has
+   * no member to read for and holds no records.
+   */
+  #state: "reading" | "following" | "resting" | "closed" = "reading";
+  #fetching = false;
+  /** The time of the record that the cursor showed last. */
+  #stamp: Nanoseconds = 0n;
+  #heldAt: Offset = 0;
+  /** Undefined when the next flush has to write, whether it has moved or not. */
+  #saved: Standing | undefined;
+  #unwritten = 0;
+  readonly #writes = new Serial();
+  readonly #unwatch: () => void;
+
+  /** `several`: the group's filter reaches more than one channel. */
+  constructor(
+    readonly group: ShareGroup,
+    readonly channel: AppendChannel,
+    stored: Standing,
+    private readonly several: boolean,
+    private readonly context: Context,
+  ) {
+    const filters = [group.filter];
+    this.#cursor = new AppendCursor(channel, stored.offset, () => filters);
+    this.#acknowledged = new Acknowledged(stored);
+    this.#saved = stored;
+    this.#unwatch = channel.watch(filters, (record) => this.#recorded(record), (floor) => {
+      if ((this.#saved?.offset ?? 0) < floor) this.#touch();
+    });
+    group.addFeed(this);
+  }
+
+  get #next(): Offset {
+    return this.#state === "following"
+      ? Math.max(this.channel.end, this.#cursor.at)
+      : this.#cursor.at;
+  }
+
+  get #inFlight(): number {
+    return this.#open.size - this.#lanes.length;
+  }
+
+  get lag(): Lag {
+    const { store } = this.channel;
+    const [oldest] = this.#open.values();
+    const from = Math.max(this.#next, store.floor());
+    const unread = Math.max(0, this.channel.end - from - this.#acknowledged.countFrom(from));
+    const stamp = oldest?.record.message.timestamp ?? (unread > 0 ? this.#stamp : 0n);
+    const ageMs = stamp === 0n ? 0 : toMilliseconds(ageOf(stamp, this.context.clock.wall()));
+    return {
+      position: oldest?.record.offset ?? this.#next,
+      records: this.#open.size + unread,
+      seconds: ageMs / 1_000,
+      inFlight: this.#inFlight,
+    };
+  }
+
+  // ------------------------------------------------------------------------------------- reading
+
+  #recorded(record: StoredRecord | undefined): void {
+    if (this.#state !== "following") return;
+    this.#state = "reading";
+    this.#cursor.moveTo(Math.max(this.#cursor.at, record?.offset ?? 0));
+    this.group.pump();
+  }
+
+  /** The next record that is open. Where that has to be fetched, the group is pumped once it is there. */
+  #peek(): StoredRecord | undefined {
+    if (this.#state === "following" || this.#fetching) return undefined;
+    this.#state = "reading";
+    const cursor = this.#cursor;
+    for (;;) {
+      const record = cursor.peek();
+      const open = this.#acknowledged.skip(cursor.at);
+      if (open > cursor.at) {
+        cursor.moveTo(open);
+        continue;
+      }
+      if (record !== undefined) this.#stamp = record.message.timestamp;
+      else if (cursor.behind) void this.#fetch();
+      else this.#state = "following";
+      return record;
+    }
+  }
+
+  async #fetch(): Promise<void> {
+    const { channel, context: { counters, log, timers } } = this;
+    const from = this.#cursor.at;
+    const names = { channel: channel.name, group: this.group.name };
+    this.#fetching = true;
+    try {
+      const passed = await this.#cursor.fetch();
+      if (passed !== undefined && this.#cursor.at === from) {
+        const { floor } = passed;
+        channel.passed(groupReader(this.group.name), "group", from, floor);
+        log.warn("retention removed records a group had not been sent", {
+          ...names,
+          lost: floor - from,
+          floor,
+        });
+        this.#cursor.moveTo(floor);
+      }
+      this.#touch();
+    } catch (error) {
+      if (this.#state === "closed") return;
+      counters.storageErrors.add(channel.name);
+      log.error("cannot read a channel for a group", { ...names, error: errorText(error) });
+      await new Promise<void>((resolve) => timers.after(READ_RETRY_MS, resolve));
+    }
+    this.#fetching = false;
+    this.group.pumpSoon();
+  }
+
+  /** With nobody connected it lets go of its records, and knows only the time of the oldest. */
+  #rest(): void {
+    if (this.#open.size > 0 && this.#inFlight === 0) {
+      this.#begin(this.#acknowledged.standing(this.#open.keys(), this.#next, Infinity));
+    }
+    if (this.#state === "resting" || this.#peek() === undefined) return;
+    this.#state = "resting";
+    this.#cursor.drop();
+  }
+
+  #begin(standing: Standing): void {
+    this.#era++;
+    this.#open.clear();
+    this.#lanes = new Lanes();
+    this.#acknowledged = new Acknowledged(standing);
+    this.#state = "reading";
+    this.#cursor.drop();
+    this.#cursor.moveTo(standing.offset);
+  }
+
+  // --------------------------------------------------------------------------------- handing out
+
+  get waiting(): boolean {
+    return this.#lanes.length > 0;
+  }
+
+  prepare(): boolean {
+    this.#lanes.unblock();
+    if (this.group.connected) return true;
+    this.#rest();
+    return false;
+  }
+
+  step(): boolean {
+    const lanes = this.#lanes;
+    const { members } = this.group;
+    if (lanes.offer(this.#hand)) return true;
+    const ahead = members.ordered ? AHEAD_RECORDS : 1;
+    if (lanes.length >= ahead || lanes.bytes >= AHEAD_BYTES) return false;
+    const record = this.#peek();
+    if (record === undefined) return false;
+    const { offset, message } = record;
+    const lane = lanes.of(members.sliceOf(message.topic));
+    const open = { record, bytes: recordSize(message), lane, holder: undefined };
+    this.#cursor.moveTo(offset + 1);
+    this.#open.set(offset, open);
+    if (!lane.empty || !this.#hand(open)) lanes.add(open, false);
+    return true;
+  }
+
+  /** False: it has to wait. A slice goes to another member only when the last one has nothing of it. */
+  readonly #hand = (open: OpenRecord): boolean => {
+    const { record, bytes, lane } = open;
+    const { members } = this.group;
+    const { offset, message } = record;
+    const suits = (member: Member) =>
+      member.session.mayRead(message.topic, this.channel.name) &&
+      member.takes(this.#delivery(member, record));
+    const member = members.choose(lane.slice, suits, ({ session, qos }) => {
+      if (members.ordered && lane.out > 0 && lane.holder !== session) return false;
+      return Math.min(qos, message.qos) === 0
+        ? session.outbox.resent()
+        : session.outbox.fits(bytes);
+    });
+    if (member === undefined) {
+      if (offset > this.#heldAt && !members.all.some(suits)) this.#sayHeld(record);
+      return false;
+    }
+    const { outbox } = member.session;
+    const delivery = this.#delivery(member, record);
+    this.context.counters.delivered++;
+    if (delivery.qos === 0) {
+      outbox.sendUnacknowledged(delivery);
+      this.#done(offset);
+      return true;
+    }
+    // A client remembers the identifier of an open QoS 2 exchange over a restart of the broker, and would
+    // take another record under it for a repeat.
+    const packetId = delivery.qos === 2 ? outbox.window.idOf(offset) : undefined;
+    outbox.send(this, offset, this.#era, delivery, bytes, packetId);
+    lane.holder = open.holder = member.session;
+    lane.out++;
+    return true;
+  };
+
+  #delivery({ qos, subscription, identifiers, session }: Member, record: StoredRecord): Delivery {
+    const { retainAsPublished } = subscription;
+    const grant = { qos, retainAsPublished, identifiers, several: this.several };
+    const sentAt = Math.min(qos, record.message.qos) as QoS;
+    return this.channel.delivery(record, grant, sentAt, session.outbox.level);
+  }
+
+  /** A record is never skipped. */
+  #sayHeld({ offset, message }: StoredRecord): void {
+    this.#heldAt = offset;
+    this.context.log.warn(
+      "held a group at a record that no connected member may read or can take",
+      {
+        channel: this.channel.name,
+        group: this.group.name,
+        topic: message.topic,
+        offset,
+      },
+    );
+  }
+
+  // ---------------------------------------------------------------------- what members are done with
+
+  /** The record is with its member no more; undefined for one from before a seek. */
+  #leaves({ offset, era }: WindowEntry): OpenRecord | undefined {
+    const open = era === this.#era ? this.#open.get(offset) : undefined;
+    if (open === undefined || --open.lane.out > 0) return open;
+    open.lane.holder = undefined;
+    if (!open.lane.empty) this.group.pumpSoon();
+    return open;
+  }
+
+  acknowledged(entry: WindowEntry): void {
+    if (this.#leaves(entry) !== undefined) this.#done(entry.offset);
+  }
+
+  #done(offset: Offset): void {
+    this.#open.delete(offset);
+    this.#acknowledged.note(offset);
+    this.#touch();
+    if (this.#unwritten === UNWRITTEN_RECORDS) void this.context.drain.write(this, "connected");
+  }
+
+  #giveBack(entry: WindowEntry): void {
+    const open = this.#leaves(entry);
+    if (open === undefined) return;
+    this.#lanes.add(open, true);
+    this.group.pumpSoon();
+  }
+
+  /** A QoS 2 exchange is finished with the client that began it (MQTT-4.8.2-4). */
+  takesBack(entry: WindowEntry): boolean {
+    if (entry.qos === 1) this.#giveBack(entry);
+    return entry.qos === 1;
+  }
+
+  sessionEnded(entry: WindowEntry): void {
+    if (entry.state === "sent") this.#giveBack(entry);
+    else this.acknowledged(entry);
+  }
+
+  received(_entry: WindowEntry, proceed: () => void): void {
+    proceed();
+  }
+
+  resend(entry: WindowEntry): boolean {
+    const holder = entry.era === this.#era ? this.#open.get(entry.offset)?.holder : undefined;
+    const { topic } = entry.delivery.message;
+    if (entry.state !== "sent" || holder?.mayRead(topic, this.channel.name) === true) return true;
+    // The client may hold the identifier, which a PUBREL frees; the record is no longer its own.
+    this.#giveBack(entry);
+    entry.state = "released";
+    entry.era = -1;
+    return true;
+  }
+
+  // ------------------------------------------------------------------------------------ the position
+
+  get label(): string {
+    return `${this.group.name} on ${this.channel.name}`;
+  }
+
+  get dirty(): boolean {
+    return this.#unwritten > 0;
+  }
+
+  #touch(): void {
+    if (this.#unwritten++ === 0) this.context.drain.add(this);
+  }
+
+  /** The position is written with the present time, though it may not have moved. */
+  seen(): void {
+    this.#saved = undefined;
+    this.#touch();
+  }
+
+  flush(urgency: Urgency): Promise<void> {
+    return this.#writes.run(async () => {
+      this.#unwritten = 0;
+      if (this.#state === "closed") return;
+      const standing = this.#acknowledged.standing(this.#open.keys(), this.#next);
+      if (this.#saved !== undefined && sameStanding(standing, this.#saved)) return;
+      try {
+        await this.#save(standing, urgency);
+      } catch (error) {
+        this.#touch();
+        throw error;
+      }
+    });
+  }
+
+  async #save(standing: Standing, urgency: Urgency): Promise<void> {
+    await saveGroup(this.group.name, this.channel, standing, urgency, this.context);
+    this.#saved = standing;
+  }
+
+  /**
+   * Stores the new position, then moves. `moved` runs before anything is delivered from there.
+   * @throws StorageFailure; the group is then where it was
+   */
+  seek(offset: Offset, moved: () => void): Promise<void> {
+    return this.#writes.run(async () => {
+      if (this.#state === "closed") return;
+      await this.#save({ offset }, "answering");
+      moved();
+      this.#heldAt = 0;
+      this.#begin({ offset });
+      this.group.pumpSoon();
+    });
+  }
+
+  /** Removes the stored position. @throws StorageFailure; the group then reads on */
+  forget(): Promise<void> {
+    return this.#writes.run(async () => {
+      await this.channel.store.dropPosition(groupReader(this.group.name), "departed");
+      this.close();
+    });
+  }
+
+  close(): void {
+    this.#state = "closed";
+    this.#cursor.drop();
+    this.#unwatch();
+    this.group.removeFeed(this);
+    this.context.drain.remove(this);
+  }
+}
+
+/** Writes where the group `name` stands in a channel. @throws StorageFailure */
+export function saveGroup(
+  name: string,
+  { store }: AppendChannel,
+  standing: Standing,
+  urgency: Urgency,
+  { clock }: Context,
+): Promise<void> {
+  const position = { ...standing, reader: groupReader(name), expiry: 0, lastSeen: clock.wall() };
+  return store.savePosition(position, urgency);
+}

@@ -1,0 +1,33 @@
+/** Which groups a seek is meant for. */
+import type { AppendChannel } from "../channels/append.ts";
+import type { GroupReader } from "../channels/group_reader.ts";
+import type { ControlParts, ControlRequest } from "./request.ts";
+
+/** The User Property that names a group: its ShareName, or the whole `$share/<ShareName>/<filter>`. */
+const GROUP_PROPERTY = "saguin-group";
+
+/**
+ * The groups that the request names and its client could join. Without a name, those of a session that
+ * reads the channel as a member and in no other way. Undefined: the seek is for the session itself.
+ */
+export function soughtGroups(
+  { groups, routes }: ControlParts,
+  { session, publish }: ControlRequest,
+  channel: AppendChannel,
+): GroupReader[] | undefined {
+  const readers = [...groups.readers()].filter((reader) => reader.channel === channel);
+  const asked = publish.properties.userProperties?.find(([name]) => name === GROUP_PROPERTY)?.[1];
+  if (asked !== undefined) {
+    const rules = session.access?.rules;
+    return readers.filter(({ group: { name, filter } }) =>
+      (name === asked || name === `$share/${asked}/${filter}`) &&
+      (rules === undefined || (!rules.denies("share") && rules.maySubscribe(filter)))
+    );
+  }
+  const own = readers.filter(({ group }) => group.member(session) !== undefined);
+  if (own.length === 0) return undefined;
+  const readsAlone = session.subscriptions.keys().some((filter) =>
+    !filter.startsWith("$share/") && routes.touched(filter).includes(channel)
+  );
+  return readsAlone ? undefined : own;
+}
