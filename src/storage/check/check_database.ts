@@ -13,6 +13,7 @@ import { type CheckedChannel, letterOf, OffsetCheck } from "./entries.ts";
 import { checkAmqpTables } from "./amqp_tables.ts";
 import { checkIngestTables } from "./ingest_tables.ts";
 import { type Checked, type CheckReport, Findings } from "./report.ts";
+import { checkSegments } from "./segment_rows.ts";
 import { checkSessionRows } from "./session_rows.ts";
 import { beyondEnd, readBeyond } from "../beyond.ts";
 
@@ -156,6 +157,7 @@ class DatabaseCheck {
       findings.add(`is of type ${kind} and has rows elsewhere`, table);
     }
     this.#checkPositions(channel, findings);
+    checkSegments(this.database, channel, findings);
     findings.end();
   }
 

@@ -49,6 +49,15 @@ export class Segment {
     this.end = offset + 1;
   }
 
+  /** Whether every filter that matches `topic` finds `offset`. */
+  has(offset: Offset, topic: string): boolean {
+    return hashes.subarray(0, hashLevels(topic, hashes)).every((hash, level) => {
+      const column = this.#columns[level];
+      return (typeof column === "object" ? column[offset - this.first] : column) ===
+        (hash & 0xffff);
+    });
+  }
+
   /** Marks the places from `from` on whose topics may have all of `literals`. False: there is none. */
   mark(literals: readonly Literal[], from: number, marks: Uint8Array): boolean {
     const varying: [column: Uint16Array, hash: number][] = [];
@@ -90,7 +99,7 @@ export class Segment {
 
   /** A whole segment as `encode` wrote it; undefined for other bytes. */
   static decode(number: number, bytes: Uint8Array): Segment | undefined {
-    if (bytes.byteLength === 0 || bytes.byteLength % 2 !== 0) return undefined;
+    if (bytes.byteLength % 2 !== 0) return undefined;
     const words = new Uint16Array(new Uint8Array(bytes).buffer);
     const segment = new Segment(number);
     for (let at = 0; at < words.length;) {

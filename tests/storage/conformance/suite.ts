@@ -1,6 +1,7 @@
 import { appendScript } from "./append.ts";
 import { boundsScript } from "./bounds.ts";
 import { holdsScript } from "./holds.ts";
+import { indexesScript } from "./indexes.ts";
 import { latestScript } from "./latest.ts";
 import { logScript } from "./log.ts";
 import { positionsScript } from "./positions.ts";
@@ -18,4 +19,5 @@ export function conformance(subject: Subject): void {
   holdsScript(subject);
   logScript(subject);
   sessionsScript(subject);
+  indexesScript(subject);
 }

@@ -1,0 +1,166 @@
+/** Something of everything that a broker keeps: how an earlier release is given it, and how it is found again. */
+import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
+import { amqpListener, fill, receive } from "../../bench/support/traffic.ts";
+import * as amqp from "../amqp/support/amqp_bytes.ts";
+import { AmqpClient } from "../amqp/support/client.ts";
+import { type BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
+import { left, nothingMore, published, subscribed, taken, takenAll } from "../support/clients.ts";
+import type { ConnectOptions } from "../support/mqtt_bytes.ts";
+import { freePort } from "../support/ports.ts";
+import { sleep } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
+
+/** A database after a stop, one with the log that a SIGKILL left, and the snapshots of a memory provider. */
+export const KINDS = ["stopped", "killed", "snapshots"] as const;
+export type Kind = typeof KINDS[number];
+
+/** Seconds: nothing in a fixture runs out while it lies in the repository. */
+const CENTURY = 3_153_600_000;
+
+const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
+
+export class Contents {
+  readonly #amqpPort = freePort();
+
+  constructor(private readonly kind: Kind, readonly records = 2_100) {}
+
+  readonly configuration = (place: Place, providerKeys?: string): string => {
+    const tables = this.kind !== "snapshots";
+    return configurationText(place, {
+      provider: tables ? "sqlite" : "memory",
+      snapshotDir: place.directory,
+      providerKeys,
+      limits: `max_session_expiry: ${CENTURY}s\nmax_message_size: 16KiB`,
+      broker: `qos2: {expires_after: ${CENTURY}s}\n${tables ? amqpListener(this.#amqpPort) : ""}`,
+      channels: "log: {type: append}\nstate: {type: latest}\njobs: {type: queue}",
+      // A name that a later schema might have wanted for itself.
+      ingest: tables ? 'routes: ["plant/#:subscriptions"]' : undefined,
+    });
+  };
+
+  /** Stores everything, and ends the broker in the way of its kind. */
+  async store(broker: BrokerProcess): Promise<void> {
+    const { port } = broker;
+    using writer = await WireClient.connected(port);
+    using reader = await session(port, "reader", false);
+    await reader.subscribe({
+      subscriptions: [{ filter: "log/7/#", qos: 1 }],
+      properties: { subscriptionIdentifiers: [9] },
+    });
+    await reader.expectSuback(1, [1]);
+    await published(writer, "log/7/read", "before");
+    await taken(reader, "log/7/read");
+    await left(reader);
+    await fill(port, 0, this.records, (i) => `log/${i % 100}/${i}`);
+
+    using member = await session(port, "member", false);
+    await subscribed(member, "$share/desk/orders");
+    await left(member);
+    await published(writer, "orders", "for the group");
+    using listener = await session(port, "listener", false);
+    await subscribed(listener, 'news/"ü"/+');
+    await published(writer, 'news/"ü"/1', "in flight");
+    await listener.expectPublish();
+    using holder = await session(port, "holder", false, {
+      topic: "wills",
+      payload: "gone",
+      qos: 1,
+      properties: { willDelay: CENTURY },
+    });
+    await holder.publish({ topic: "state/held", payload: "once", qos: 2, packetId: 5 });
+    await holder.expectPubrec(5);
+    await published(writer, "state/door", "open", { properties: { contentType: "text/plain" } });
+    await published(writer, "lamp", "on", { retain: true });
+    await published(writer, "jobs/1", "tried");
+    using worker = await WireClient.connected(port);
+    await subscribed(worker, "$saguin/queue/jobs");
+    await taken(worker, "jobs/1");
+
+    if (this.kind !== "snapshots") {
+      using client = await AmqpClient.connected(this.#amqpPort);
+      await client.declare("plant", { durable: true });
+      await client.call(amqp.queueBind(1, "plant", "amq.topic", "plant.#"), "bind-ok");
+      await published(writer, "plant/a", '{"n":1}');
+    }
+    // Acknowledgements are written a moment after they came, and nothing tells a client when.
+    await sleep(1_000);
+    if (this.kind === "killed") await broker.kill();
+    else assert.equal((await broker.stop()).code, 0);
+  }
+
+  /** Fails unless all of it is there, and works on. */
+  async find({ port, database }: BrokerProcess): Promise<void> {
+    using reader = await session(port, "reader", true);
+    let next = 7;
+    await receive(reader, this.records / 100, ({ topic, properties }) => {
+      assert.deepEqual([topic, properties.subscriptionIdentifiers], [`log/7/${next}`, [9]]);
+      next += 100;
+    });
+    await nothingMore(reader);
+    using client = await WireClient.connected(port);
+    await subscribed(client, "log/#", 0);
+    await client.expectPublish("log/7/read", "before");
+    next = 0;
+    await receive(
+      client,
+      this.records,
+      ({ topic }) => assert.equal(topic, `log/${next % 100}/${next++}`),
+    );
+
+    using member = await session(port, "member", true);
+    await taken(member, "orders", "for the group");
+    using listener = await session(port, "listener", true);
+    await taken(listener, 'news/"ü"/1', "in flight");
+    using holder = await session(port, "holder", true);
+    await holder.pubrel(5);
+    await holder.expectPubcomp(5);
+    await subscribed(client, "state/#");
+    const values = (await takenAll(client, 2)).map((
+      each,
+    ) => [text(each.payload), each.properties.contentType]);
+    assert.deepEqual(values.sort(), [["once", undefined], ["open", "text/plain"]]);
+    await subscribed(client, "lamp");
+    await taken(client, "lamp", "on");
+    await subscribed(client, "$saguin/queue/jobs");
+    const job = await taken(client, "jobs/1", "tried");
+    assert.equal(new Map(job.properties.userProperties).get("saguin-attempt"), "2");
+
+    if (this.kind === "snapshots") return;
+    await published(client, "plant/b", '{"n":2}');
+    using consumer = await AmqpClient.connected(this.#amqpPort);
+    assert.deepEqual(await consumer.drain("plant"), ['{"n":1}', '{"n":2}']);
+    assert.deepEqual(query(database, "SELECT _topic FROM subscriptions ORDER BY _id"), [
+      "plant/a",
+      "plant/b",
+    ]);
+  }
+}
+
+async function session(
+  port: number,
+  clientId: string,
+  present: boolean,
+  will?: ConnectOptions["will"],
+): Promise<WireClient> {
+  const client = await WireClient.open(port);
+  await client.connect({
+    clientId,
+    cleanStart: false,
+    keepAlive: 0,
+    will,
+    properties: { sessionExpiry: CENTURY },
+  });
+  assert.equal((await client.expectConnack()).sessionPresent, present, clientId);
+  return client;
+}
+
+/** The first column of what a statement answers. */
+export function query(path: string, sql: string): unknown[] {
+  const database = new DatabaseSync(path, { timeout: 5_000 });
+  try {
+    return database.prepare(sql).all().map((row) => Object.values(row)[0]);
+  } finally {
+    database.close();
+  }
+}

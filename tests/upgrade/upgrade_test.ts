@@ -1,0 +1,121 @@
+/** What earlier releases stored, under the broker as its users run it. */
+import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
+import { gunzipSync } from "node:zlib";
+import { OLDEST_SCHEMA, SCHEMA_VERSION } from "../../src/storage/sqlite/workers/schema.ts";
+import { runSteps } from "../../src/storage/sqlite/workers/upgrade.ts";
+import { BrokerProcess, type Place, runToEnd, temporaryPlace } from "../support/broker_process.ts";
+import { Contents, type Kind, KINDS, query } from "./contents.ts";
+
+const FIXTURES = new URL("../../fixtures/stored/", import.meta.url).pathname;
+const KILLED_UPGRADE = new URL("killed_upgrade.ts", import.meta.url).pathname;
+
+function unpacked(kind: Kind, version = OLDEST_SCHEMA): Place {
+  const place = temporaryPlace();
+  const folder = `${FIXTURES}schema-${version}/${kind}`;
+  for (const { name } of Deno.readDirSync(folder)) {
+    const bytes = gunzipSync(Deno.readFileSync(`${folder}/${name}`));
+    Deno.writeFileSync(`${place.directory}/${name.replace(/\.gz$/, "")}`, bytes, { mode: 0o600 });
+  }
+  return place;
+}
+
+async function succeeds(...args: string[]): Promise<void> {
+  const { code, stdout, stderr } = await runToEnd(args);
+  assert.equal(code, 0, stdout + stderr);
+}
+
+const versionOf = ({ database }: Place) => query(database, "PRAGMA user_version")[0];
+
+for (let version = OLDEST_SCHEMA; version < SCHEMA_VERSION; version++) {
+  for (const kind of KINDS) {
+    Deno.test(`F6 F9 what the release of schema ${version} left is checked, opened and complete (${kind})`, async () => {
+      const place = unpacked(kind, version);
+      const path = kind === "snapshots" ? place.directory : place.database;
+      await succeeds("--check-storage", path);
+      const contents = new Contents(kind);
+      await using broker = await BrokerProcess.start(contents.configuration, place);
+      await contents.find(broker);
+      assert.equal((await broker.stop()).code, 0);
+      await succeeds("--check-storage", path);
+      if (kind === "snapshots") return;
+      await broker.line(new RegExp(`storage is upgraded.* from=${version} to=${SCHEMA_VERSION}`));
+      await broker.line(/records are being indexed.* channel=log/);
+      assert.deepEqual(query(path, "SELECT channel FROM saguin_segments"), ["log"]);
+    });
+  }
+}
+
+Deno.test("F7 an upgrade that is killed at each of its steps leaves a file that opens", async () => {
+  const place = unpacked("killed");
+  const versions = new Set<unknown>();
+  for (let line = 1; !versions.has(SCHEMA_VERSION); line++) {
+    const args = ["run", "--allow-all", "--cached-only", KILLED_UPGRADE, place.database, `${line}`];
+    const { signal, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+    assert.equal(signal, "SIGKILL", new TextDecoder().decode(stderr));
+    versions.add(versionOf(place));
+  }
+  assert.deepEqual([...versions], [OLDEST_SCHEMA, SCHEMA_VERSION]);
+  const contents = new Contents("killed");
+  await using broker = await BrokerProcess.start(contents.configuration, place);
+  await contents.find(broker);
+});
+
+Deno.test("F7 a step for which the disk has no room is refused before it begins", () => {
+  const database = new DatabaseSync(":memory:");
+  const changes = [{ what: "vast", writes: "SELECT 1e18", statements: ["CREATE TABLE t (a)"] }];
+  assert.throws(
+    () => runSteps(database, [{ to: 2, changes }], 1, { filePath: FIXTURES, say: () => {} }),
+    /needs \d+ bytes on its disk, and \d+ are free; make room and start again/,
+  );
+  assert.deepEqual(database.prepare("SELECT name FROM sqlite_schema").all(), []);
+  database.close();
+});
+
+Deno.test("F6 a file past its max_bytes, with a broken view of somebody's in it, opens all the same", async () => {
+  const place = unpacked("stopped");
+  query(place.database, "CREATE VIEW mine AS SELECT * FROM gone");
+  const contents = new Contents("stopped");
+  await using broker = await BrokerProcess.start(
+    () => contents.configuration(place, "max_bytes: 400KiB"),
+    place,
+  );
+  assert.equal((await broker.stop()).code, 0);
+  broker.configure(contents.configuration);
+  await broker.startAgain();
+  await contents.find(broker);
+});
+
+Deno.test("F7 F9 a migration and a start that its channels refuse leave an old file as old as it was", async () => {
+  const place = unpacked("stopped");
+  const { directory, database } = place;
+  await succeeds("--sqlite-to-snapshots", database, `${directory}/moved`);
+  const text = new Contents("stopped").configuration(place).replace("type: latest", "type: append");
+  Deno.writeTextFileSync(`${directory}/other.yaml`, text);
+  const { stdout, stderr } = await runToEnd(["--config", `${directory}/other.yaml`]);
+  assert.match(stdout + stderr, /is stored as type latest/);
+  assert.equal(versionOf(place), OLDEST_SCHEMA);
+  Deno.removeSync(directory, { recursive: true });
+});
+
+Deno.test("F8 F9 what a newer broker wrote is refused by name, and a wrong index is found", async () => {
+  const place = unpacked("stopped");
+  await using broker = await BrokerProcess.start(new Contents("stopped").configuration, place);
+  await broker.stop();
+  query(
+    place.database,
+    "UPDATE records SET topic = 'log/other/1' WHERE channel = 'log' AND offset = 5",
+  );
+  const { stdout, stderr } = await runToEnd(["--check-storage", place.database]);
+  assert.match(stdout + stderr, /channel log has records that its index does not find.*offset 5/);
+  query(place.database, "UPDATE saguin_parts SET version = 99");
+  await assert.rejects(
+    broker.startAgain(),
+    /amqp tables are of version 99, which a newer saguin wrote/,
+  );
+  query(place.database, "PRAGMA user_version = 99");
+  await assert.rejects(
+    broker.startAgain(),
+    /schema version 99 .* start the newer saguin that wrote it/,
+  );
+});
