@@ -16,6 +16,7 @@ import { HeapTimers } from "../platform/timers.ts";
 import { REVISION, VERSION } from "../version.ts";
 import { removePidFile, writePidFile, writeReadyFile } from "./pid_file.ts";
 import type { AmqpService } from "./amqp.ts";
+import { warnOfFewDescriptors } from "./descriptors.ts";
 import { MadeFolders } from "./folders.ts";
 import { FAILED, Signals } from "./signals.ts";
 import { Identities } from "./identities.ts";
@@ -157,7 +158,14 @@ export async function startBroker(
     followClockSteps([...providers.values()], timers, log);
     stop.progress = () => stopProgress(providers);
     stop.running();
+    const tried = warnOfFewDescriptors(
+      configuration.limits.maxConnections,
+      () => admission.open,
+      log,
+    );
     const code = await stop.requested;
+    // The files of the stop need the descriptors that it holds.
+    await tried;
     operations?.stop();
     ingest?.stop();
     await bridges?.stop();

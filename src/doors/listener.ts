@@ -8,8 +8,11 @@ import { TlsTerminator } from "./tls_terminator.ts";
 import { UnixSocket } from "./unix_socket.ts";
 import type { ClientTrust } from "./client_trust.ts";
 
-/** Connections the kernel keeps while they wait to be accepted. */
-const BACKLOG = 1_024;
+/**
+ * Connections the kernel keeps while they wait to be accepted: a fleet that comes back at once. Linux takes
+ * `net.core.somaxconn` where that is less.
+ */
+const BACKLOG = 16_384;
 
 /** How long accepting rests when the process is out of descriptors. */
 const EXHAUSTED_MS = 100;

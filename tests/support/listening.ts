@@ -27,21 +27,25 @@ export function listening(pid: number): string[] {
   return found.sort();
 }
 
-/** How many descriptors the process has open. */
+/** How many descriptors the process has open, less those by which a start tries its limit. */
 export function openDescriptors(pid: number): number {
-  return [...Deno.readDirSync(`/proc/${pid}/fd`)].length;
+  return descriptorTargets(pid).filter((target) => target !== "/dev/null").length;
+}
+
+function descriptorTargets(pid: number): string[] {
+  return [...Deno.readDirSync(`/proc/${pid}/fd`)].flatMap(({ name }) => {
+    try {
+      return Deno.readLinkSync(`/proc/${pid}/fd/${name}`);
+    } catch (error) {
+      if (error instanceof Deno.errors.NotFound) return []; // Closed since the directory was read.
+      throw error;
+    }
+  });
 }
 
 function socketInodes(pid: number): Set<string> {
   const inodes = new Set<string>();
-  for (const entry of Deno.readDirSync(`/proc/${pid}/fd`)) {
-    let target: string;
-    try {
-      target = Deno.readLinkSync(`/proc/${pid}/fd/${entry.name}`);
-    } catch (error) {
-      if (error instanceof Deno.errors.NotFound) continue; // Closed since the directory was read.
-      throw error;
-    }
+  for (const target of descriptorTargets(pid)) {
     const inode = /^socket:\[(\d+)\]$/.exec(target)?.[1];
     if (inode !== undefined) inodes.add(inode);
   }

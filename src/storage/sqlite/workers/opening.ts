@@ -20,6 +20,8 @@ import { unclaimedIn } from "../unclaimed.ts";
 const SQLITE_NOTADB = 26;
 
 const SEGMENTS_A_TRANSACTION = 64;
+/** What the index leaves free of a bounded file, for the writes of the start. */
+const SPARED_PAGES = 256;
 const PROGRESS_EVERY_MS = 2_000;
 
 interface OpenedStore {
@@ -106,14 +108,22 @@ export function indexRecords(database: DatabaseSync, channels: StoredChannels, s
         saidAt = performance.now();
         say("records are being indexed", fields);
       }
+      const giveUp = () =>
+        say("storage is too full for an index; the rest is made once there is room", fields);
+      if (freePages(database) < SPARED_PAGES) return giveUp();
       try {
         left = atomically(database, () => seal(SEGMENTS_A_TRANSACTION));
       } catch (error) {
         if (!isFull(error)) throw error;
-        return say("storage is too full for an index; the rest is made once there is room", fields);
+        return giveUp();
       }
     }
   }
+}
+
+function freePages(database: DatabaseSync): number {
+  const count = (name: string) => Number(pragma(database, name)[name]);
+  return count("max_page_count") - count("page_count") + count("freelist_count");
 }
 
 /**

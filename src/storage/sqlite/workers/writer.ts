@@ -118,7 +118,6 @@ export class Writer {
     const { database, channels, opened } = openStore(request, this.say);
     this.#database = database;
     this.#channels = channels;
-    this.#transactions = new Transactions(database, opened.ceiling);
     this.#rows = new PublishRows(database, channels);
     if (request.amqp) {
       openPart(database, AMQP_TABLES, { filePath: request.filePath, say: this.say });
@@ -128,6 +127,8 @@ export class Writer {
       createIngestTables(database, request.ingest);
       this.#rows.ingest = new IngestRows(database, request.ingest);
     }
+    // The ceiling holds from here on: a file at its bound has to get through its upgrade.
+    this.#transactions = new Transactions(database, opened.ceiling);
     indexRecords(database, channels, this.say);
     this.#writes = new Writes(database, channels, this.#rows);
     this.#logRoom = new LogRoom(database, channels);

@@ -21,6 +21,7 @@ export function mayUseReserve(write: Write): boolean {
     case "recordAttempt":
     case "removeJob":
     case "deadLetter":
+    case "loadSessions":
     case "endSession":
     case "changeWindow":
     case "dropPositions":
