@@ -1,6 +1,7 @@
 /** Publishes that are owed to tens of thousands of sessions, and everybody else. */
 import assert from "node:assert/strict";
-import type { Session } from "../../src/broker/session/session.ts";
+import { type LogReader, logReaders } from "../../src/broker/broadcast/log_reader.ts";
+import { Session } from "../../src/broker/session/session.ts";
 import type { Grant } from "../../src/broker/session/filters.ts";
 import { type House, overBoth, text } from "../support/house.ts";
 import { encodePublish, join } from "../support/mqtt_bytes.ts";
@@ -16,11 +17,10 @@ function crowd(house: House, owed: () => void): void {
   const grant: Grant = { qos: 1, retainAsPublished: false, identifiers: [], several: false };
   const { broadcast } = house.broker.publisher.destinations;
   for (let i = 0; i < SESSIONS; i++) {
-    broadcast.add("fan/#", {
-      clientId: `away${i}`,
-      log: { owe: i === 0 ? owed : () => {}, lost() {} },
-      grants: () => ({ own: grant, others: grant }),
-    } as unknown as Session);
+    const session = new Session({ clientId: `away${i}`, user: "", queueBytes: 1_024 });
+    session.grants = () => ({ own: grant, others: grant });
+    logReaders.set(session, { owe: i === 0 ? owed : () => {}, lost() {} } as unknown as LogReader);
+    broadcast.add("fan/#", session);
   }
 }
 
