@@ -1,6 +1,6 @@
 /** A bridge as operations shows it: the rows of `/v1/operations/bridges`, the page and the metrics. */
 import type { BridgeRule } from "../config/bridges.ts";
-import { type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
+import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
 import type { Bridge } from "./bridge.ts";
 
 export type BridgeReport = ReturnType<typeof report>;
@@ -48,7 +48,7 @@ function ruleReport({ rules, subscriptions, parts }: Bridge, settings: BridgeRul
   const outbound = rules.find((rule) => rule.settings === settings);
   const sources = outbound?.sources ?? [];
   const now = parts.context.clock.wall();
-  const age = (since: Nanoseconds | undefined) => toMilliseconds(now - (since || now)) / 1_000;
+  const age = (since: Nanoseconds | undefined) => toMilliseconds(ageOf(since || now, now)) / 1_000;
   const reasons = [
     ...sources.map(({ lane }) => lane.reason),
     ...outbound?.failures.values() ?? [],

@@ -67,9 +67,9 @@ export function resolve(settings: Settings, file: string): Configuration {
     },
     limits: resolveLimits(broker.block("limits")),
     amqp: resolveAmqp(broker),
-    ingest: resolveIngest(settings.blocks.get("ingest"), storage),
+    ingest: resolveIngest(settings.blocks.get("ingest")),
     bridges: settings.list("bridges").map(resolveBridge),
-    channels: resolveChannels(settings.list("channels"), storage),
+    channels: resolveChannels(settings.list("channels")),
   };
 }
 
@@ -146,7 +146,7 @@ function resolveAmqp(broker: Block): AmqpConfiguration | undefined {
 }
 
 /** What routes say of one table belongs together, whichever of them says it. */
-function resolveIngest(ingest: Block | undefined, storage: Block): IngestConfiguration | undefined {
+function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefined {
   if (ingest === undefined) return undefined;
   const blocks = ingest.list("routes");
   const routes = blocks.map((block): IngestRoute => ({
@@ -165,12 +165,7 @@ function resolveIngest(ingest: Block | undefined, storage: Block): IngestConfigu
         name,
         columns: columnsOf(saying("columns")),
         index: saying("index").texts("index"),
-        retentionPeriodMs: retention(
-          saying("retention_period"),
-          "retention_period",
-          storage,
-          "default_retention_period",
-        ),
+        retentionPeriodMs: saying("retention_period").number("retention_period"),
       };
     }),
   };
@@ -293,18 +288,18 @@ function resolveLimits(limits: Block): Limits {
   };
 }
 
-function resolveChannels(blocks: readonly Block[], storage: Block): readonly Channel[] {
+function resolveChannels(blocks: readonly Block[]): readonly Channel[] {
   const byName = [...blocks].sort((a, b) => a.name < b.name ? -1 : 1);
   const channels: Channel[] = [];
   for (const block of byName) {
-    const channel = resolveChannel(block, storage);
+    const channel = resolveChannel(block);
     channels.push(channel);
-    if (channel.type === "queue") channels.push(deadLetters(channel, block, storage));
+    if (channel.type === "queue") channels.push(deadLetters(channel, block));
   }
   return channels;
 }
 
-function resolveChannel(block: Block, storage: Block): Channel {
+function resolveChannel(block: Block): Channel {
   const filter = text(block, "filter");
   const filters = expandBraces(filter);
   if (isFault(filters)) throw new TypeError(`${block.path}.filter was not checked`);
@@ -321,13 +316,8 @@ function resolveChannel(block: Block, storage: Block): Channel {
         ...base,
         type: "append",
         start: text(block, "start") === "tail" ? "tail" : "floor",
-        retentionPeriodMs: retention(
-          block,
-          "retention_period",
-          storage,
-          "default_retention_period",
-        ),
-        retentionBytes: retention(block, "retention_bytes", storage, "default_retention_bytes"),
+        retentionPeriodMs: block.number("retention_period"),
+        retentionBytes: block.number("retention_bytes"),
         maxBytes: block.number("max_bytes"),
         deadLetterOf: undefined,
       };
@@ -335,12 +325,7 @@ function resolveChannel(block: Block, storage: Block): Channel {
       return {
         ...base,
         type: "latest",
-        retentionPeriodMs: retention(
-          block,
-          "retention_period",
-          storage,
-          "default_retention_period",
-        ),
+        retentionPeriodMs: block.number("retention_period"),
         deletionRetentionPeriodMs: block.number("deletion_retention_period"),
       };
     default:
@@ -358,7 +343,7 @@ function resolveChannel(block: Block, storage: Block): Channel {
 }
 
 /** The channel that takes what a queue gives up on. */
-function deadLetters(queue: QueueChannel, block: Block, storage: Block): AppendChannel {
+function deadLetters(queue: QueueChannel, block: Block): AppendChannel {
   const filter = deadLetterFilter(queue.filter);
   return {
     name: queue.deadLetter,
@@ -368,21 +353,11 @@ function deadLetters(queue: QueueChannel, block: Block, storage: Block): AppendC
     storage: queue.storage,
     place: queue.place,
     start: "floor",
-    retentionPeriodMs: retention(
-      block,
-      "dlq_retention_period",
-      storage,
-      "default_retention_period",
-    ),
-    retentionBytes: retention(block, "dlq_retention_bytes", storage, "default_retention_bytes"),
+    retentionPeriodMs: block.number("dlq_retention_period"),
+    retentionBytes: block.number("dlq_retention_bytes"),
     maxBytes: undefined,
     deadLetterOf: queue.name,
   };
-}
-
-/** The channel's own bound, `none` included, else the one for every channel. */
-function retention(block: Block, key: string, storage: Block, other: string): number | undefined {
-  return block.settings.has(key) ? block.number(key) : storage.number(other);
 }
 
 function backoff(retry: Block): BackoffConfiguration {

@@ -19,6 +19,7 @@ interface Swept {
 export class IngestRetention {
   readonly #swept: readonly Swept[];
   readonly #everyMs: number;
+  readonly #startedAt: number;
   #timer: Timer | undefined;
   #stopped = false;
 
@@ -30,6 +31,7 @@ export class IngestRetention {
     this.#swept = tables.flatMap(({ name, retentionPeriodMs: periodMs }, table) =>
       periodMs === undefined ? [] : [{ name, table, periodMs }]
     );
+    this.#startedAt = context.clock.monotonic();
     const shortest = Math.min(...this.#swept.map(({ periodMs }) => periodMs));
     this.#everyMs = Math.max(SHORTEST_SWEEP_MS, Math.floor(shortest / 10));
   }
@@ -55,15 +57,19 @@ export class IngestRetention {
 
   async #sweep(): Promise<void> {
     const now = toMilliseconds(this.context.clock.wall());
-    for (const each of this.#swept) await this.#trim(each, now - each.periodMs);
+    const runMs = this.context.clock.monotonic() - this.#startedAt;
+    for (const each of this.#swept) {
+      // A row from the future is at least as old as this run.
+      await this.#trim(each, now - each.periodMs, runMs > each.periodMs ? now : undefined);
+    }
   }
 
   /** One that fails is said, and runs again at its next turn. */
-  async #trim({ name, table }: Swept, before: number): Promise<void> {
+  async #trim({ name, table }: Swept, before: number, after: number | undefined): Promise<void> {
     let removed = 0;
     try {
       while (!this.#stopped) {
-        const some = await this.store.trim(table, before);
+        const some = await this.store.trim(table, before, after);
         removed += some;
         if (some === 0) break;
       }

@@ -78,8 +78,11 @@ export interface IngestAnswer {
 /** All calls reject with StorageFailure. */
 export interface IngestStore {
   readonly tables: readonly IngestTable[];
-  /** Deletes some of the rows received before `before` (epoch ms), the oldest; how many, 0 at the end. */
-  trim(table: number, before: number): Promise<number>;
+  /**
+   * Deletes some of the rows received before `before` (epoch ms), the oldest, and of those that earlier runs
+   * stamped after `after`; how many, 0 at the end.
+   */
+  trim(table: number, before: number, after?: number): Promise<number>;
   /** One at a time, in pieces, so that nothing else waits for long. */
   query(query: IngestQuery): Promise<IngestAnswer>;
 }

@@ -93,7 +93,7 @@ const MANY = 2_100;
 
 for (const provider of ["sqlite", "memory"] as const) {
   for (const restart of [false, true]) {
-    Deno.test(`a clock that is set forward ages nothing: ${provider}${restart ? ", and restarted" : ""}`, async () => {
+    Deno.test(`M1 a clock that is set forward ages nothing: ${provider}${restart ? ", and restarted" : ""}`, async () => {
       const began = Date.now();
       await using broker = await start(provider, "-10d", "1h");
       using away = await durable(broker, "away");
@@ -150,7 +150,7 @@ for (const provider of ["sqlite", "memory"] as const) {
       for (const at of receipts(broker)) assertSince(began, at);
     });
 
-    Deno.test(`a clock that is set back ${restart ? "between runs" : "in a run"} keeps nothing for ever: ${provider}`, async () => {
+    Deno.test(`M2 a clock that is set back ${restart ? "between runs" : "in a run"} keeps nothing for ever: ${provider}`, async () => {
       await using broker = await start(provider, "+10d", "4s");
       using sender = await WireClient.connected(broker.port, {
         clientId: "device",
@@ -176,6 +176,7 @@ for (const provider of ["sqlite", "memory"] as const) {
       } else await step(broker, 0);
 
       await broker.line(/retention removed.* channel=log/, 30_000);
+      await broker.line(/retention removed.* channel=state/, 30_000);
       using client = await WireClient.connected(broker.port);
       const since = new Date(Date.now() - 1_000).toISOString();
       await published(client, "all/a", "new");
@@ -188,7 +189,7 @@ for (const provider of ["sqlite", "memory"] as const) {
       await subscribed(client, "will");
       await taken(client, "will", "gone");
       await nothingMore(client);
-      if (provider === "sqlite" && !restart) {
+      if (provider === "sqlite") {
         await until("the row to go", () => receipts(broker).length === 0);
       }
     });

@@ -9,10 +9,11 @@ import {
   type Nanoseconds,
   putRight,
 } from "../../platform/clock.ts";
-import type { AppendStore, Removed } from "../../storage/contract.ts";
+import type { AppendStore, LatestStore, Removed } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 
 const OFFSETS_A_REMOVAL = 1_000;
+const VALUES_A_PAGE = 256;
 
 /** 0n where there is no record. */
 async function stampAt(store: AppendStore, offset: Offset): Promise<Nanoseconds> {
@@ -86,5 +87,21 @@ export async function firstSince(
     if (!first.found) return first;
     from = await endOfStretch(store, first.offset, isBefore);
     if (from === first.offset) return first;
+  }
+}
+
+/** Removes the values from the future, once this run alone has outlasted their retention. Reads all values. */
+export async function removeFutureValues(store: LatestStore, clock: Clock): Promise<Removed> {
+  const went = { removed: 0, freed: 0 };
+  const scan = store.scan("#", 0, false);
+  for (;;) {
+    const page = await scan.next(VALUES_A_PAGE);
+    if (page.length === 0) return went;
+    const { removed, freed } = await store.removeMany(
+      page.filter(({ message }) => isFromTheFuture(message.timestamp, clock.wall()))
+        .map(({ message: { topic }, offset }) => ({ topic, offset })),
+    );
+    went.removed += removed;
+    went.freed += freed;
   }
 }

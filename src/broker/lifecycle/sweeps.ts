@@ -1,4 +1,4 @@
-import { trimFuture } from "../channels/future_records.ts";
+import { removeFutureValues, trimFuture } from "../channels/future_records.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { fromMilliseconds, withoutStep } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
@@ -20,6 +20,11 @@ const SHORTEST_AGE_SWEEP_MS = 1_000;
  */
 const RETAINED_EXPIRY_SWEEP_MS = 60_000;
 
+interface Swept {
+  readonly name: string;
+  retentionRemoved: number;
+}
+
 interface AppendRetention {
   readonly channel: AppendChannel;
   /** The records below it are those of earlier runs. */
@@ -34,6 +39,8 @@ export class Sweeps {
   readonly #ageSweepMs: number;
   readonly #retainedPeriodMs: number | undefined;
   readonly #startedAt: number;
+  /** Stores that have values of earlier runs, with their retention; each is looked through once. */
+  readonly #inherited = new Map<LatestStore, { readonly periodMs: number; readonly of: Swept }>();
   #timers: Timer[] = [];
   #stopped = false;
 
@@ -50,10 +57,13 @@ export class Sweeps {
       const channel = byName.get(settings.name);
       if (settings.type === "append" && channel?.kind === "append") {
         const { retentionPeriodMs: periodMs, retentionBytes: bytes } = settings;
-        this.#appends.push({ channel, periodMs, bytes, firstOfRun: channel.store.next() });
+        // A dead letter has the time of its job, which may be of any run.
+        const firstOfRun = settings.deadLetterOf === undefined ? channel.store.next() : Infinity;
+        this.#appends.push({ channel, periodMs, bytes, firstOfRun });
         if (periodMs !== undefined) deadlines.push(periodMs);
       } else if (settings.type === "latest") {
         const { retentionPeriodMs, deletionRetentionPeriodMs } = settings;
+        if (channel?.kind === "latest") this.#inherit(channel.store, retentionPeriodMs, channel);
         if (retentionPeriodMs !== undefined) deadlines.push(retentionPeriodMs);
         if (deletionRetentionPeriodMs !== undefined) deadlines.push(deletionRetentionPeriodMs);
       } else if (settings.type === "queue" && settings.jobExpiresAfterMs !== undefined) {
@@ -62,8 +72,16 @@ export class Sweeps {
     }
     this.#retainedPeriodMs = configuration.retained.retentionPeriodMs;
     if (this.#retainedPeriodMs !== undefined) deadlines.push(this.#retainedPeriodMs);
+    this.#inherit(retained, this.#retainedPeriodMs, {
+      name: retained.channel,
+      retentionRemoved: 0,
+    });
     const shortest = deadlines.length === 0 ? 0 : Math.min(...deadlines);
     this.#ageSweepMs = Math.max(SHORTEST_AGE_SWEEP_MS, Math.floor(shortest / 10));
+  }
+
+  #inherit(store: LatestStore, periodMs: number | undefined, of: Swept): void {
+    if (periodMs !== undefined && store.size() > 0) this.#inherited.set(store, { periodMs, of });
   }
 
   /** Runs both sweeps once, then each on its period. */
@@ -125,6 +143,14 @@ export class Sweeps {
       );
       channel.trimmed();
     }
+    for (const [store, { periodMs, of }] of this.#inherited) {
+      if (runMs <= periodMs) continue;
+      await this.#sweep(of, "age", async () => {
+        const went = await removeFutureValues(store, clock);
+        this.#inherited.delete(store);
+        return went;
+      });
+    }
     for (const channel of this.channels) {
       if (channel.kind !== "append") await this.#guard(channel.name, () => channel.sweep(now));
     }
@@ -144,7 +170,7 @@ export class Sweeps {
   }
 
   async #sweep(
-    of: { readonly name: string; retentionRemoved: number },
+    of: Swept,
     by: string,
     trim: () => Promise<Removed>,
   ): Promise<void> {

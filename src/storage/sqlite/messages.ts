@@ -143,7 +143,12 @@ export type Write =
   | { readonly op: "dropHolds"; readonly rows: readonly StoredHold[] }
   | { readonly op: "amqp"; readonly write: AmqpWrite }
   | Restamp
-  | { readonly op: "trimIngested"; readonly table: number; readonly before: number };
+  | {
+    readonly op: "trimIngested";
+    readonly table: number;
+    readonly before: number;
+    readonly after?: number;
+  };
 
 export interface StoredPosition extends Position {
   readonly channel: string;

@@ -37,8 +37,8 @@ export class SqliteIngest implements IngestStore {
     private readonly clock: Pick<Clock, "monotonic">,
   ) {}
 
-  trim(table: number, before: number): Promise<number> {
-    return this.writes.write("maintenance", { op: "trimIngested", table, before });
+  trim(table: number, before: number, after?: number): Promise<number> {
+    return this.writes.write("maintenance", { op: "trimIngested", table, before, after });
   }
 
   query(query: IngestQuery): Promise<IngestAnswer> {

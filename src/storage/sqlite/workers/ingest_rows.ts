@@ -48,7 +48,8 @@ export class IngestRows {
   }
 
   /** Deletes the oldest rows received before `before`, at most `TRIM_ROWS`; how many. */
-  trim(table: number, before: number): number {
-    return Number(this.#trims[table].run(before).changes);
+  trim(table: number, before: number, after?: number): number {
+    const old = Number(this.#trims[table].run(before).changes);
+    return old > 0 || after === undefined ? old : this.stamps.trimFuture(table, after);
   }
 }

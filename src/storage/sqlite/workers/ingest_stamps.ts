@@ -35,6 +35,16 @@ export class IngestStamps {
     return last < end ? last : undefined;
   }
 
+  /** Deletes some of the rows that earlier runs stamped after `after`; how many. */
+  trimFuture(table: number, after: number): number {
+    const name = quoted(this.tables[table].name);
+    const { changes } = this.database.prepare(
+      `DELETE FROM ${name} WHERE _id IN (SELECT _id FROM ${name} ` +
+        `WHERE _received_at > ? AND +_id <= ? LIMIT ${RESTAMP_ROWS})`,
+    ).run(after, this.#beforeRun[table]);
+    return Number(changes);
+  }
+
   #before(era: bigint): readonly number[] {
     let ids = this.#beforeEra.get(era);
     if (ids === undefined) this.#beforeEra.set(era, ids = this.#highestIds());

@@ -128,7 +128,7 @@ export class Writes {
       case "amqp":
         return this.rows.amqp!.run(write.write);
       case "trimIngested":
-        return this.rows.ingest!.trim(write.table, write.before);
+        return this.rows.ingest!.trim(write.table, write.before, write.after);
       case "restampTable":
         return this.#stamps.ofTable(write.table, write.step, write.at);
       case "restampRecords":
