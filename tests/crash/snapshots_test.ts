@@ -168,7 +168,9 @@ Deno.test("Y12 S76 a damaged file refuses the start by name, and nothing is chan
   const from = broker.lines.length;
   broker.launch();
   assert.deepEqual(await broker.ended, { code: 1, signal: null });
-  const [line, ...more] = broker.lines.slice(from);
+  // The two streams arrive in any order.
+  const [line, logged, ...more] = broker.lines.slice(from).sort();
+  assert.match(logged, /level=ERROR .*msg="the broker does not start"/);
   assert.equal(
     line,
     `saguin: storage provider "store": snapshot ${file} is damaged: its checksum does not match ` +
@@ -189,10 +191,11 @@ Deno.test("a start that another provider refuses writes no snapshot over the one
   await live(broker.port);
   await broker.stop();
   const before = contents(snapshots(place));
+  Deno.writeTextFileSync(`${place.directory}/other.db`, "no database");
   // Providers open in the order of the file: the other one's turn comes when this one is open.
   const [channels, other] = [
     CHANNELS.replace("type: latest", "type: latest\n  storage: other"),
-    `      other: {type: sqlite, file_path: ${place.directory}/no/where.db}`,
+    `      other: {type: sqlite, file_path: ${place.directory}/other.db}`,
   ];
   broker.configure((place) =>
     memory({ channels })(place).replace("channels:\n", `${other}\nchannels:\n`)
@@ -200,7 +203,7 @@ Deno.test("a start that another provider refuses writes no snapshot over the one
   const from = broker.lines.length;
   broker.launch();
   assert.equal((await broker.ended).code, 1);
-  assert.match(broker.lines.slice(from).join("\n"), /no\/where\.db/);
+  assert.match(broker.lines.slice(from).join("\n"), /other\.db.* is not a SQLite database/);
   assert.deepEqual(contents(snapshots(place)), before);
   broker.configure(memory());
   await broker.startAgain();

@@ -11,7 +11,7 @@ function mounted(path: string, mode: "ro" | "rw"): string[] {
   return ["unshare", ...root, "--mount", "sh", "-c", script, path, executable()];
 }
 
-Deno.test("a database file that is a mount of its own is warned of, and its folder is not", async () => {
+Deno.test("M6 a database file that is a mount of its own is warned of, and its folder is not", async () => {
   await using broker = await BrokerProcess.start(
     configurationText,
     undefined,
@@ -27,7 +27,7 @@ Deno.test("a database file that is a mount of its own is warned of, and its fold
 for (
   const [provider, end] of [["sqlite", "stop"], ["sqlite", "kill"], ["memory", "stop"]] as const
 ) {
-  Deno.test(`a backup on a read-only medium is checked and moved: ${provider} after a ${end}`, async () => {
+  Deno.test(`M7 a backup on a read-only medium is checked and moved: ${provider} after a ${end}`, async () => {
     await using broker = await BrokerProcess.start((place) => {
       const snapshotDir = `${place.directory}/data`;
       Deno.mkdirSync(snapshotDir);
