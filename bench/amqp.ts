@@ -19,7 +19,7 @@ import { sleep } from "../tests/support/wait.ts";
 import { percentile } from "./support/amqp_load.ts";
 import { type Figure, INGEST, type Running, SCENARIOS } from "./support/amqp_scenarios.ts";
 import { median, table, whole } from "./support/measure.ts";
-import { rabbitmq } from "./support/rabbitmq.ts";
+import { rabbitmq } from "../tests/support/rabbitmq.ts";
 
 const HELP = `bench/amqp.ts [options]
   --scenarios W1,W2,...   all by default

@@ -107,7 +107,7 @@ async function confirms() {
     settle(message);
   }
   console.log("left", ...await drain(channel, "jobs"));
-  const { message } = await refused(connection, (other) => other.assertExchange("hdr", "headers"));
+  const { message } = await refused(connection, (other) => other.assertExchange("hdr", "x-random"));
   console.log("refused", /540 \(NOT-IMPLEMENTED\) with message "(.*)"/.exec(message)[1]);
   await connection.close();
 }
@@ -307,7 +307,9 @@ async function refusals() {
   const connection = await connect();
   const code = async (act) => (await refused(connection, act)).code;
   console.log(await code((channel) => channel.checkQueue("nothing-here")));
-  console.log(await code((channel) => channel.assertQueue("q", { messageTtl: 1000 })));
+  console.log(
+    await code((channel) => channel.assertQueue("q", { arguments: { "x-queue-type": "stream" } })),
+  );
   console.log(await code((channel) => channel.assertExchange("amq.mine", "topic")));
   const channel = await connection.createChannel();
   await channel.assertQueue("plain", { durable: false });

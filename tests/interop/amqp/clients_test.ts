@@ -1,57 +1,18 @@
 /** Unmodified AMQP clients against a running broker. `clients.sh` puts them in place before. */
 import assert from "node:assert/strict";
-import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
-import { freePort } from "../support/ports.ts";
-import { within } from "../support/wait.ts";
-
-const ROOT = new URL("../../", import.meta.url).pathname;
-const CLIENT_MS = 120_000;
-
-/** A broker with an AMQP door, and that door's port. */
-async function broker(): Promise<{ process: BrokerProcess; port: number }> {
-  const port = freePort();
-  const amqp = `amqp:\n  listen:\n    tcp:\n      address: 127.0.0.1:${port}`;
-  const text = (place: Place) => configurationText(place, { broker: amqp });
-  return { process: await BrokerProcess.start(text), port };
-}
+import type { BrokerProcess } from "../../support/broker_process.ts";
+import { amqpBroker, HERE, ROOT, run } from "./support.ts";
 
 /** Prints what a scenario came to, a line each. */
 type Client = (ports: { amqp: number; mqtt: number }, scenario: string) => Promise<string[]>;
 
-async function run(command: string, ...args: string[]): Promise<string[]> {
-  const child = new Deno.Command(command, {
-    args,
-    env: { PATH: `/usr/bin:${Deno.env.get("PATH")}` },
-    stdin: "null",
-    stdout: "piped",
-    stderr: "piped",
-  }).spawn();
-  try {
-    const { code, stdout, stderr } = await within(
-      `the end of ${command} ${args.join(" ")}`,
-      child.output(),
-      CLIENT_MS,
-    );
-    const decoder = new TextDecoder();
-    assert.equal(code, 0, decoder.decode(stdout) + decoder.decode(stderr));
-    return decoder.decode(stdout).trimEnd().split("\n");
-  } catch (error) {
-    try {
-      child.kill("SIGKILL");
-    } catch {
-      // It ended between the deadline and here.
-    }
-    throw error;
-  }
-}
-
 const CLIENTS: Readonly<Record<string, Client>> = {
   pika({ amqp, mqtt }, scenario) {
-    const script = ROOT + "tests/interop/pika_client.py";
+    const script = HERE + "pika_client.py";
     return run("/usr/bin/python3", script, String(amqp), scenario, String(mqtt));
   },
   amqplib({ amqp, mqtt }, scenario) {
-    const script = ROOT + "tests/interop/amqplib_client.mjs";
+    const script = HERE + "amqplib_client.mjs";
     return run("node", script, ROOT + ".interop", String(amqp), scenario, String(mqtt));
   },
 };
@@ -71,10 +32,10 @@ for (const [name, client] of Object.entries(CLIENTS)) {
   };
 
   Deno.test(`${name}: direct, fanout and topic exchanges route by their tables`, async () => {
-    const started = await broker();
+    const started = await amqpBroker();
     await using _ = started.process;
     await play(started, "exchanges", [
-      "product saguin",
+      "product RabbitMQ",
       "q.paid order-1001 order-1002",
       "q.refund order-0999",
       "node-a invalidate:/products/42",
@@ -87,7 +48,7 @@ for (const [name, client] of Object.entries(CLIENTS)) {
   });
 
   Deno.test(`${name}: confirms, a return before its confirm, nack with requeue, a refusal by name`, async () => {
-    const started = await broker();
+    const started = await amqpBroker();
     await using _ = started.process;
     await play(started, "confirms", [
       "confirmed",
@@ -95,13 +56,13 @@ for (const [name, client] of Object.entries(CLIENTS)) {
       "got resize:img-1.png redelivered false",
       "got resize:img-1.png redelivered true",
       "left",
-      "refused NOT_IMPLEMENTED - exchange type 'headers' is not supported; " +
-      "supported: direct, fanout, topic",
+      "refused NOT_IMPLEMENTED - exchange type 'x-random' is not supported; " +
+      "supported: direct, fanout, topic, headers",
     ]);
   });
 
   Deno.test(`${name}: competing consumers share in turn, and by capacity with a prefetch of one`, async () => {
-    const started = await broker();
+    const started = await amqpBroker();
     await using _ = started.process;
     await play(started, "workers", [
       "unlimited 6 6",
@@ -112,7 +73,7 @@ for (const [name, client] of Object.entries(CLIENTS)) {
   });
 
   Deno.test(`${name}: a durable queue over kill -9`, async () => {
-    const started = await broker();
+    const started = await amqpBroker();
     const { process } = started;
     await using _ = process;
     await play(started, "durable_before", ["confirmed 5"]);
@@ -131,7 +92,7 @@ for (const [name, client] of Object.entries(CLIENTS)) {
   });
 
   Deno.test(`${name} and mosquitto: a sensor reaches a worker, and a command comes back`, async () => {
-    const started = await broker();
+    const started = await amqpBroker();
     await using _ = started.process;
     await play(started, "crossing", [
       "Client probe received PUBACK (Mid: 1, RC:0)",
@@ -142,7 +103,7 @@ for (const [name, client] of Object.entries(CLIENTS)) {
   });
 
   Deno.test(`${name} and mosquitto: the worker down, the broker killed, nothing acknowledged is lost`, async () => {
-    const started = await broker();
+    const started = await amqpBroker();
     const { process } = started;
     await using _ = process;
     await play(started, "hardest_before", [
@@ -160,7 +121,7 @@ for (const [name, client] of Object.entries(CLIENTS)) {
 }
 
 Deno.test("amqplib: headers, prefetch, refusals, large bodies in small frames, a cancelled consumer", async () => {
-  const { process, port } = await broker();
+  const { process, port } = await amqpBroker();
   await using _ = process;
   const expected = {
     properties: ["hello false"],

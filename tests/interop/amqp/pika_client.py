@@ -80,7 +80,7 @@ def confirms():
         settle(method.delivery_tag)
     print("left", *drain(channel, "jobs"))
     try:
-        channel.exchange_declare("hdr", exchange_type="headers")
+        channel.exchange_declare("hdr", exchange_type="x-random")
     except pika.exceptions.ChannelClosedByBroker as error:
         print("refused", error.reply_text)
     connection.close()

@@ -1,6 +1,6 @@
-/** Debian's RabbitMQ as a contender: a node of its own, on ports of its own, in a directory of its own. */
-import { freePort } from "../../tests/support/ports.ts";
-import { until } from "../../tests/support/wait.ts";
+/** Debian's RabbitMQ as a peer: a node of its own, on ports of its own, in a directory of its own. */
+import { freePort } from "./ports.ts";
+import { until } from "./wait.ts";
 
 const SERVER = "/usr/lib/rabbitmq/bin/rabbitmq-server";
 const START_MS = 120_000;
@@ -32,10 +32,14 @@ export const rabbitmq = {
     const port = freePort();
     await Deno.writeTextFile(
       `${directory}/rabbit.conf`,
-      `listeners.tcp.default = 127.0.0.1:${port}\nlog.console = false\n`,
+      `listeners.tcp.default = 127.0.0.1:${port}\nlog.console = false\n` +
+        "distribution.listener.interface = 127.0.0.1\n",
     );
     const environment = {
       HOME: directory,
+      // Erlang's schedulers spin while they wait, on cores that others need.
+      RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "+sbwt none +sbwtdcpu none +sbwtdio none",
+      ERL_EPMD_ADDRESS: "127.0.0.1",
       RABBITMQ_NODENAME: `bench${port}@localhost`,
       RABBITMQ_CONFIG_FILE: `${directory}/rabbit.conf`,
       RABBITMQ_MNESIA_BASE: `${directory}/mnesia`,
@@ -65,6 +69,9 @@ export const rabbitmq = {
     return {
       amqp: port,
       mqtt: undefined,
+      get pid() {
+        return Number(Deno.readTextFileSync(environment.RABBITMQ_PID_FILE));
+      },
       async restart() {
         await kill();
         const started = performance.now();
