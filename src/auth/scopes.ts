@@ -7,6 +7,7 @@ export const SCOPED_ROUTES: readonly string[] = [
   "/v1/operations/acl",
   "/v1/operations/config",
   "/v1/operations/consumers",
+  "/v1/operations/groups",
   "/v1/operations/ingest",
   "/v1/operations/overview",
   "/v1/operations/position-lost",

@@ -24,6 +24,7 @@ import { queue } from "./v1/queues.ts";
 import { refused } from "./v1/refused.ts";
 import { sessions } from "./v1/sessions.ts";
 import { users } from "./v1/users.ts";
+import { groups } from "./v1/groups.ts";
 
 export interface RouteParts {
   readonly broker: Broker;
@@ -85,6 +86,7 @@ export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes
     listing("bridges", () => jsonResponse(200, { bridges: parts.bridges?.() ?? [] })),
     listing("config", ({ query }) => config.answer(query)),
     listing("consumers", () => consumers(broker.channels)),
+    listing("groups", () => jsonResponse(200, groups(broker))),
     listing("ingest/", ({ query }, rest) => ingest.answer(named(rest), query)),
     listing("overview", () => overview.answer()),
     listing("position-lost", () => positionLost(counters.positionLosses)),

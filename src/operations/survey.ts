@@ -13,6 +13,7 @@ import { logReaders } from "../broker/broadcast/log_reader.ts";
 import { liveQueues } from "../broker/broadcast/live_queue.ts";
 import { heldPublishes } from "../broker/publishing/exactly_once.ts";
 import type { Channel } from "../broker/channels/channel.ts";
+import { type GroupRows, groups } from "./v1/groups.ts";
 
 /** What is summed over sessions; all of it in one turn, so that its parts agree. */
 export interface SessionTotals {
@@ -91,6 +92,7 @@ export interface Survey {
   /** In ascending order of their names. */
   readonly channels: readonly ChannelSurvey[];
   readonly providers: readonly ProviderSurvey[];
+  readonly groups: GroupRows;
 }
 
 /** The numbers of `Counters` at one moment. */
@@ -129,6 +131,7 @@ export class Surveyor {
       retained,
       channels,
       providers: this.providers(),
+      groups: groups(broker),
     };
   }
 

@@ -81,3 +81,18 @@ tests:
               description: "While flushes fail, what was acknowledged may not survive a power cut. The log names the error."
       - eval_time: 45m
         alertname: SaguinStorageFails
+
+  - interval: 1m
+    input_series:
+      - series: 'saguin_group_lag_seconds{channel="events",group="billing"}'
+        values: "0+60x20"
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: SaguinGroupLags
+      - eval_time: 15m
+        alertname: SaguinGroupLags
+        exp_alerts:
+          - exp_labels: { severity: warning, channel: events, group: billing }
+            exp_annotations:
+              summary: "group billing has left a record of events unacknowledged for over five minutes"
+              description: "/v1/operations/groups says whether members are connected. Add members, or forget a group that is no longer used."

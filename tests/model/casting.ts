@@ -16,6 +16,9 @@ import { settle } from "./reading.ts";
 import { EXPIRY_SLACK_MS } from "./world.ts";
 
 export class Casting {
+  /** A DISCONNECT or a takeover of the client is under way, and its outcome not heard yet. */
+  parting: (client: string) => boolean = () => false;
+
   constructor(private readonly slackMs: number) {}
 
   /** A publish is stored: whom it is owed to. */
@@ -77,7 +80,8 @@ export class Casting {
     const before = group.given.get(mark);
     const what = `${mark} of ${filter}`;
     if (before !== undefined) {
-      const { acked, client, free } = before;
+      const { acked, client } = before;
+      const free = before.free || (readsLog(filter) && this.parting(client));
       if (acked?.state === "sure" || acked?.state === "stored") {
         throw new Broken(
           "18",

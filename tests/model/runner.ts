@@ -48,6 +48,9 @@ export class Runner {
     this.model = new Model(world.slackMs);
     const now = () => world.now;
     this.hearing = new Hearing(this.model, now);
+    this.model.casting.parting = (client) =>
+      this.#usable(client) === undefined ||
+      [...this.#asked.keys()].some((peer) => peer.client === client);
     this.asking = new Asking(this.model, this.hearing, now, (client) => this.#usable(client));
   }
 

@@ -102,3 +102,20 @@ export class EagerClient implements Disposable {
     else this.#answers.get(packetId)?.(code);
   }
 }
+
+/** Publishes `count` messages at QoS 1, some hundreds at a time, in their order. */
+export async function filled(
+  port: number,
+  count: number,
+  message: (i: number) => [topic: string, payload: string],
+): Promise<void> {
+  using client = await WireClient.connected(port, { clientId: "filler" });
+  for (let sent = 0; sent < count;) {
+    const packets = Array.from({ length: Math.min(500, count - sent) }, (_, i) => {
+      const [topic, payload] = message(sent++);
+      return encodePublish({ topic, payload, qos: 1, packetId: i + 1 });
+    });
+    await client.send(join(...packets));
+    for (let id = 1; id <= packets.length; id++) await client.expectPuback(id);
+  }
+}

@@ -1,4 +1,4 @@
-import { ageOf, type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import { Serial } from "../../platform/serial.ts";
 import type { Urgency } from "../../storage/contract.ts";
@@ -8,7 +8,7 @@ import type { Context } from "../context.ts";
 import type { Flushable } from "../drain.ts";
 import type { Delivery } from "../session/link.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
-import type { Feed, ShareGroup } from "../share/group.ts";
+import { type Feed, lagSeconds, type ShareGroup } from "../share/group.ts";
 import type { Member } from "../share/member.ts";
 import { Acknowledged, sameStanding, type Standing } from "./acknowledged.ts";
 import type { AppendChannel } from "./append.ts";
@@ -104,11 +104,10 @@ export class GroupReader implements Feed, WindowSource, Flushable {
     const from = Math.max(this.#next, store.floor());
     const unread = Math.max(0, this.channel.end - from - this.#acknowledged.countFrom(from));
     const stamp = oldest?.record.message.timestamp ?? (unread > 0 ? this.#stamp : 0n);
-    const ageMs = stamp === 0n ? 0 : toMilliseconds(ageOf(stamp, this.context.clock.wall()));
     return {
       position: oldest?.record.offset ?? this.#next,
       records: this.#open.size + unread,
-      seconds: ageMs / 1_000,
+      seconds: lagSeconds(stamp, this.context.clock),
       inFlight: this.#inFlight,
     };
   }

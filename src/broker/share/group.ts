@@ -20,6 +20,7 @@ import { logReaders } from "../broadcast/log_reader.ts";
 import { pumpTurns } from "../session/pump_turns.ts";
 import { LiveBacklog, type Offered } from "./live_backlog.ts";
 import { Members } from "./members.ts";
+import { ageOf, type Clock, type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
 
 /** Deliveries handed out in one go before other work has its turn. */
 const QUANTUM = 256;
@@ -55,6 +56,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   #feeds: Feed[];
   #channels = 0;
   #pumpAsked = false;
+  /** The time of the message that was last due from the log. */
+  #dueStamp: Nanoseconds = 0n;
   #pumping = false;
   readonly backlog: Backlog;
   readonly #live: LiveBacklog;
@@ -90,6 +93,16 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   removeFeed(feed: Feed): void {
     this.#feeds = this.#feeds.filter((each) => each !== feed);
     this.#channels--;
+  }
+
+  /** What waits for a member in the broadcast log and in memory, and the age of the oldest. */
+  get lag(): { readonly records: number; readonly seconds: number } {
+    const { clock } = this.context;
+    const logged = this.backlog.length > 0 ? lagSeconds(this.#dueStamp, clock) : 0;
+    return {
+      records: this.backlog.length + this.#live.length,
+      seconds: Math.max(logged, lagSeconds(this.#live.first?.message.timestamp ?? 0n, clock)),
+    };
   }
 
   /** It has a position in some append channel. */
@@ -253,6 +266,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     const due = this.backlog.due();
     if (due === undefined) return false;
     const { message, owed } = due;
+    this.#dueStamp = message.timestamp;
     const member = this.#choose(message, owed.bytes, message.groupCopy);
     if (member !== undefined) this.#hand(member, due);
     else if (this.#isForbidden(message)) this.backlog.forbid();
@@ -422,6 +436,11 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.#live.giveBack(returned);
     this.pump();
   }
+}
+
+/** How long a record of that time has waited; 0 for one without a time. */
+export function lagSeconds(stamp: Nanoseconds, clock: Clock): number {
+  return stamp === 0n ? 0 : toMilliseconds(ageOf(stamp, clock.wall())) / 1_000;
 }
 
 function listFeed(list: { readonly length: number }, step: () => boolean): Feed {

@@ -6,6 +6,7 @@ import { PROVIDER_FAMILIES, WORKERS_FAMILY } from "./provider_families.ts";
 import { RUNTIME_FAMILIES } from "./runtime.ts";
 import { BROKER_FAMILIES, SESSION_FAMILIES } from "./session_families.ts";
 import { TRAFFIC_FAMILIES } from "./traffic_families.ts";
+import { GROUP_FAMILIES } from "./group_families.ts";
 
 /** A name here is permanent; one that this runtime cannot measure is not here. */
 export const CATALOGUE: readonly Family<Scrape>[] = [
@@ -14,6 +15,7 @@ export const CATALOGUE: readonly Family<Scrape>[] = [
   ...TRAFFIC_FAMILIES,
   ...CHANNEL_FAMILIES,
   ...QUEUE_FAMILIES,
+  ...GROUP_FAMILIES,
   ...PROVIDER_FAMILIES,
   ...RUNTIME_FAMILIES.map((family): Family<Scrape> => ({
     ...family,

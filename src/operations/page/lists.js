@@ -1,4 +1,5 @@
 import { showBridges } from "./bridges.js";
+import { showGroups } from "./groups.js";
 import {
   byId,
   clockTime,
@@ -156,6 +157,7 @@ async function refresh() {
     showChannels(overview);
     showAmqp(overview);
     showBridges(overview);
+    showGroups(overview);
     showProviders(overview);
     if (!paused) state("live", "live");
   } catch (error) {

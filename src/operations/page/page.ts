@@ -4,6 +4,7 @@ import { gzipSync } from "node:zlib";
 import type { HttpResponse } from "../http/message.ts";
 import html from "./index.html" with { type: "text" };
 import bridges from "./bridges.js" with { type: "text" };
+import groups from "./groups.js" with { type: "text" };
 import lists from "./lists.js" with { type: "text" };
 import sections from "./sections.js" with { type: "text" };
 import figures from "./figures.js" with { type: "text" };
@@ -12,7 +13,7 @@ import screen from "./style.css" with { type: "text" };
 import phone from "./phone.css" with { type: "text" };
 
 /** The modules as one script: each uses what those before it export. */
-const script = [figures, table, bridges, sections, lists].map(withoutModule).join("\n");
+const script = [figures, table, bridges, groups, sections, lists].map(withoutModule).join("\n");
 
 const style = `${screen}\n${phone}`;
 

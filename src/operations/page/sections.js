@@ -1,4 +1,5 @@
 import { bridgeProblems } from "./bridges.js";
+import { groupProblems } from "./groups.js";
 import {
   byId,
   bytes,
@@ -113,8 +114,8 @@ function fallsBehind({ channel, behind }) {
 }
 
 /** What somebody should look at, the worst first: how bad, in words, and where it stands. */
-function problemsOf({ bridges, channels, providers, totals, amqp }) {
-  const problems = bridgeProblems(bridges);
+function problemsOf({ bridges, channels, groups, providers, totals, amqp }) {
+  const problems = [...bridgeProblems(bridges), ...groupProblems(groups)];
   const falling = channels.filter(fallsBehind);
   for (const { channel, losing } of channels) {
     if (!losing) continue;

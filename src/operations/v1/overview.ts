@@ -68,6 +68,9 @@ export class Overview {
       channels_total: survey.channels.length,
       returned: channels.length,
       providers: survey.providers.map(providerRow),
+      ...survey.groups.total === 0
+        ? {}
+        : { groups: survey.groups.groups.slice(0, MOST_ROWS), groups_total: survey.groups.total },
       ...amqp === undefined ? {} : { amqp: amqp() },
       bridges: this.on.bridges?.(),
     });

@@ -1,0 +1,71 @@
+import type { Broker } from "../../broker/broker.ts";
+import type { ShareGroup } from "../../broker/share/group.ts";
+import { FirstFew } from "../../storage/first_few.ts";
+
+/** Rows of the route, and series of each metric: clients choose how many groups there are. */
+const MOST_GROUPS = 1_000;
+
+/** One group in one append channel; without a channel, what waits for it of other topics. */
+export interface GroupRow {
+  /** The ShareName. */
+  readonly group: string;
+  readonly filter: string;
+  readonly channel: string | null;
+  readonly ordered: boolean;
+  readonly members: number;
+  readonly connected: number;
+  readonly position: number | null;
+  readonly inflight: number | null;
+  readonly lag_records: number;
+  readonly lag_seconds: number;
+}
+
+export interface GroupRows {
+  readonly groups: readonly GroupRow[];
+  readonly total: number;
+  readonly returned: number;
+}
+
+/** `groups`: every shared group with its lag, the one whose oldest record has waited longest first. */
+export function groups(broker: Broker): GroupRows {
+  const worst = new FirstFew<GroupRow>(
+    MOST_GROUPS,
+    (a, b) => b.lag_seconds - a.lag_seconds || b.lag_records - a.lag_records,
+  );
+  let total = 0;
+  for (const row of rows(broker)) {
+    worst.add(row);
+    total++;
+  }
+  return { groups: worst.values(), total, returned: Math.min(total, MOST_GROUPS) };
+}
+
+function* rows({ groups, shares }: Broker): Iterable<GroupRow> {
+  for (const { group, channel, lag } of groups.readers()) {
+    yield {
+      ...row(group, lag),
+      channel: channel.name,
+      position: lag.position,
+      inflight: lag.inFlight,
+    };
+  }
+  for (const group of shares.values()) {
+    const { lag } = group;
+    if (lag.records > 0 || !group.readsChannels) yield row(group, lag);
+  }
+}
+
+function row({ name, filter, members }: ShareGroup, lag: ShareGroup["lag"]): GroupRow {
+  return {
+    group: name.split("/", 2)[1],
+    filter,
+    channel: null,
+    ordered: members.ordered,
+    members: members.all.length,
+    connected: members.all.filter(({ session }) => session.outbox.connected).length,
+    position: null,
+    inflight: null,
+    lag_records: lag.records,
+    lag_seconds: lag.seconds,
+  };
+}
