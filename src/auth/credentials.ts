@@ -48,9 +48,11 @@ export function* loadingCredentials(
     const of = doors.filter((door) => door.passwordFile === passwordFile);
     users.set(passwordFile, yield* readUsers(passwordFile, of, files, readFile, findings));
   }
-  const access = ({ name, passwordFile, allowAnonymous }: MqttDoor): [string, DoorAccess] => {
+  const access = (
+    { name, passwordFile, allowAnonymous, ignoresProvedName }: MqttDoor,
+  ): [string, DoorAccess] => {
     const passwords = passwordFile === undefined ? undefined : users.get(passwordFile);
-    return [name, { passwords, allowAnonymous }];
+    return [name, { passwords, allowAnonymous, ...ignoresProvedName && { ignoresProvedName } }];
   };
   return {
     doors: new Map(mqtt.doors.map(access)),
@@ -82,6 +84,7 @@ function* readUsers(
 
 /** Whether a client can be known at the door without a password. */
 export function provesOtherwise(door: MqttDoor): boolean {
+  if (door.ignoresProvedName) return false;
   return door.kind === "unix" ? door.proxyProtocol : door.tls?.clientCaFile !== undefined;
 }
 
@@ -116,6 +119,6 @@ export function doorsWithoutIdentity({ mqtt }: Configuration, acl?: Acl): readon
   if (mqtt.aclFile === undefined) return [];
   return mqtt.doors.filter((door) =>
     door.passwordFile === undefined && acl?.at(door.name).document.anonymous === undefined &&
-    !(door.kind !== "unix" && door.tls?.requireCertificate === true)
+    !(door.kind !== "unix" && door.tls?.requireCertificate === true && !door.ignoresProvedName)
   );
 }

@@ -8,6 +8,8 @@ export interface DoorAccess {
   /** Undefined: there is nothing to check a password against. */
   readonly passwords: PasswordFile | undefined;
   readonly allowAnonymous: boolean;
+  /** A certificate opens the door and names nobody. */
+  readonly ignoresProvedName?: boolean;
 }
 
 /** What a connection says and shows of itself. */
@@ -31,11 +33,13 @@ export type Identification =
 
 /** Decides who a client is. A proved name stands above the password file, which is not even asked. */
 export async function identify(
-  { proved, user, password }: Claimed,
+  claimed: Claimed,
   door: DoorAccess,
   checker: PasswordChecker,
   gone?: () => boolean,
 ): Promise<Identification> {
+  const { user, password } = claimed;
+  const proved = provedName(claimed, door);
   const name = proved ?? user;
   if (name !== undefined && hasControlCharacter(name)) {
     return badCredentials("the name holds a control character");
@@ -63,6 +67,11 @@ export async function identify(
     case "gone":
       return { refused: "gone", cause: "the client left before its password was checked" };
   }
+}
+
+/** The name that stands in place of a password at this door. */
+export function provedName({ proved }: Claimed, door: DoorAccess): string | undefined {
+  return door.ignoresProvedName ? undefined : proved;
 }
 
 const ANONYMOUS: Identification = { user: "" };

@@ -43,6 +43,7 @@ import type { Claim, ConnectRequest, PassedOver } from "./lifecycle/claim.ts";
 import { Withdrawals } from "./lifecycle/withdrawals.ts";
 import { Joins } from "./subscribing/joins.ts";
 import { ConsumerGroups } from "./channels/consumer_groups.ts";
+import { SystemTopics } from "./broadcast/system_topics.ts";
 
 /**
  * The broker core: what front doors talk to. It knows sessions, channels and stores, and no socket.
@@ -114,12 +115,17 @@ export class Broker {
       this.#logPlace,
       (clientId, writes) => void this.sessions.endings.remains.leave(clientId, writes),
     );
+    const { sysIntervalMs } = configuration.mqtt;
+    const counted = { sessions: () => this.sessions.values(), retained: () => retained.size() };
+    const system = sysIntervalMs === undefined
+      ? undefined
+      : new SystemTopics(context, sysIntervalMs, broadcast, counted);
     const joins = new Joins(context, this.routes, broadcast, shares, {
       store: retained,
       order: broadcast.order,
       broadcastLog: this.#broadcastLog,
       logProvider: this.#sessionProvider,
-    });
+    }, system);
     this.#subscriptions = new Subscriptions(
       context,
       this.routes,

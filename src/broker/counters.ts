@@ -54,6 +54,9 @@ export class Counters {
   /** Bytes of MQTT packets, in and out. */
   bytesReceived = 0;
   bytesSent = 0;
+  /** MQTT packets of every type. */
+  packetsReceived = 0;
+  packetsSent = 0;
   /** PUBLISH packets of clients, refused ones included. */
   publishesReceived = 0;
   /** Broadcasts accepted; what goes into a channel is counted by the channel. */

@@ -7,12 +7,14 @@ import { type Flag, FLAGS } from "./flags.ts";
 import { type MigrateCommand, readMigration } from "./migrate.ts";
 import { type PasswdCommand, readPasswd } from "./passwd.ts";
 import type { RouteCommand } from "./route.ts";
+import type { FromMosquittoCommand } from "./from_mosquitto.ts";
 
 export type Command =
   | { readonly kind: "config"; readonly file: string; readonly readyFile?: string }
   | { readonly kind: "check-config"; readonly file: string; readonly output: boolean }
   | { readonly kind: "check-storage"; readonly path: string }
   | AclCommand
+  | FromMosquittoCommand
   | MigrateCommand
   | PasswdCommand
   | RouteCommand
@@ -43,7 +45,12 @@ export function readArguments(argv: readonly string[]): Command | { readonly ref
     if (flag === undefined) return { refusal: unknownFlag(argv[token.index].split("=", 1)[0]) };
     const says = `--${flag.name}`;
     if (given.has(flag.name)) return { refusal: `${says} is given twice; give it once` };
-    if (flag.operands === "" && token.value !== undefined) {
+    // Beside --from-mosquitto the switch has a directory, which may be written with an =.
+    const moves = tokens.some((other) =>
+      other.kind === "option" && other.name === "from-mosquitto"
+    );
+    if (moves && flag.name === "output" && token.value) operands.push(token.value);
+    else if (flag.operands === "" && token.value !== undefined) {
       return { refusal: `${says} takes no value; remove ${plain(token.value)}` };
     }
     given.set(flag.name, { flag, value: token.value });
@@ -79,7 +86,7 @@ function command(
   if (commands[0].flag.operands !== "" && file === "") {
     return { refusal: `--${chosen} names no file; write --${chosen} FILE` };
   }
-  const taken = chosen === "acl" ? 2 : chosen === "route" ? 1 : 0;
+  const taken = chosen === "acl" ? 2 : chosen === "route" || chosen === "from-mosquitto" ? 1 : 0;
   if (operands.length > taken) {
     return { refusal: `--${chosen} takes nothing more; remove ${plain(operands[taken])}` };
   }
@@ -92,6 +99,9 @@ function command(
     }
     case "check-config":
       return { kind: "check-config", file, output: given.has("output") };
+    case "from-mosquitto":
+      if (given.has("output") && operands[0]) return { kind: chosen, file, directory: operands[0] };
+      return { refusal: "--from-mosquitto needs a place to write to; add --output DIRECTORY" };
     case "check-storage":
       return { kind: "check-storage", path: file };
     case "acl": {

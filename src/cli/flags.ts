@@ -35,7 +35,7 @@ export const FLAGS: readonly Flag[] = [
     name: "output",
     operands: "",
     command: false,
-    with: ["check-config"],
+    with: ["check-config", "from-mosquitto"],
     doc: "print the checked configuration, complete and in one document",
   },
   {
@@ -62,6 +62,12 @@ export const FLAGS: readonly Flag[] = [
     operands: "list|add|delete|scope FILE ...",
     command: true,
     doc: "look at or change a password file",
+  },
+  {
+    name: "from-mosquitto",
+    operands: "FILE --output DIRECTORY",
+    command: true,
+    doc: "translate an installation of mosquitto, with what it has stored",
   },
   {
     name: "snapshots-to-sqlite",

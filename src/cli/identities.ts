@@ -5,7 +5,7 @@ import {
   loadingCredentials,
   provesOtherwise,
 } from "../auth/credentials.ts";
-import { identify } from "../auth/identity.ts";
+import { identify, provedName } from "../auth/identity.ts";
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Findings } from "../config/finding.ts";
@@ -52,7 +52,7 @@ export class Identities {
     return async (claimed, gone) => {
       const access = this.#credentials.doors.get(door)!;
       const who = await identify(claimed, access, this.checker, gone);
-      if ("refused" in who || claimed.proved !== undefined) return who;
+      if ("refused" in who || provedName(claimed, access) !== undefined) return who;
       return { ...who, passwordMark: passwordMark(access, who.user) };
     };
   }

@@ -34,6 +34,8 @@ export interface Dependencies {
   readonly stdout: (text: string) => void;
   readonly stderr: (text: string) => void;
   readonly input: Input;
+  /** Starts a storage worker; absent where files are not real. */
+  readonly spawn?: (name: string) => Worker;
   /** Sentences about the folders that are not there; absent where files are not real. */
   readonly missingFolders?: typeof missingFolders;
   readonly surroundings: Surroundings;
@@ -89,6 +91,16 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
       return await (await import("./passwd.ts")).passwd(command, on);
     case "check-storage":
       return await (await import("./check_storage.ts")).checkStorage(command.path, on);
+    case "from-mosquitto":
+      return await (await import("./from_mosquitto.ts")).fromMosquitto(command, {
+        ...on,
+        spawn: on.spawn!,
+        check: (file) => {
+          const loaded = load(file, on);
+          on.stderr(loaded.findings);
+          return "configuration" in loaded && loaded.findings === "" ? loaded : undefined;
+        },
+      });
     case "migrate":
       return await (await import("./migrate.ts")).migrate(command, on);
     case "route":

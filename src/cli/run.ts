@@ -6,10 +6,13 @@ import { startBroker } from "./start.ts";
 export function run(argv: readonly string[], spawn: (name: string) => Worker): Promise<number> {
   return main(
     argv,
-    realDependencies(
-      (configuration, credentials, settings, readyFile) =>
-        startBroker(configuration, credentials, settings, spawn, readyFile),
-      EMPTY_FILE_PAGES * PAGE_SIZE,
-    ),
+    {
+      spawn,
+      ...realDependencies(
+        (configuration, credentials, settings, readyFile) =>
+          startBroker(configuration, credentials, settings, spawn, readyFile),
+        EMPTY_FILE_PAGES * PAGE_SIZE,
+      ),
+    },
   );
 }

@@ -63,6 +63,8 @@ interface DoorBase {
   readonly passwordFile: string | undefined;
   /** The door's own setting, or else what follows from its password file and from `broker.mqtt`. */
   readonly allowAnonymous: boolean;
+  /** `user_from_certificate: false`. */
+  readonly ignoresProvedName?: boolean;
   /** The `allow_anonymous: true` that holds here, where one is written. */
   readonly anonymousKey?: { readonly place: Place; readonly path: string };
 }

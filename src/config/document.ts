@@ -19,6 +19,7 @@ import {
 } from "yaml";
 import type { Findings, Place } from "./finding.ts";
 import { blankFault } from "./slips.ts";
+import { mosquittoFault } from "../mosquitto/keys.ts";
 
 /** Largest file that is read; a hundred thousand channels take about half of it. */
 export const LARGEST_FILE_BYTES = 16 * 1024 * 1024;
@@ -85,6 +86,11 @@ export function readDocument(
     text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
   } catch {
     findings.add(top, undefined, "is not UTF-8 text; save it as UTF-8");
+    return undefined;
+  }
+  const foreign = mosquittoFault(text);
+  if (foreign !== undefined) {
+    findings.add(top, undefined, foreign);
     return undefined;
   }
   findings.read(file, text);

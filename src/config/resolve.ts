@@ -91,7 +91,12 @@ function resolveMqtt(mqtt: Block): MqttConfiguration {
 }
 
 function resolveDoor({ kind, name, block }: Door, mqtt: Block): MqttDoor {
-  const base = { name, path: block.path, ...credentials(block, mqtt) };
+  const base = {
+    name,
+    path: block.path,
+    ...credentials(block, mqtt),
+    ...block.flag("user_from_certificate") === false && { ignoresProvedName: true },
+  };
   switch (kind) {
     case "tcp":
       return { ...base, kind, address: parseAddress(text(block, "address")), tls: tlsOf(block) };

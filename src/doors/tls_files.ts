@@ -66,7 +66,7 @@ export function checkTlsFiles(
 }
 
 /** The files of one block as they are now. */
-class TlsFiles {
+export class TlsFiles {
   readonly faults: TlsFault[] = [];
   /** Undefined when there are faults. */
   readonly material: TlsMaterial | undefined;

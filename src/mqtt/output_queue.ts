@@ -45,7 +45,7 @@ export class OutputQueue {
    */
   constructor(
     private readonly link: ByteLink,
-    private readonly tally: { bytesSent: number },
+    private readonly tally: { bytesSent: number; packetsSent: number },
     private readonly clock: Clock,
     private readonly timers: Timers,
     private readonly timeoutMs: number | undefined,
@@ -89,6 +89,8 @@ export class OutputQueue {
           this.#pending -= part.length;
         }
         this.packets.release();
+        this.tally.packetsSent += this.packets.uncounted;
+        this.packets.uncounted = 0;
         this.#settleTaken();
         if (this.packets.length === 0) this.onDrained();
         if (this.#stopped) break;

@@ -41,7 +41,10 @@ export async function readPackets(
     maximumConnectSize: limits.maxConnectSize,
   });
   const mostUnread = limits.maxMessageSize + MOST_ANSWER_BYTES;
-  const onPacket = (packet: InboundPacket) => taker.take(packet);
+  const onPacket = (packet: InboundPacket) => {
+    counters.packetsReceived++;
+    return taker.take(packet);
+  };
   while (taker.reading) {
     const space = input.space();
     const count = await link.read(space);

@@ -33,7 +33,7 @@ function writing(slow?: SlowReading) {
   const failed: boolean[] = [];
   const output = new OutputQueue(
     link,
-    { bytesSent: 0 },
+    { bytesSent: 0, packetsSent: 0 },
     time,
     time,
     TIMEOUT_MS,

@@ -1,4 +1,4 @@
-import { type DoorAccess, identify } from "../../auth/identity.ts";
+import { type DoorAccess, identify, provedName } from "../../auth/identity.ts";
 import type { PasswordChecker } from "../../auth/password_checker.ts";
 import type { Access, Credentials, LoginOutcome } from "./login.ts";
 import { lapseOf, passwordMark } from "../../auth/login.ts";
@@ -27,7 +27,7 @@ export class DoorLogins implements Access {
       return { admitted: false, why: who.refused === "server busy" ? "busy" : "wrong" };
     }
     if (!this.mayConnect(who.user)) return { admitted: false, why: "denied" };
-    const mark = proved === undefined ? passwordMark(door, who.user) : undefined;
+    const mark = provedName(claimed, door) === undefined ? passwordMark(door, who.user) : undefined;
     const lapsed = () =>
       lapseOf({ user: who.user, passwordMark: mark }, this.door, undefined)?.why ??
         (this.mayConnect(who.user) ? undefined : "the user may no longer connect to AMQP");

@@ -192,7 +192,7 @@ export class LogReader implements Source, Debt, Borrower {
     const delivery = {
       message,
       qos,
-      retain: message.onlyFor !== "" || (grant.retainAsPublished && message.retain),
+      retain: message.retain && (message.onlyFor !== "" || grant.retainAsPublished),
       identifiers: grant.identifiers,
       labels: NO_HEADERS,
       expiry: now === 0n ? undefined : remainingExpiry(message, now),

@@ -299,7 +299,7 @@ export class LogWindow implements WindowSource, Flushable {
     const asked = grant !== undefined && grant.retainAsPublished && message.retain;
     entry.delivery = {
       ...entry.delivery,
-      retain: message.onlyFor !== "" || asked,
+      retain: (message.onlyFor !== "" && message.retain) || asked,
       identifiers: grant?.identifiers ?? [],
     };
     return true;

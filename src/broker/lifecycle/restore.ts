@@ -36,7 +36,7 @@ interface RestoredGroup {
 
 /** Brings sessions, shared groups and what the log owes them back, once, before a door opens. */
 export class Restoration {
-  readonly #sessions: Restored[] = [];
+  readonly #sessions = new Map<string, Restored>();
   readonly #groups: RestoredGroup[] = [];
 
   constructor(
@@ -69,7 +69,10 @@ export class Restoration {
     const { user, listener } = session.lifetime.login = login;
     session.identify(
       user,
-      access.acl && new SessionAccess(access, routes, user, record.clientId, listener),
+      // Which rules hold depends on the listener, so without one that is left to the next CONNECT.
+      listener === ""
+        ? undefined
+        : access.acl && new SessionAccess(access, routes, user, record.clientId, listener),
     );
   }
 
@@ -99,7 +102,7 @@ export class Restoration {
       if (rows === undefined) inFlight.set(row.offset, [row]);
       else rows.push(row);
     }
-    this.#sessions.push({ session, image, inFlight });
+    this.#sessions.set(session.clientId, { session, image, inFlight });
   }
 
   // ------------------------------------------------------------------------------------------- log
@@ -130,7 +133,10 @@ export class Restoration {
     let owers = 0;
     const entry = { offset: record.offset, bytes: recordSize(record.message) };
     const out = new Set<string>();
-    for (const restored of this.#sessions) {
+    const { onlyFor } = record.message;
+    const concerned = onlyFor === "" ? this.#sessions.values() : [this.#sessions.get(onlyFor)];
+    for (const restored of concerned) {
+      if (restored === undefined) continue;
       const rows = restored.inFlight.get(record.offset) ?? [];
       for (const row of rows) {
         this.#onWire(restored.session, record, row);
@@ -206,7 +212,7 @@ export class Restoration {
   async settle(): Promise<void> {
     const { departures } = this.sessions;
     const now = this.context.clock.wall();
-    for (const { session } of this.#sessions) {
+    for (const { session } of this.#sessions.values()) {
       const awayMs = Math.max(0, Number((now - session.lifetime.awaySince) / NANOSECONDS_PER_MS));
       const leftMs = session.lifetime.expiry * 1_000 - awayMs;
       if (session.ended) continue;
@@ -238,7 +244,7 @@ export class Restoration {
    */
   awaitReturns(graceMs: number): void {
     const { departures } = this.sessions;
-    for (const { session } of this.#sessions) {
+    for (const { session } of this.#sessions.values()) {
       const { armed, cutByRestart } = session.will;
       if (armed === undefined || !cutByRestart) continue;
       const silenceMs = 1_500 * (session.lifetime.login?.keepAlive || Infinity);

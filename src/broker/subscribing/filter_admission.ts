@@ -33,7 +33,11 @@ export class SubscribeProtocolError extends Error {
 
 /** Which filters a client may hold, whatever it holds already. */
 export class FilterAdmission {
-  constructor(private readonly routes: Routes<Channel>, private readonly limits: Limits) {}
+  constructor(
+    private readonly routes: Routes<Channel>,
+    private readonly limits: Limits,
+    private readonly systemTopics: boolean,
+  ) {}
 
   /** What the User Properties of the packet say for all of its filters. */
   packet(
@@ -95,8 +99,8 @@ export class FilterAdmission {
       if (!inside && SEEK_REPLY.test(filter)) return { qos: asked.qos };
       return notAllowed("nothing is delivered under that topic of $saguin/");
     }
-    if (isSystem(filter)) {
-      return notAllowed("there is no $SYS tree");
+    if (isSystem(filter) && (inside || !this.systemTopics)) {
+      return notAllowed(this.systemTopics ? "$SYS is not shared" : "there is no $SYS tree");
     }
     const queue = inside ? undefined : this.routes.insideQueue(filter);
     if (queue !== undefined) {
@@ -190,7 +194,7 @@ export class FilterAdmission {
   }
 
   #reserved(filter: string): Refusal | undefined {
-    const reserved = filter.startsWith("$saguin/") || filter === "$saguin" || isSystem(filter);
+    const reserved = filter.startsWith("$saguin/") || filter === "$saguin";
     return reserved ? notAllowed("nothing is delivered under that topic") : undefined;
   }
 }

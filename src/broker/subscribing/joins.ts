@@ -1,6 +1,6 @@
 import type { StoredSubscription } from "../../storage/contract.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
-import { intersects } from "../../topics/filter.ts";
+import { intersects, isSystem } from "../../topics/filter.ts";
 import type { Broadcast } from "../broadcast/broadcast.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import type { LatestChannel } from "../channels/latest.ts";
@@ -14,6 +14,7 @@ import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import type { Shares } from "../share/shares.ts";
 import type { Channel } from "../channels/channel.ts";
+import type { SystemTopics } from "../broadcast/system_topics.ts";
 
 export interface Grantable {
   readonly code: ReasonCode;
@@ -33,6 +34,7 @@ export class Joins {
     private readonly broadcast: Broadcast,
     private readonly shares: Shares,
     private readonly retained: RetainedParts,
+    readonly system: SystemTopics | undefined,
   ) {}
 
   /** In the turn of the SUBACK: every filter is recorded before any of them replays. */
@@ -66,6 +68,7 @@ export class Joins {
       }
     }
     for (const [channel, requests] of latest) channel.join(session, requests);
+    this.system?.serve(session, passes);
     if (passes.length > 0) serveRetained(session, passes, this.retained, this.context);
   }
 
@@ -90,6 +93,7 @@ export class Joins {
     session.subscribe(subscription, several);
     if (plain) {
       this.broadcast.add(filter, session);
+      if (isSystem(filter)) this.system?.watched();
       this.#declare(session, subscription);
     } else if (isShared(filter)) this.shares.join(session, subscription);
   }

@@ -127,6 +127,7 @@ function checkCertificateRule(door: Block, findings: Findings): void {
 
 /** Whether a client can prove who it is at this door without a password. */
 function identifies(door: Block): boolean {
+  if (door.flag("user_from_certificate") === false) return false;
   return door.flag("proxy_protocol") === true ||
     door.blocks.get("tls")?.text("client_ca_file") !== undefined;
 }

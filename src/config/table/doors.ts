@@ -89,6 +89,13 @@ function mqttKeys(door: string): readonly Key[] {
   return [
     passwordKey(door, "This door's own users, in place of broker.mqtt.password_file."),
     {
+      path: `${door}.user_from_certificate`,
+      kind: flag,
+      default: { says: "true" },
+      doc:
+        "Whether a client certificate names the user; with false, name and password are asked too.",
+    },
+    {
       path: `${door}.allow_anonymous`,
       kind: flag,
       default: { says: "false with a password file of its own, otherwise broker.mqtt's" },

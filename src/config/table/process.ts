@@ -1,6 +1,6 @@
 /** The process itself and what holds for every MQTT door. */
 import type { Key } from "./key.ts";
-import { block, file, flag, path, text, word } from "./kinds.ts";
+import { block, file, flag, path, seconds, text, word } from "./kinds.ts";
 
 export const PROCESS_KEYS: readonly Key[] = [
   { path: "broker", kind: block, doc: "The process, its doors, its stores and its limits." },
@@ -37,6 +37,12 @@ export const PROCESS_KEYS: readonly Key[] = [
     path: "broker.mqtt.acl_file",
     kind: file,
     doc: "Roles and users; without it every admitted client may do everything.",
+  },
+  {
+    path: "broker.mqtt.sys_interval",
+    kind: seconds("1s", undefined, "no $SYS topics"),
+    default: "none",
+    doc: "How often the topics under $SYS/broker that dashboards know from mosquitto are renewed.",
   },
   {
     path: "broker.mqtt.min_protocol_version",

@@ -39,6 +39,9 @@ export class PacketWriter {
   /** False after Request Problem Information 0 (3.1.2.11.7): no Reason String leaves. */
   problemInformation = true;
 
+  /** Packets written since whoever counts them set this to 0. */
+  uncounted = 0;
+
   readonly #out: Output;
 
   constructor(pages: PagePool = sharedPages) {
@@ -217,6 +220,7 @@ export class PacketWriter {
   #begin(first: number, remaining: number, elsewhere = 0): boolean {
     const size = 1 + variableByteIntegerSize(remaining) + remaining;
     if (size > this.maximumPacketSize || remaining > LARGEST_VARIABLE_BYTE_INTEGER) return false;
+    this.uncounted++;
     this.#out.reserve(size - elsewhere);
     this.#out.byte(first);
     this.#out.variableByteInteger(remaining);

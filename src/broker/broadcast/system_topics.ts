@@ -1,0 +1,117 @@
+import type { Timer } from "../../platform/timers.ts";
+import { type Message, NO_HEADERS, NO_PROPERTIES } from "../../storage/record.ts";
+import { isSystem, matches } from "../../topics/filter.ts";
+import { VERSION } from "../../version.ts";
+import type { Context } from "../context.ts";
+import type { Session } from "../session/session.ts";
+import type { Broadcast } from "./broadcast.ts";
+import { liveQueues } from "./live_queue.ts";
+
+/** Counting walks every session, so new subscribers share a count that is no older than this. */
+const FRESH_MS = 1_000;
+
+const encoder = new TextEncoder();
+
+export interface Counted {
+  sessions(): Iterable<Session>;
+  retained(): number;
+}
+
+/**
+ * The topics under `$SYS/broker` that dashboards read of mosquitto. They behave as retained messages at
+ * QoS 0 and are never stored. Nothing is counted before the first subscriber.
+ */
+export class SystemTopics {
+  readonly #startedAt: number;
+  /** What every subscriber of a topic has heard last. */
+  readonly #told = new Map<string, string>();
+  #figures: [topic: string, value: string][] = [];
+  #countedAt = -Infinity;
+  #timer: Timer | undefined;
+
+  constructor(
+    private readonly context: Context,
+    private readonly intervalMs: number,
+    private readonly broadcast: Broadcast,
+    private readonly counted: Counted,
+  ) {
+    this.#startedAt = context.clock.monotonic();
+  }
+
+  /** Somebody holds a filter under `$SYS`: what changes is sent every interval from now on. */
+  watched(): void {
+    this.#timer ??= this.context.timers.after(this.intervalMs, () => {
+      this.#timer = undefined;
+      this.watched();
+      for (const [topic, value] of this.#count()) {
+        if (this.#told.get(topic) === value) continue;
+        this.#told.set(topic, value);
+        this.broadcast.deliver(messageOf(topic, value), this.broadcast.subscribers(topic));
+      }
+    });
+  }
+
+  /** Sends the present values under the filters of a SUBSCRIBE. */
+  serve(session: Session, filters: readonly string[]): void {
+    const own = filters.filter(isSystem);
+    if (own.length === 0) return;
+    const fresh = this.context.clock.monotonic() - this.#countedAt < FRESH_MS;
+    for (const [topic, value] of fresh ? this.#figures : this.#count()) {
+      const message = messageOf(topic, value);
+      const grant = session.grant(message);
+      if (grant === undefined || !own.some((filter) => matches(filter, topic))) continue;
+      if (this.#told.get(topic) !== value) this.#told.delete(topic);
+      liveQueues.of(session)!.offer(message, { ...grant, retainAsPublished: true }, 0);
+    }
+  }
+
+  #count(): readonly [topic: string, value: string][] {
+    const { clock, counters } = this.context;
+    let total = 0;
+    let connected = 0;
+    let subscriptions = 0;
+    for (const session of this.counted.sessions()) {
+      total++;
+      if (session.link !== undefined) connected++;
+      subscriptions += session.subscriptions.size;
+    }
+    let dropped = counters.deliveriesDropped;
+    for (const [, count] of counters.sessionDeliveriesDropped.entries()) dropped += count;
+    this.#countedAt = clock.monotonic();
+    return this.#figures = Object.entries({
+      "version": `saguin version ${VERSION}`,
+      "uptime": `${Math.floor((this.#countedAt - this.#startedAt) / 1_000)} seconds`,
+      "clients/total": total,
+      "clients/connected": connected,
+      "clients/active": connected,
+      "clients/disconnected": total - connected,
+      "clients/inactive": total - connected,
+      "subscriptions/count": subscriptions,
+      "retained messages/count": this.counted.retained(),
+      "messages/received": counters.packetsReceived,
+      "messages/sent": counters.packetsSent,
+      "publish/messages/received": counters.publishesReceived,
+      "publish/messages/sent": counters.delivered,
+      "publish/messages/dropped": dropped,
+      "bytes/received": counters.bytesReceived,
+      "bytes/sent": counters.bytesSent,
+    }).map(([name, value]) => [`$SYS/broker/${name}`, `${value}`]);
+  }
+}
+
+function messageOf(topic: string, value: string): Message {
+  return {
+    topic,
+    payload: encoder.encode(value),
+    qos: 0,
+    retain: true,
+    headers: NO_HEADERS,
+    properties: NO_PROPERTIES,
+    timestamp: 0n,
+    messageId: "",
+    clientId: "",
+    bridge: "",
+    onlyFor: "",
+    groupCopy: false,
+  };
+}

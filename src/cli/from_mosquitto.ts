@@ -1,0 +1,132 @@
+/** `--from-mosquitto`: reads an installation, changes nothing of it, and writes ours into a directory. */
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path/posix";
+import type { Credentials } from "../auth/credentials.ts";
+import type { Configuration } from "../config/configuration.ts";
+import { plain } from "../config/finding.ts";
+import { reason } from "../config/walk.ts";
+import { type Carried, readCarried, storeCarried } from "../mosquitto/carry_over.ts";
+import { Installation } from "../mosquitto/installation.ts";
+import { keyName, KEYS } from "../mosquitto/keys.ts";
+import { linesOf, Move, readText } from "../mosquitto/move.ts";
+import { DATABASE_NAME, translate } from "../mosquitto/translate.ts";
+import { type Nanoseconds, systemClock } from "../platform/clock.ts";
+import { removeIfThere } from "../platform/files.ts";
+import { errorText, LogfmtLog } from "../platform/log.ts";
+import { HeapTimers } from "../platform/timers.ts";
+import { BESIDE_DATABASE } from "../storage/migrate/places.ts";
+import { REVISION } from "../version.ts";
+import { makeProviders } from "./providers.ts";
+
+export interface FromMosquittoCommand {
+  readonly kind: "from-mosquitto";
+  readonly file: string;
+  readonly directory: string;
+}
+
+interface Checked {
+  readonly configuration: Configuration;
+  readonly credentials: Credentials;
+}
+
+export interface MoveSurroundings {
+  readonly stdout: (text: string) => void;
+  readonly stderr: (text: string) => void;
+  readonly spawn: (name: string) => Worker;
+  /** As `--check-config`; undefined, with the findings printed, where it refuses. */
+  readonly check: (file: string) => Checked | undefined;
+}
+
+/** Returns the exit code: 0 when what was written can be started, whatever had to be said of it. */
+export async function fromMosquitto(
+  command: FromMosquittoCommand,
+  on: MoveSurroundings,
+): Promise<number> {
+  const refuse = (says: string) => {
+    on.stderr(`saguin: ${plain(says)}\n`);
+    return 1;
+  };
+  const move = new Move(resolve(command.file), resolve(command.directory));
+  const fault = sourceFault(move.source);
+  if (fault !== undefined) return refuse(`${move.source} ${fault}`);
+  const now = systemClock.wall();
+  const installation = new Installation(move);
+  const carried = readCarried(installation, move, now);
+  const file = translate(installation, carried, move);
+  const database = join(move.directory, DATABASE_NAME);
+  const paths = [...move.files.keys(), database, ...BESIDE_DATABASE.map((end) => database + end)];
+  const taken = paths.find(existsSync);
+  if (taken !== undefined) {
+    return refuse(`${taken} is there already; name another directory, or remove it`);
+  }
+  for (const note of move.notes) on.stdout(`${note}\n`);
+  try {
+    Deno.mkdirSync(move.directory, { recursive: true, mode: 0o750 });
+    for (const [path, text] of move.files) {
+      Deno.writeTextFileSync(path, text, {
+        createNew: true,
+        mode: path.endsWith(".yaml") ? 0o640 : 0o600,
+      });
+    }
+    const checked = on.check(file);
+    if (checked === undefined) {
+      return refuse(
+        "the files are written, without retained messages and sessions, and need the mending above",
+      );
+    }
+    if (carried !== undefined) await store(carried, checked, now, on);
+  } catch (error) {
+    for (const path of paths.filter(existsSync)) removeIfThere(path);
+    return refuse(`nothing was written to ${move.directory}: ${errorText(error)}`);
+  }
+  for (const path of move.files.keys()) on.stdout(`wrote ${plain(path)}\n`);
+  if (carried !== undefined) {
+    const { retained, sessions } = carried;
+    const waiting = sessions.reduce((sum, session) => sum + session.waiting.length, 0);
+    on.stdout(
+      `wrote ${
+        plain(database)
+      } as mosquitto saved it last: retained messages ${retained.length}, ` +
+        `sessions ${sessions.length}, waiting messages ${waiting}\n`,
+    );
+  }
+  on.stdout(`start with: saguin --config ${plain(file)}\n`);
+  return 0;
+}
+
+function sourceFault(path: string): string | undefined {
+  let keys: string[];
+  try {
+    keys = linesOf(readText(path), path).map(({ key }) => keyName(key));
+  } catch (error) {
+    return `cannot be read: ${reason(error)}; name the mosquitto.conf of the installation`;
+  }
+  const own = keys.some((key) => KEYS.has(key) && key !== "topic" && key !== "user");
+  if (own || keys.every((key) => key === "user")) return undefined;
+  return "is no configuration of mosquitto; name its mosquitto.conf, which leads to the other files";
+}
+
+async function store(
+  carried: Carried,
+  { configuration, credentials }: Checked,
+  now: Nanoseconds,
+  on: MoveSurroundings,
+): Promise<void> {
+  const clock = systemClock;
+  const { promise: failed, reject: onFatal } = Promise.withResolvers<never>();
+  const timers = new HeapTimers(clock, onFatal);
+  const log = new LogfmtLog(configuration.brokerId, "error", clock, on.stderr);
+  const [provider] = makeProviders(configuration, {
+    clock,
+    timers,
+    log,
+    revision: REVISION,
+    spawn: on.spawn,
+    onFatal,
+  }).values();
+  try {
+    await Promise.race([failed, storeCarried(carried, provider, configuration, credentials, now)]);
+  } finally {
+    timers.stop();
+  }
+}

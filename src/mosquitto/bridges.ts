@@ -1,0 +1,190 @@
+/** `connection` sections as `bridges:`. */
+import { peerFault } from "../config/peer.ts";
+import { filterFault, isSystem, topicFault } from "../topics/filter.ts";
+import { templateFault } from "../topics/template.ts";
+import type { Section } from "./installation.ts";
+import { freeName, type Line, type Move, readText } from "./move.ts";
+
+const LEFT_OUT = "the bridge is left out";
+
+/** What waits on the disk for one rule while the link is down, where mosquitto kept a queue. */
+const KEEP = "64MiB";
+
+const DAY_SECONDS = 86_400;
+
+export function translateBridges(sections: readonly Section[], move: Move): Map<string, object> {
+  const bridges = new Map<string, object>();
+  const sessions = new Set<string>();
+  for (const section of sections) {
+    const wanted = section.head.value.replace(/[^\w.-]+/g, "-").slice(0, 56) || "bridge";
+    const name = freeName(wanted, bridges);
+    const bridge = translate(section, name, move);
+    if (bridge === undefined) continue;
+    const session = `${bridge.peer} ${bridge.client_id}`;
+    if (sessions.has(session)) {
+      move.note(
+        section.head,
+        `has the peer and client id of an earlier one: ${LEFT_OUT}; give it its own remote_clientid`,
+      );
+    } else bridges.set(name, bridge);
+    sessions.add(session);
+  }
+  return bridges;
+}
+
+/** Whether mosquitto keeps the bridge's own queue under this id, on whatever host it ran. */
+export function isLocalId(bridge: Section, clientId: string): boolean {
+  const own = bridge.get("local_clientid")?.value;
+  const remote = bridge.get("remote_clientid")?.value;
+  if (own !== undefined || remote !== undefined) return clientId === (own ?? `local.${remote}`);
+  return clientId.startsWith("local.") && clientId.endsWith(`.${bridge.head.value}`);
+}
+
+function translate(section: Section, name: string, move: Move) {
+  const clean = section.flag("cleansession") === true;
+  const queues = !(section.flag("local_cleansession") ?? clean);
+  const rules = section.all("topic").flatMap((line) => rulesOf(line, queues, move));
+  const topics = [
+    ...new Map(rules.map((rule) => [`${rule.direction} ${rule.filter} ${rule.topic}`, rule]))
+      .values(),
+  ];
+  const link = linkOf(section, name, move);
+  if (topics.length === 0) {
+    return move.note(section.head, `has no usable topic: ${LEFT_OUT}; write one`);
+  }
+  if (link === undefined) return undefined;
+  const user = section.get("remote_username")?.value;
+  const password = section.get("remote_password")?.value;
+  if (user === undefined) {
+    section.note("remote_password", "is passed over; write remote_username too");
+  }
+  const version = section.word("bridge_protocol_version", "mqttv50", "mqttv311", "mqttv31");
+  if (version === "mqttv31") {
+    section.note(
+      "bridge_protocol_version",
+      "is at least 3.1.1 here; check that the peer speaks it",
+    );
+  }
+  const retry = section.bound("restart_timeout", DAY_SECONDS);
+  const longest = parseInt(section.get("restart_timeout")?.value.split(/\s+/)[1] ?? "") || 0;
+  const exactlyOnce = section.all("topic").some(({ value }) => / (in|out|both)\s+2\b/i.test(value));
+  return {
+    ...link,
+    client_id: section.get("remote_clientid")?.value ?? `${Deno.hostname()}.${section.head.value}`,
+    user,
+    password_file: user && password && move.write(`bridge-${name}.password`, password),
+    protocol_version: version && (version === "mqttv50" ? "5" : "3.1.1"),
+    max_qos: exactlyOnce ? 2 : 1,
+    keep_alive: seconds(section.bound("keepalive_interval", 65_535)),
+    retry_min: seconds(retry),
+    retry_max: seconds(retry && Math.min(Math.max(retry, longest), DAY_SECONDS)),
+    session_expiry: seconds(clean ? 1 : section.bound("bridge_session_expiry_interval")),
+    receive_maximum: section.bound("bridge_receive_maximum", 65_535),
+    status_topic: statusTopic(section),
+    topics,
+  };
+}
+
+function linkOf(section: Section, name: string, move: Move) {
+  if (section.get("bridge_psk")) {
+    return section.note(
+      "bridge_psk",
+      `has no counterpart: ${LEFT_OUT}; use a certificate or a password`,
+    );
+  }
+  const [file, folder, cert, key] = ["cafile", "capath", "certfile", "keyfile"].map((each) =>
+    section.get(`bridge_${each}`)
+  );
+  const encrypted = file || folder || cert || section.flag("bridge_tls_use_os_certs");
+  const address = section.get("address");
+  const [first, ...others] = (address?.value ?? "").replace(/\s#.*/, "").split(/\s+/);
+  if (others.length > 0) {
+    section.note(
+      "address",
+      "has several peers, and only the first is used; put one name before them",
+    );
+  }
+  const [, host, port = "1883"] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(first)!;
+  const peer = `${encrypted ? "tls" : "tcp"}://${host.includes(":") ? `[${host}]` : host}:${port}`;
+  if (peerFault(peer) !== undefined) {
+    return move.note(
+      address ?? section.head,
+      `names no peer: ${LEFT_OUT}; write address HOST:PORT`,
+    );
+  }
+  const ca = move.authorities(`bridge-${name}`, file, folder, LEFT_OUT);
+  const [certFile, keyFile] = [cert, key].map((line) =>
+    line && move.read(line, LEFT_OUT, (path) => readText(path) && path)
+  );
+  if ((file || folder) && ca === undefined) return undefined;
+  if ((cert || key) && !(certFile && keyFile)) {
+    return move.note(section.head, `lacks a certificate or its key: ${LEFT_OUT}; name both`);
+  }
+  return { peer, ca_file: ca, cert_file: certFile, key_file: keyFile };
+}
+
+function statusTopic(section: Section): string | undefined {
+  const topic = section.get("notification_topic")?.value;
+  if (topic === undefined || section.flag("notifications") === false) return undefined;
+  if (section.flag("notifications_local_only") || topicFault(topic) !== undefined) {
+    return section.note("notification_topic", "is passed over; watch the bridge's metrics");
+  }
+  section.note(
+    "notification_topic",
+    "says online and offline in place of 1 and 0, at the peer only; adapt what reads it",
+  );
+  return topic;
+}
+
+interface Rule {
+  readonly direction: string;
+  readonly filter: string;
+  readonly topic?: string;
+  readonly keep?: string;
+}
+
+/** `topic PATTERN [DIRECTION [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]`, where `""` is an empty word. */
+function rulesOf(line: Line, queues: boolean, move: Move): Rule[] {
+  const leftOut = (why: string) => move.note(line, `is left out: ${why}`) ?? [];
+  const words = line.value.replace(/\s#.*/, "").match(/"[^"]*"|\S+/g)!.map((word) =>
+    word.replace(/^"(.*)"$/, "$1")
+  );
+  const [pattern, written = "out", qos = "0", localPrefix = "", remotePrefix = ""] = words;
+  const way = written.toLowerCase();
+  if (
+    !/^(in|out|both)$/.test(way) || !/^[012]$/.test(qos) || /[+#]/.test(localPrefix + remotePrefix)
+  ) {
+    return leftOut(
+      "write a pattern, then in, out or both, a QoS, and two prefixes without wildcards",
+    );
+  }
+  const [local, remote] = [localPrefix + pattern, remotePrefix + pattern];
+  const fault = filterFault(local) ?? filterFault(remote);
+  if (fault !== undefined) return leftOut(`${fault}; mend the pattern or its prefixes`);
+  if (
+    isSystem(local) || /^\$(share|saguin)/.test(remote) || /^\$|[{}]/.test(local) ||
+    /[{}]/.test(remote)
+  ) {
+    return leftOut(
+      "topics with braces and a broker's own $ topics do not cross; write another rule under bridges:",
+    );
+  }
+  const keep = queues && qos !== "0" ? KEEP : undefined;
+  if (way === "both" && local === remote) return [{ direction: way, filter: local, keep }];
+  return [
+    { direction: "out", filter: local, topic: template(remote), keep },
+    { direction: "in", filter: remote, topic: template(local) },
+  ].filter(({ direction }) => way === "both" || way === direction).flatMap((rule) => {
+    const fault = templateFault(rule.filter, rule.topic);
+    return fault === undefined ? [rule] : leftOut(`the topic on arrival ${fault}`);
+  });
+}
+
+function template(filter: string): string {
+  let captures = 0;
+  return filter.replace(/[+#]/g, (wildcard) => wildcard === "#" ? "$#" : `$${++captures}`);
+}
+
+export function seconds(count: number | undefined): string | undefined {
+  return count === undefined ? undefined : `${count}s`;
+}

@@ -1,0 +1,208 @@
+/** What mosquitto.db holds, from finding the file to storing its contents in a provider. */
+import { existsSync } from "node:fs";
+import { isAbsolute, join } from "node:path/posix";
+import type { Credentials } from "../auth/credentials.ts";
+import { passwordMark } from "../auth/login.ts";
+import { publishedHeaders } from "../broker/session/delivery.ts";
+import type { Configuration } from "../config/configuration.ts";
+import { quoted } from "../config/finding.ts";
+import { type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
+import {
+  BROADCAST_LOG,
+  type Login,
+  type Provider,
+  type PublishRow,
+  RETAINED,
+} from "../storage/contract.ts";
+import { type Message, recordSize } from "../storage/record.ts";
+import { filterFault, isSystem, matches, topicFault } from "../topics/filter.ts";
+import { isLocalId } from "./bridges.ts";
+import { type SavedMessage, type SavedSession, SavedState } from "./database.ts";
+import type { Installation } from "./installation.ts";
+import type { Move } from "./move.ts";
+
+/** Writes that are handed to the provider before it is waited for. */
+const AT_ONCE = 256;
+
+export interface Carried {
+  readonly retained: readonly SavedMessage[];
+  readonly sessions: readonly SavedSession[];
+}
+
+/** What can come over and has not expired; undefined where there is no database to read. */
+export function readCarried(
+  { broker, bridges }: Installation,
+  move: Move,
+  now: Nanoseconds,
+): Carried | undefined {
+  if (!broker.flag("persistence")) {
+    return broker.note(
+      "persistence",
+      "is always on in saguin.yaml; write a provider of type memory to keep nothing",
+    );
+  }
+  const name = broker.get("persistence_file")?.value ?? "mosquitto.db";
+  const value = isAbsolute(name)
+    ? name
+    : join(broker.get("persistence_location")?.value ?? "", name);
+  const at = { ...broker.get("persistence")!, value };
+  const lost = "no retained message and no session comes over";
+  if (!existsSync(move.path(at))) {
+    return move.note(
+      at,
+      `has no ${
+        move.path(at)
+      } that this account can see: ${lost}; stop mosquitto first, which writes it`,
+    );
+  }
+  const saved = move.read(at, lost, (path) => new SavedState(path));
+  if (saved === undefined) return undefined;
+  const behind = (count: number, what: string, remedy: string) => {
+    if (count > 0) move.note(at, `leaves behind ${what} (${count}); ${remedy}`);
+  };
+  const finish = "let mosquitto finish them, then run the command again";
+  behind(saved.unreleased, "QoS 2 publishes that were not released", finish);
+  const current = ({ expiresAt }: { expiresAt: number }) =>
+    expiresAt <= 0 || expiresAt > secondsOf(now);
+  const usable = (message: SavedMessage) =>
+    current(message) && !isSystem(message.topic) && topicFault(message.topic) === undefined;
+  const sessions = [...saved.sessions.values()].filter(current).flatMap((session) => {
+    const id = quoted(session.clientId);
+    if (bridges.some((bridge) => isLocalId(bridge, session.clientId))) {
+      behind(session.waiting.length, `messages that wait for the bridge ${id}`, finish);
+      return [];
+    }
+    const subscriptions = session.subscriptions.filter(({ filter }) =>
+      filterFault(filter) === undefined && !/^\$(share|saguin)(\/|$)/.test(filter)
+    );
+    behind(
+      session.subscriptions.length - subscriptions.length,
+      `shared or reserved filters of ${id}`,
+      "let it subscribe again",
+    );
+    const owed = session.waiting.filter(usable);
+    const waiting = owed.filter(({ topic }) =>
+      subscriptions.some(({ filter }) => matches(filter, topic))
+    );
+    behind(
+      owed.length - waiting.length,
+      `messages for ${id} that none of its own filters matches`,
+      finish,
+    );
+    return { ...session, subscriptions, waiting };
+  });
+  return { retained: saved.retained.filter(usable), sessions };
+}
+
+/** Fills a new provider and closes it. @throws StorageFailure */
+export async function storeCarried(
+  { retained, sessions }: Carried,
+  provider: Provider,
+  configuration: Configuration,
+  credentials: Credentials,
+  now: Nanoseconds,
+): Promise<void> {
+  await provider.open([{ channel: BROADCAST_LOG, kind: "append" }, {
+    channel: RETAINED,
+    kind: "latest",
+  }]);
+  try {
+    const broadcastLog = provider.append(BROADCAST_LOG);
+    const logOffset = broadcastLog.next();
+    const longest = configuration.limits.maxSessionExpiryMs / 1_000;
+    await provider.sessions().load();
+    await inGroups(sessions, (session) => {
+      const left = session.expiresAt > 0 ? session.expiresAt - secondsOf(now) : session.expiry;
+      return provider.sessions().begin(
+        {
+          clientId: session.clientId,
+          login: loginOf(session, configuration, credentials),
+          expiry: Math.min(left || longest, longest),
+          awaySince: now,
+          subscriptions: session.subscriptions.map((each) => ({ ...each, logOffset })),
+          will: undefined,
+          willDue: 0n,
+          window: 65_535,
+        },
+        logOffset,
+        "answering",
+      );
+    });
+    const submit = (row: PublishRow & { message: Message }) =>
+      new Promise<void>((resolve, reject) =>
+        provider.submit({
+          rows: [row],
+          bytes: recordSize(row.message),
+          settled: (failure) => failure === undefined ? resolve() : reject(failure),
+        })
+      );
+    await inGroups(
+      retained,
+      (saved) =>
+        submit({
+          kind: "set",
+          store: provider.latest(RETAINED),
+          message: messageOf(saved, "", now),
+          offset: 0,
+        }),
+    );
+    for (const { clientId, waiting } of sessions) {
+      await inGroups(
+        waiting,
+        (saved) =>
+          submit({
+            kind: "append",
+            store: broadcastLog,
+            message: messageOf(saved, clientId, now),
+            offset: 0,
+          }),
+      );
+    }
+  } finally {
+    await provider.close();
+  }
+}
+
+async function inGroups<T>(items: readonly T[], write: (item: T) => Promise<void>): Promise<void> {
+  for (let at = 0; at < items.length; at += AT_ONCE) {
+    await Promise.all(items.slice(at, at + AT_ONCE).map(write));
+  }
+}
+
+/** Undefined where no password stands behind the name: the session is then the first comer's. */
+function loginOf(
+  { user, port }: SavedSession,
+  { mqtt }: Configuration,
+  { doors }: Credentials,
+): Login | undefined {
+  const door = mqtt.doors.find((door) => door.kind !== "unix" && door.address.port === port);
+  const mark = door && passwordMark(doors.get(door.name)!, user);
+  return mark ? { user, listener: door.name, keepAlive: 0, passwordMark: mark } : undefined;
+}
+
+function messageOf(saved: SavedMessage, onlyFor: string, now: Nanoseconds): Message {
+  const { topic, payload, qos, retain, publisher, expiresAt } = saved;
+  const { contentType, responseTopic, correlationData, payloadFormat, userProperties } =
+    saved.properties;
+  const messageExpiry = expiresAt > 0
+    ? Math.min(expiresAt - secondsOf(now), 0xffff_ffff)
+    : undefined;
+  return {
+    topic,
+    payload,
+    qos,
+    retain,
+    onlyFor,
+    properties: { contentType, responseTopic, correlationData, payloadFormat, messageExpiry },
+    headers: publishedHeaders(userProperties).headers,
+    clientId: publisher,
+    timestamp: now,
+    messageId: "",
+    bridge: "",
+    groupCopy: false,
+  };
+}
+
+function secondsOf(time: Nanoseconds): number {
+  return Math.floor(toMilliseconds(time) / 1_000);
+}

@@ -1,0 +1,166 @@
+/**
+ * Reads mosquitto.db in the formats 5 and 6, which mosquitto writes since 1.6: a header, then chunks of
+ * a type and a length. A chunk is a C structure followed by its texts. Numbers of 64 bits are in the
+ * writer's byte order, taken to be little-endian, and all others in the network's.
+ */
+import { Buffer } from "node:buffer";
+import { MalformedPacket } from "../mqtt/codec/fault.ts";
+import { Reader } from "../mqtt/codec/primitives.ts";
+import { type Properties, readProperties, Section } from "../mqtt/codec/properties.ts";
+import type { StoredSubscription } from "../storage/contract.ts";
+import type { QoS } from "../storage/record.ts";
+
+/** The file is read whole, as mosquitto held it. */
+const LARGEST_BYTES = 2 * 1024 ** 3;
+
+const MAGIC = "\x00\xb5\x00mosquitto db";
+const VERSION_AT = MAGIC.length + 4;
+const Chunk = { Message: 2, Delivery: 3, Retained: 4, Subscription: 5, Client: 6 } as const;
+
+/** States of a QoS 2 delivery that its receiver has answered with PUBREC. */
+const RECEIVED_STATES = [6, 9];
+
+export interface SavedMessage {
+  readonly topic: string;
+  readonly payload: Uint8Array;
+  readonly qos: QoS;
+  readonly retain: boolean;
+  readonly publisher: string;
+  /** Seconds since 1970; 0 for never. */
+  readonly expiresAt: number;
+  readonly properties: Readonly<Properties>;
+}
+
+export interface SavedSession {
+  readonly clientId: string;
+  readonly user: string;
+  /** Of the listener that it came in by; 0 where that is not known. */
+  readonly port: number;
+  /** Seconds, and seconds since 1970; 0 where mosquitto has noted none. */
+  readonly expiry: number;
+  readonly expiresAt: number;
+  readonly subscriptions: Omit<StoredSubscription, "logOffset">[];
+  readonly waiting: SavedMessage[];
+}
+
+export class SavedState {
+  readonly retained: SavedMessage[] = [];
+  readonly sessions = new Map<string, SavedSession>();
+  /** QoS 2 publishes that their publishers had not released. */
+  unreleased = 0;
+  readonly #messages = new Map<bigint, SavedMessage>();
+
+  /** @throws Error with what is wrong with the file */
+  constructor(path: string) {
+    const { isFile, size } = Deno.statSync(path);
+    if (!isFile || size > LARGEST_BYTES) throw new Error("it is no plain file of at most 2GiB");
+    const read = Deno.readFileSync(path);
+    const bytes = Buffer.from(read.buffer, read.byteOffset, read.length);
+    if (bytes.toString("latin1", 0, MAGIC.length) !== MAGIC || bytes.length < VERSION_AT + 4) {
+      throw new Error("it is no database of mosquitto");
+    }
+    const version = bytes.readUInt32BE(VERSION_AT);
+    if (version !== 5 && version !== 6) {
+      throw new Error(`it is in format ${version}, not in that of mosquitto 1.6 to 2.1`);
+    }
+    for (let at = VERSION_AT + 4; at < bytes.length;) {
+      try {
+        const [chunk] = pieces(bytes, at + 8, [bytes.readUInt32BE(at + 4)]);
+        this.#take(bytes.readUInt32BE(at), chunk, version);
+        at += 8 + chunk.length;
+      } catch (error) {
+        if (!(error instanceof RangeError || error instanceof MalformedPacket)) throw error;
+        throw new Error(`it is cut or damaged at byte ${at}`);
+      }
+    }
+  }
+
+  #take(type: number, chunk: Buffer, version: number): void {
+    if (type === Chunk.Message) this.#messages.set(chunk.readBigUInt64LE(0), message(chunk));
+    else if (type === Chunk.Client) this.#client(chunk, version);
+    else if (type === Chunk.Subscription) this.#subscription(chunk);
+    else if (type === Chunk.Delivery || type === Chunk.Retained) {
+      // mosquitto leaves its own $SYS messages out of the file, and not always what points at them.
+      const saved = this.#messages.get(chunk.readBigUInt64LE(0));
+      if (saved === undefined) return;
+      if (type === Chunk.Delivery) this.#delivery(chunk, saved);
+      else this.retained.push({ ...saved, retain: true });
+    }
+  }
+
+  #client(chunk: Buffer, version: number): void {
+    const [port, userBytes] = [16, 18].map((at) => version === 5 ? 0 : chunk.readUInt16BE(at));
+    const [clientId, user] = lastTexts(chunk, chunk.readUInt16BE(14), userBytes);
+    const expiresAt = Number(chunk.readBigInt64LE(0));
+    const expiry = chunk.readUInt32BE(8);
+    this.sessions.set(clientId, {
+      clientId,
+      user,
+      port,
+      expiry,
+      expiresAt,
+      subscriptions: [],
+      waiting: [],
+    });
+  }
+
+  #subscription(chunk: Buffer): void {
+    const [clientId, filter] = lastTexts(chunk, chunk.readUInt16BE(4), chunk.readUInt16BE(6));
+    this.sessions.get(clientId)?.subscriptions.push({
+      filter,
+      qos: qosAt(chunk, 8),
+      noLocal: (chunk[9] & 4) !== 0,
+      retainAsPublished: (chunk[9] & 8) !== 0,
+      retainHandling: 0,
+      identifier: chunk.readUInt32BE(0) || undefined,
+    });
+  }
+
+  #delivery(chunk: Buffer, saved: SavedMessage): void {
+    const [clientId] = pieces(chunk, 16, [chunk.readUInt16BE(10)]);
+    const [state, retainAndDup, outbound] = chunk.subarray(13, 16);
+    if (!outbound) this.unreleased++;
+    else if (!RECEIVED_STATES.includes(state)) {
+      this.sessions.get(`${clientId}`)?.waiting.push({
+        ...saved,
+        qos: qosAt(chunk, 12),
+        retain: retainAndDup >> 4 !== 0,
+      });
+    }
+  }
+}
+
+function message(chunk: Buffer): SavedMessage {
+  const lengths = [...[22, 24, 26].map((at) => chunk.readUInt16BE(at)), chunk.readUInt32BE(16)];
+  const [publisher, _user, topic, payload, rest] = pieces(chunk, 32, lengths);
+  const reader = new Reader();
+  reader.bytes = new Uint8Array(rest);
+  reader.end = rest.length;
+  return {
+    topic: `${topic}`,
+    payload: new Uint8Array(payload),
+    qos: qosAt(chunk, 30),
+    retain: chunk[31] !== 0,
+    publisher: `${publisher}`,
+    expiresAt: Number(chunk.readBigInt64LE(8)),
+    properties: rest.length === 0 ? {} : readProperties(reader, Section.Publish),
+  };
+}
+
+/** Pieces of these lengths from `at` on, and the rest. */
+function pieces(bytes: Buffer, at: number, lengths: readonly number[]): Buffer[] {
+  if (at < 0 || lengths.reduce((sum, length) => sum + length, at) > bytes.length) {
+    throw new RangeError("a length reaches beyond its chunk");
+  }
+  return [...lengths.map((length) => bytes.subarray(at, at += length)), bytes.subarray(at)];
+}
+
+/** Counted from the end, since the padding of the structure before them differs between processors. */
+function lastTexts(chunk: Buffer, first: number, second: number): string[] {
+  return pieces(chunk, chunk.length - first - second, [first, second]).map(String);
+}
+
+function qosAt(chunk: Buffer, at: number): QoS {
+  if (chunk.readUInt8(at) > 2) throw new RangeError("a QoS is above 2");
+  return chunk[at] as QoS;
+}

@@ -1,0 +1,52 @@
+import { readHash, writeHash } from "../auth/hash.ts";
+import { readLine, userNameFault } from "../auth/password_lines.ts";
+import { quoted } from "../config/finding.ts";
+import { type Line, type Move, readText } from "./move.ts";
+
+/** Copies password files, without the lines that would keep the broker from starting. */
+export class Passwords {
+  /** The path of each copy by that of its original. */
+  readonly #copies = new Map<string | undefined, string>();
+
+  constructor(private readonly move: Move) {}
+
+  /** The path of the copy. Without an original it admits nobody until users are added. */
+  copy(at: Line | undefined): string {
+    const original = at && this.move.path(at);
+    let path = this.#copies.get(original);
+    if (path === undefined) {
+      const lines = at &&
+        this.move.read(at, "its users are not let in", (file) => this.#usable(file));
+      const number = this.#copies.size === 0 ? "" : `-${this.#copies.size + 1}`;
+      path = this.move.write(`users${number}.passwd`, lines?.join("") || nobody());
+      this.#copies.set(original, path);
+    }
+    return path;
+  }
+
+  #usable(file: string): string[] {
+    const users = new Map<string, string>();
+    for (const [i, written] of readText(file).split("\n").entries()) {
+      const read = readLine(written.trim());
+      if (read === undefined) continue;
+      const at = { file, line: i + 1, key: "the line", value: "" };
+      if (read === "no colon") {
+        this.move.note(at, "has no colon and is left out; add the user with saguin --passwd add");
+        continue;
+      }
+      const hash = readHash(read.hash);
+      const fault = users.has(read.user)
+        ? "repeats an earlier one; check which password is meant"
+        : userNameFault(read.user) ?? ("fault" in hash ? hash.fault : undefined);
+      if (fault === undefined) users.set(read.user, `${read.user}:${read.hash}\n`);
+      else this.move.note(at, `of ${quoted(read.user)} is left out: it ${fault}`);
+    }
+    return [...users.values()];
+  }
+}
+
+/** A file without any user is refused as a mistake, so it gets one that no password opens. */
+function nobody(): string {
+  const [salt, digest] = [12, 64].map((bytes) => crypto.getRandomValues(new Uint8Array(bytes)));
+  return `nobody:${writeHash({ form: "pbkdf2", iterations: 1_000, salt, digest })}\n`;
+}

@@ -1,0 +1,133 @@
+/** acl.yaml from the ACL files of all listeners, and from the keys that are permissions here. */
+import { quoted } from "../config/finding.ts";
+import { covers, intersects } from "../topics/filter.ts";
+import { AclFile, type AclLine } from "./acl_file.ts";
+import type { Section } from "./installation.ts";
+import type { Listener } from "./listeners.ts";
+import { freeName, type Move } from "./move.ts";
+
+export class Permissions {
+  /** False: mosquitto let every client do everything. */
+  restricted = false;
+  readonly document: object;
+  readonly #roles = new Map<string, readonly object[]>();
+  /** The name of each role by its wanted name and its rules, so that listeners share what is alike. */
+  readonly #names = new Map<string, string>();
+
+  constructor(
+    listeners: readonly Listener[],
+    private readonly broker: Section,
+    private readonly move: Move,
+    private readonly systemTopics: boolean,
+  ) {
+    const all = new Map(listeners.map((listener) => [listener.name, this.#assign(listener)]));
+    const [first] = all.values();
+    const alike = new Set(
+      all.values().map((each) => JSON.stringify([each.anonymous, ...each.users])),
+    );
+    this.document = {
+      wide_filters: "narrow",
+      shared_client_ids: ["*"],
+      roles: this.#roles,
+      ...alike.size === 1 ? first : { listeners: all },
+    };
+  }
+
+  #assign(listener: Listener) {
+    const { aclFile, section, rulesUnknown } = listener;
+    const features = this.#deniedFeatures(section);
+    const prefix = this.broker.get("clientid_prefixes")?.value;
+    const open = aclFile === undefined && !rulesUnknown;
+    this.restricted ||= !open || features.length > 0 || prefix !== undefined;
+    const file = aclFile &&
+      this.move.read(
+        aclFile,
+        "nothing is granted",
+        (path) => new AclFile(path, this.move, this.systemTopics),
+      );
+    if (file?.users.size && !listener.named) {
+      this.move.note(
+        section.head,
+        "checks no password, and a name that is only typed counts for nothing here: its clients have the roles of anonymous; give it a password_file",
+      );
+    }
+    const idIsName = section.flag("use_username_as_clientid");
+    const patterns = (file?.patterns ?? []).map((line) =>
+      idIsName ? { ...line, filter: line.filter.replaceAll("%c", "%u") } : line
+    );
+    const denials = patterns.filter(({ deny }) => deny);
+    const common = [
+      ...open
+        ? this.#everything()
+        : this.#role("patterns", patterns.filter(({ deny }) => !deny).map(ruleOf)),
+      ...features,
+    ];
+    const entry = (role: string, user: string, own: readonly AclLine[] = []) => {
+      const roles = [
+        ...this.#role(role, own.map(ruleOf)),
+        ...common,
+        ...this.#role("denied", denials.flatMap((line) => this.#denial(line, user, own))),
+      ];
+      return prefix === undefined ? roles : { roles, client_ids: `${prefix}*` };
+    };
+    const users = new Map(
+      [...file?.users ?? []].map(([user, own]) => [user, entry(`user-${user}`, user, own)]),
+    );
+    return {
+      users: users.set("*", entry("", "")),
+      anonymous: entry("anonymous", "", file?.anonymous),
+    };
+  }
+
+  /** mosquitto asks patterns only where a user's own lines say nothing; here a denial always holds. */
+  #denial(denial: AclLine, user: string, own: readonly AclLine[]): object[] {
+    const denied = denial.filter.replaceAll("%u", () => user).replace(/[^/]*%c[^/]*/g, "+");
+    const verbs = denial.verbs.filter((verb) => {
+      const grants = own.filter((line) => !line.deny && line.verbs.includes(verb));
+      if (grants.some(({ filter }) => covers(filter, denied))) return false;
+      for (const { at } of grants.filter(({ filter }) => intersects(filter, denied))) {
+        this.move.note(
+          at,
+          `loses its part under ${
+            quoted(denial.filter)
+          } to the deny of line ${denial.at.line}, which always wins here; narrow that rule in acl.yaml`,
+        );
+      }
+      return true;
+    });
+    return verbs.length === 0 ? [] : [ruleOf({ ...denial, verbs })];
+  }
+
+  #everything(): string[] {
+    return this.#role("everything", [
+      { topic: "#", allow: ["read", "write"] },
+      ...this.systemTopics ? [{ topic: "$SYS/#", allow: ["read"] }] : [],
+    ]);
+  }
+
+  #deniedFeatures(listener: Section): string[] {
+    const qos = listener.word("max_qos", "0", "1", "2") ?? "2";
+    if (qos === "0") listener.note("max_qos", "is at least 1 here; let the clients ask for QoS 0");
+    const deny = [
+      ...this.broker.flag("retain_available") === false ? ["retained"] : [],
+      ...qos === "2" ? [] : ["qos2"],
+    ];
+    return deny.length === 0
+      ? []
+      : this.#role(`no-${deny.join("-")}`, [{ broker: "features", deny }]);
+  }
+
+  /** The name of a role with these rules, in a list that is empty for no rules. */
+  #role(wanted: string, rules: readonly object[]): string[] {
+    if (rules.length === 0) return [];
+    const key = JSON.stringify([wanted, rules]);
+    const name = this.#names.get(key) ?? freeName(wanted, this.#roles);
+    this.#names.set(key, name);
+    this.#roles.set(name, rules);
+    return [name];
+  }
+}
+
+function ruleOf({ filter, deny, verbs }: AclLine): object {
+  return { topic: filter, [deny ? "deny" : "allow"]: verbs };
+}

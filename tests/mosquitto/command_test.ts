@@ -1,0 +1,96 @@
+/** `--from-mosquitto` on what mosquitto itself would not start with, and the `$SYS` topics. */
+import assert from "node:assert/strict";
+import { parse } from "yaml";
+import { KEYS } from "../../src/mosquitto/keys.ts";
+import { aclFindings } from "../auth/support.ts";
+import { runToEnd } from "../support/broker_process.ts";
+import { published, subscribed } from "../support/clients.ts";
+import { Guarded } from "../support/guarded.ts";
+import { WireClient } from "../support/wire.ts";
+import { Installed } from "./installed.ts";
+
+Deno.test("R10 each mistake is named by file and line, shows no password, and opens nothing", async () => {
+  using installed = new Installed("wrong");
+  const said = await installed.move();
+  for (const name of ["mosquitto.conf", "acl", "passwd"]) {
+    const marked = installed.read(name).split("\n").flatMap((line, i) =>
+      line.startsWith("# !") ? i + 2 : []
+    );
+    const named = [...said.matchAll(new RegExp(`^\\S+/${name}:(\\d+): `, "gm"))];
+    assert.deepEqual([...new Set(named.map(([, line]) => Number(line)))], marked, said);
+  }
+  const written = installed.read("new/saguin.yaml");
+  assert.doesNotMatch(said + written, /hunter2/);
+  assert.equal(parse(written).broker.mqtt.listen.tcp.length, 1);
+  await using broker = await installed.start();
+  await assert.rejects(WireClient.connected(broker.port));
+  using ann = await WireClient.connected(broker.port, { userName: "ann", password: "ann-pw" });
+  for (const [topic, code] of [["a/1", 0], ["a/{x}/key", 0x87], ["b/c", 0x87]] as const) {
+    await ann.publish({ topic, payload: "", qos: 1, packetId: 1 });
+    await ann.expectPuback(1, code);
+  }
+  const again = await runToEnd(installed.command);
+  assert.equal(again.code, 1);
+  assert.match(again.stderr, /is there already/);
+});
+
+Deno.test("R10 every key with a senseless value still gives a configuration that starts", async () => {
+  for (const value of ["true", "7"]) {
+    using installed = new Installed("house");
+    installed.write("mosquitto.conf", [...KEYS.keys()].map((key) => `${key} ${value}\n`).join(""));
+    await installed.move();
+  }
+});
+
+Deno.test("R10 the file plugins of 2.1 are followed, from a container's paths too", async () => {
+  using installed = new Installed("house");
+  installed.write(
+    "mosquitto.conf",
+    `plugin_load users /usr/lib/mosquitto_password_file.so
+plugin_opt_password_file /mosquitto/config/passwd
+global_plugin /usr/lib/mosquitto_acl_file.so
+plugin_opt_acl_file /mosquitto/config/acl
+listener 1883
+plugin_use users
+listener 1884
+listener_allow_anonymous true`,
+  );
+  await installed.move();
+  const [closed, open] = parse(installed.read("new/saguin.yaml")).broker.mqtt.listen.tcp;
+  assert.equal(Deno.readTextFileSync(closed.password_file), installed.read("passwd"));
+  assert.deepEqual([closed.allow_anonymous, open.allow_anonymous, open.password_file], [
+    false,
+    true,
+    undefined,
+  ]);
+  assert.deepEqual(parse(installed.read("new/acl.yaml")).users.zigbee, ["user-zigbee", "patterns"]);
+});
+
+Deno.test("R10 a file of mosquitto in the place of ours is answered with the command", async () => {
+  using installed = new Installed("windows");
+  const { stderr } = await runToEnd(["--check-config", `${installed.directory}/mosquitto.conf`]);
+  assert.match(stderr, /is a configuration of mosquitto.* saguin --from-mosquitto /);
+  assert.match(
+    aclFindings(installed.read("acl")).join("\n"),
+    /^1:1 is an ACL file of mosquitto.*$/,
+  );
+});
+
+Deno.test("R12 sys_interval serves counted $SYS topics, retained at first and then as they change", async () => {
+  await using guarded = await Guarded.start({ mqtt: "sys_interval: 1s" });
+  using watcher = await guarded.client("watcher");
+  await subscribed(watcher, "$SYS/broker/#");
+  assert.equal((await watcher.expectPublish("$SYS/broker/version")).retain, true);
+  using other = await guarded.client("other");
+  await published(other, "a", "1", { retain: true });
+  await published(other, "$SYS/broker/clients/connected", "99", { qos: 0 });
+  const heard = new Map<string, number>();
+  while (heard.get("publish/messages/received") !== 2) {
+    const { topic, payload } = await watcher.expectPublish();
+    heard.set(topic.slice("$SYS/broker/".length), parseInt(new TextDecoder().decode(payload)));
+    assert.ok(heard.get("uptime")! < 60 && heard.get("clients/connected") !== 99);
+  }
+  assert.equal(heard.get("clients/connected"), 2);
+  assert.equal(heard.get("retained messages/count"), 1);
+  assert.ok(heard.get("messages/received")! >= 5 && heard.get("messages/sent")! >= 20);
+});
