@@ -126,7 +126,7 @@ export async function routeCommand(command: RouteCommand, on: RouteStreams): Pro
 /** What no channel could hold and is not broadcast either has no route. */
 function subjectFault(subject: string): string | undefined {
   if (isSystem(subject)) {
-    return "there is no $SYS tree but that of broker.mqtt.sys_interval; the operations listener tells how a broker is";
+    return "there is no $SYS tree; broker.mqtt.sys_interval serves a few such topics, outside every channel";
   }
   switch (subject.split("/", 1)[0]) {
     case "$saguin":

@@ -1,6 +1,6 @@
 /** Listeners. One whose protection has no counterpart is left out, never opened without it. */
 import { dirname, resolve } from "node:path/posix";
-import { type Address, clash, parseAddress, readAddress } from "../config/address.ts";
+import { type Address, addressFault, clash, parseAddress } from "../config/address.ts";
 import { originFault } from "../config/table/doors.ts";
 import { TlsFiles } from "../doors/tls_files.ts";
 import { readNamedFile } from "../platform/files.ts";
@@ -112,7 +112,7 @@ export class Listeners {
     }
     const host = written ?? this.#host(section);
     const address = `${host.includes(":") ? `[${host}]` : host}:${port}`;
-    if (port === "0" || "fault" in readAddress(address)) {
+    if (port === "0" || addressFault(address) !== undefined) {
       return move.note(
         section.get("port") ?? section.head,
         `names no port and host: ${LEFT_OUT}; write them as 1883 192.0.2.1`,

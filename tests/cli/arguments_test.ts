@@ -148,8 +148,11 @@ Deno.test("a password may look like a flag, and no refusal of --passwd shows an 
 });
 
 Deno.test("02b 16 --output is refused without --check-config", () => {
-  assert.equal(refusal("--output"), "--output goes with --check-config only");
-  assert.equal(refusal("--output", "--config", "a"), "--output goes with --check-config only");
+  assert.equal(refusal("--output"), "--output goes with --check-config or --from-mosquitto only");
+  assert.equal(
+    refusal("--output", "--config", "a"),
+    "--output goes with --check-config or --from-mosquitto only",
+  );
 });
 
 Deno.test("a control character of an argument reaches no terminal", () => {

@@ -5,7 +5,6 @@ import { cheapHash } from "../auth/cheap_hash.ts";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
 import { ask, basic } from "../support/http.ts";
-import { published } from "../support/clients.ts";
 import { freePort } from "../support/ports.ts";
 import { sleep, until, within } from "../support/wait.ts";
 import { tcpConnection, upgradeRequest } from "../mqtt/doors/clients.ts";
@@ -212,8 +211,7 @@ Deno.test("02b 17 SIGHUP takes everything over, and with any one file bad nothin
     ]
   ) await broker.line(said);
   assert.deepEqual(await reloaded.state(), all("second"));
-  // A password is asked for at CONNECT: who is in stays, with what the user may do from now on.
-  await published(connected, "second", "x");
+  await connected.expectClose(0x87);
   const before = broker.lines.length;
   (await WireClient.connected(broker.port, { clientId: "c", userName: "u", password: "second" }))
     .close();

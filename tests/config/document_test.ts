@@ -123,7 +123,7 @@ Deno.test("half a surrogate pair is refused, so that every text can be encoded",
   );
   refused(
     channels('"\\ud800": {type: append}'),
-    "11:3 channels.\ud800 holds half of a character; write valid Unicode",
+    "11:3 channels.\\ud800 holds half of a character; write valid Unicode",
   );
 });
 

@@ -175,14 +175,25 @@ Deno.test("02a 16.3 a TLS block resolves, and a rule without its authority is re
   ));
   const base = { certFile: "/c", keyFile: "/k", minVersion: "1.2" };
   assert.ok(plain.kind === "tcp" && mutual.kind === "tcp" && lax.kind === "tcp");
-  assert.deepEqual(plain.tls, { ...base, clientCaFile: undefined, requireCertificate: false });
+  assert.deepEqual(plain.tls, {
+    ...base,
+    crlFile: undefined,
+    clientCaFile: undefined,
+    requireCertificate: false,
+  });
   assert.deepEqual(mutual.tls, {
     ...base,
     minVersion: "1.3",
+    crlFile: undefined,
     clientCaFile: "/ca",
     requireCertificate: true,
   });
-  assert.deepEqual(lax.tls, { ...base, clientCaFile: "/ca", requireCertificate: false });
+  assert.deepEqual(lax.tls, {
+    ...base,
+    crlFile: undefined,
+    clientCaFile: "/ca",
+    requireCertificate: false,
+  });
   assert.match(
     found(
       mqtt(

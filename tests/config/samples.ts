@@ -22,11 +22,13 @@ for (
 ) {
   Object.assign(BESIDE, {
     [`${door}.tls.require_certificate`]: { client_ca_file: "/ca" },
+    [`${door}.tls.crl_file`]: { client_ca_file: "/ca" },
     [`${door}.allow_anonymous`]: { password_file: "/p" },
   });
 }
 Object.assign(BESIDE, {
   "broker.amqp.listen.tcp.tls.require_certificate": { client_ca_file: "/ca" },
+  "broker.amqp.listen.tcp.tls.crl_file": { client_ca_file: "/ca" },
   "broker.amqp.listen.tcp.allow_anonymous": { password_file: "/p" },
   "broker.mqtt.listen.unix.allow_anonymous": { password_file: "/p" },
   "broker.mqtt.allow_anonymous": { password_file: "/p" },

@@ -148,7 +148,11 @@ Deno.test("02b 3.4 stores take their own provider and their own figures", () => 
   )));
   assert.deepEqual(configuration.retained, { storage: "ram", retentionPeriodMs: 86_400_000 });
   assert.deepEqual(configuration.qos2, { maxInflightPerClient: 1, expiresAfterMs: 1_000 });
-  assert.deepEqual(configuration.session, { storage: "ram", ackCommitIntervalMs: 10 });
+  assert.deepEqual(configuration.session, {
+    storage: "ram",
+    ackCommitIntervalMs: 10,
+    willGraceMs: 5_000,
+  });
   assert.equal(configuration.logLevel, "debug");
   assert.equal(configuration.pidFile, "/run/saguin.pid");
   assert.equal(configuration.mqtt.minProtocolVersion, 5);

@@ -238,10 +238,12 @@ users: {boss: [all], hub: [hub]}`,
   using boss = await guarded.client("boss");
   using hub = await guarded.client("hub", KEPT);
   await guarded.subscribe(hub, "#");
+  using member = await guarded.client("hub", { clientId: "member" });
+  await guarded.subscribe(member, "$share/g/#");
   await guarded.publish(boss, "elsewhere", "no");
   for (const first of ["home", "log", "state"]) {
     await guarded.publish(boss, `${first}/secret`, "no");
     await guarded.publish(boss, `${first}/open`, "yes");
-    await taken(hub, `${first}/open`);
+    for (const client of [hub, member]) await taken(client, `${first}/open`);
   }
 });

@@ -233,6 +233,12 @@ export class GroupReader implements Feed, WindowSource, Flushable {
         : session.outbox.fits(bytes);
     });
     if (member === undefined) {
+      const narrowedAway = ({ session }: Member) =>
+        session.access?.rules.narrows && !session.mayRead(message.topic, this.channel.name);
+      if (members.all.length > 0 && members.all.every(narrowedAway)) {
+        this.#done(offset);
+        return true;
+      }
       if (offset > this.#heldAt && !members.all.some(suits)) this.#sayHeld(record);
       return false;
     }
