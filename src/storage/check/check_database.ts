@@ -4,7 +4,7 @@ import { BROADCAST_LOG, RETAINED, type StoreKind } from "../contract.ts";
 import { sqliteCode } from "../lock.ts";
 import type { Offset } from "../record.ts";
 import { openToLook } from "../sqlite/workers/connection.ts";
-import { parseHeaders, parseProperties } from "../sqlite/message_text.ts";
+import { parseHeaders, parseProperties } from "../database/message_text.ts";
 import { type SizedRow, storedSize } from "../sqlite/workers/opening.ts";
 import { beyondColumn, schemaFault, schemaVersion, tableNames } from "../sqlite/workers/schema.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";

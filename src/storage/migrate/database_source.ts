@@ -13,7 +13,7 @@ import {
   packRows,
   RECORD_FLAGS_SQL,
   unpackRecords,
-} from "../sqlite/packing.ts";
+} from "../database/packing.ts";
 import { beyondColumn, schemaFault, TABLE_NAMES } from "../sqlite/workers/schema.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
 import { ENTRIES_PER_REPORT } from "./report.ts";

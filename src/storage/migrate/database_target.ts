@@ -7,7 +7,7 @@ import { createPrivate } from "../lock.ts";
 import type { ChannelState } from "../memory/state.ts";
 import { type Message, type Offset, recordSize } from "../record.ts";
 import { openForWriting, pragma } from "../sqlite/workers/connection.ts";
-import { headersText, propertiesText } from "../sqlite/message_text.ts";
+import { headersText, propertiesText } from "../database/message_text.ts";
 import { createSchema, MESSAGE_COLUMNS } from "../sqlite/workers/schema.ts";
 import { BESIDE_DATABASE } from "./places.ts";
 import { ENTRIES_PER_REPORT } from "./report.ts";

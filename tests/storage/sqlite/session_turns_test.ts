@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Urgency } from "../../../src/storage/contract.ts";
-import type { Write } from "../../../src/storage/sqlite/messages.ts";
-import { SessionTurns } from "../../../src/storage/sqlite/loop/session_turns.ts";
+import type { Write } from "../../../src/storage/database/messages.ts";
+import { SessionTurns } from "../../../src/storage/database/session_turns.ts";
 
 /** Groups before a connected write: four answering before each of four departed, four more before its own. */
 const MOST_BEFORE = 24;

@@ -2,17 +2,13 @@ import assert from "node:assert/strict";
 import type { PublishCommit } from "../../../src/config/configuration.ts";
 import { HeapTimers } from "../../../src/platform/timers.ts";
 import { type PublishEntry, StorageFailure } from "../../../src/storage/contract.ts";
-import { ChannelState } from "../../../src/storage/sqlite/loop/channel_state.ts";
-import type {
-  PublishAnswer,
-  Write,
-  WriteAnswer,
-  WriterRequest,
-} from "../../../src/storage/sqlite/messages.ts";
-import { Unpacker } from "../../../src/storage/sqlite/packing.ts";
+import { ChannelState } from "../../../src/storage/database/channel_state.ts";
+import type { PublishAnswer, Write, WriteAnswer } from "../../../src/storage/database/messages.ts";
+import type { WriterRequest } from "../../../src/storage/sqlite/file_messages.ts";
+import { Unpacker } from "../../../src/storage/database/packing.ts";
 import type { WorkerLink } from "../../../src/storage/sqlite/loop/worker_link.ts";
-import { type WriteClass, WriteQueue } from "../../../src/storage/sqlite/loop/write_queue.ts";
-import { MOST_WAITING_ENTRIES } from "../../../src/storage/sqlite/loop/waiting_entries.ts";
+import { type WriteClass, WriteQueue } from "../../../src/storage/database/write_queue.ts";
+import { MOST_WAITING_ENTRIES } from "../../../src/storage/database/waiting_entries.ts";
 import { until } from "../../support/wait.ts";
 import { message } from "./support/provider.ts";
 
@@ -43,7 +39,7 @@ class Rig {
       },
     } as unknown as WorkerLink<WriterRequest>;
     this.queue = new WriteQueue({
-      filePath: "/data/plant.db",
+      place: "/data/plant.db",
       writer,
       states: [this.state],
       publishCommit,

@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import type { StoreSpec } from "../../../src/storage/contract.ts";
 import type {
   Answer,
-  Opened,
   PublishAnswer,
   Write,
   WriteAnswer,
-} from "../../../src/storage/sqlite/messages.ts";
-import { FIRST_OF_ENTRY, RowKind } from "../../../src/storage/sqlite/messages.ts";
-import { Packer } from "../../../src/storage/sqlite/packing.ts";
+} from "../../../src/storage/database/messages.ts";
+import type { Opened } from "../../../src/storage/sqlite/file_messages.ts";
+import { FIRST_OF_ENTRY, RowKind } from "../../../src/storage/database/messages.ts";
+import { Packer } from "../../../src/storage/database/packing.ts";
 import { Writer } from "../../../src/storage/sqlite/workers/writer.ts";
 import { inTempDir, message } from "./support/provider.ts";
 

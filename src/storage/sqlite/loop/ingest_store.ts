@@ -7,9 +7,9 @@ import type {
   IngestStore,
   IngestTable,
 } from "../../ingest.ts";
-import type { IngestPiece } from "../ingest_messages.ts";
-import type { ReadPool } from "./read_pool.ts";
-import type { WriteQueue } from "./write_queue.ts";
+import type { IngestPiece } from "../../database/ingest_messages.ts";
+import type { ReadPool } from "../../database/read_pool.ts";
+import type { WriteQueue } from "../../database/write_queue.ts";
 
 /** Documents of one answer, in characters: what a query may cost the heap. */
 const MOST_CHARACTERS = 4 * 1024 * 1024;

@@ -1,6 +1,7 @@
 import type { Clock } from "../../../platform/clock.ts";
 import { errorText, type Log } from "../../../platform/log.ts";
-import type { Answer, Copied, KeeperRequest, Sizes } from "../messages.ts";
+import type { Answer, Sizes } from "../../database/messages.ts";
+import type { Copied, KeeperRequest } from "../file_messages.ts";
 import type { WorkerLink } from "./worker_link.ts";
 
 const MIB = 1024 * 1024;

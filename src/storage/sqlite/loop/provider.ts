@@ -1,50 +1,28 @@
-import { Restamping } from "./restamping.ts";
+import {
+  DatabaseProvider,
+  makeStores,
+  type Measured,
+  type OpenDatabase,
+} from "../../database/provider.ts";
 import { warnOfPlace } from "../file_place.ts";
-import type { ClockStep } from "../../../platform/stepping_clock.ts";
 import type { PublishCommit } from "../../../config/configuration.ts";
-import type { Clock, Nanoseconds } from "../../../platform/clock.ts";
+import type { Clock } from "../../../platform/clock.ts";
 import { errorText, type Log } from "../../../platform/log.ts";
 import type { Timers } from "../../../platform/timers.ts";
-import {
-  type AppendStore,
-  BROADCAST_LOG,
-  type Hold,
-  type LatestStore,
-  type Provider,
-  type ProviderStatistics,
-  type PublishEntry,
-  type QueueStore,
-  type SessionStore,
-  StorageFailure,
-  type StoreSpec,
-} from "../../contract.ts";
+import { StorageFailure, type StoreSpec } from "../../contract.ts";
 import { ProviderLock } from "../../lock.ts";
-import { QueueLeases } from "../../queue_leases.ts";
-import { SqliteAppend } from "./append.ts";
-import { applyCounters, ChannelState } from "./channel_state.ts";
-import { SqliteJobs } from "./jobs.ts";
-import { SqliteLatest } from "./latest.ts";
+import { applyCounters, ChannelState } from "../../database/channel_state.ts";
 import { FileWatch } from "./file_watch.ts";
 import { LogFlusher, type SyncedFile } from "./log_flusher.ts";
 import { LogKeeper } from "./log_keeper.ts";
-import type {
-  Answer,
-  Failure,
-  Opened,
-  ReaderRequest,
-  StoredHold,
-  WriterRequest,
-} from "../messages.ts";
-import { ReadPool } from "./read_pool.ts";
-import { SqliteSessions } from "./sessions.ts";
-import { pullBackPositions, recoverHolds, sweepPositions } from "./start_sweeps.ts";
-import { sayUnclaimed } from "../unclaimed.ts";
+import type { Answer, Failure } from "../../database/messages.ts";
+import type { Opened, ReaderRequest, WriterRequest } from "../file_messages.ts";
+import { ReadPool } from "../../database/read_pool.ts";
+import { sayUnclaimed } from "../../database/unclaimed.ts";
 import { Threads } from "./threads.ts";
 import type { WorkerLink } from "./worker_link.ts";
-import { WriteQueue } from "./write_queue.ts";
-import type { AmqpStore } from "../../amqp.ts";
-import type { IngestStore, IngestTable } from "../../ingest.ts";
-import { SqliteAmqp } from "./amqp_store.ts";
+import { WriteQueue } from "../../database/write_queue.ts";
+import type { IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 
 /** A file this close to its bound is full because of it; the page count known here lags a little. */
@@ -81,19 +59,12 @@ export interface SqliteProviderOptions {
 }
 
 /** Everything that exists only while the file is open. */
-interface Open {
+interface Open extends OpenDatabase {
   readonly lock: ProviderLock;
   readonly writer: WorkerLink<WriterRequest>;
-  readonly writes: WriteQueue;
-  readonly reads: ReadPool;
   readonly flusher: LogFlusher;
   readonly watch: FileWatch;
   readonly logKeeper: LogKeeper;
-  readonly stores: ReadonlyMap<string, AppendStore | LatestStore | QueueStore>;
-  readonly restamping: Restamping;
-  readonly sessions: SqliteSessions;
-  readonly amqp: SqliteAmqp | undefined;
-  readonly ingest: SqliteIngest | undefined;
 }
 
 /**
@@ -101,27 +72,23 @@ interface Open {
  * that read, one that copies the log. On the event loop are the queue of what is written next, the
  * counters, and the stores as the broker knows them.
  */
-export class SqliteProvider implements Provider {
+export class SqliteProvider extends DatabaseProvider<Open> {
   readonly kind = "sqlite";
-  readonly name: string;
-  #open: Open | undefined;
   #pages = 0;
   #pageSize = 0;
-  #errors = 0;
-  #failing = false;
   #closing: Promise<StorageFailure | undefined> | undefined;
   readonly #threads: Threads;
 
   readonly hurry?: () => void;
 
   constructor(private readonly options: SqliteProviderOptions) {
-    this.name = options.name;
+    super(options.name, options.log);
     this.#threads = new Threads(
       options,
-      () => this.#open?.watch.missing === true,
+      () => this.parts?.watch.missing === true,
       (cause) => this.#died(cause),
     );
-    if (options.publishCommit.kind === "interval") this.hurry = () => this.#opened().writes.hurry();
+    if (options.publishCommit.kind === "interval") this.hurry = () => this.opened().writes.hurry();
   }
 
   async open(specs: readonly StoreSpec[]): Promise<void> {
@@ -150,7 +117,7 @@ export class SqliteProvider implements Provider {
       if (reader !== undefined) {
         await this.#threads.ask(reader, { ask: "open", filePath, channels });
       }
-      this.#open = this.#assemble(channels, specs, opened, new Int32Array(publishWaits), {
+      this.parts = this.#assemble(channels, specs, opened, new Int32Array(publishWaits), {
         lock,
         writer,
         reader,
@@ -181,7 +148,7 @@ export class SqliteProvider implements Provider {
     this.#pageSize = opened.pageSize;
     this.#pages = opened.pages;
     const reads = new ReadPool({
-      filePath,
+      place: filePath,
       most: options.readConnections,
       reader,
       another: () => this.#threads.another("reader", channels),
@@ -202,7 +169,7 @@ export class SqliteProvider implements Provider {
       timers,
       log,
       changed: (failure) => {
-        if (failure !== undefined) this.#errors++;
+        if (failure !== undefined) this.failures++;
         writes.refuse(failure);
       },
     });
@@ -233,14 +200,14 @@ export class SqliteProvider implements Provider {
       resetLog,
     });
     const writes: WriteQueue = new WriteQueue({
-      filePath,
+      place: filePath,
       writer,
       states,
       publishCommit: options.publishCommit,
       publishWaits,
       timers,
       committed: () => {
-        this.#failing = false;
+        this.failing = false;
         flusher.committed();
       },
       failed: (failure) => {
@@ -254,51 +221,23 @@ export class SqliteProvider implements Provider {
         this.#pages = sizes.pages;
         logKeeper.looked(sizes);
       },
-      thrown: (error) =>
-        log.error("a publisher could not be told what became of its publish", {
-          provider,
-          error: errorText(error),
-        }),
+      thrown: (error) => this.untold(error),
     });
-    const parts = { filePath, writes, reads };
-    const stores = new Map<string, AppendStore | LatestStore | QueueStore>();
-    states.forEach((state, i) => {
-      if (state.kind === "append") {
-        const store = new SqliteAppend(parts, state);
-        for (const [reader, offset] of opened.positions[i]) store.positions.set(reader, offset);
-        stores.set(state.channel, store);
-      } else if (state.kind === "latest") stores.set(state.channel, new SqliteLatest(parts, state));
-      else stores.set(state.channel, new QueueLeases(new SqliteJobs(parts, state)));
-    });
-    const broadcastLog = stores.get(BROADCAST_LOG) as SqliteAppend | undefined;
-    const sessions = new SqliteSessions(writes, options.clock, broadcastLog);
-    const amqp = options.amqp === true ? new SqliteAmqp(writes, reads) : undefined;
+    const parts = { place: filePath, writes, reads };
     const { ingest: tables = [] } = options;
     const ingest = tables.length === 0
       ? undefined
       : new SqliteIngest(tables, writes, reads, options.clock);
-    const restamping = new Restamping(
-      (write) => writes.write("maintenance", write),
-      states,
-      tables.length,
-      options.timers,
-    );
-    const kept = { stores, restamping, sessions, amqp, ingest };
-    return { lock, writer, writes, reads, flusher, watch, logKeeper, ...kept };
+    const kept = makeStores(parts, states, opened, ingest, options);
+    return { lock, writer, flusher, watch, logKeeper, ...kept };
   }
 
-  /** Counted each time, said once per streak; a provider at its bound is no error. */
+  /** A provider at its bound is no error. */
   #failed({ kind, text }: Failure, ceiling: Opened["ceiling"]): void {
     const atBound = kind === "full" && ceiling !== undefined &&
       this.#pages + PAGES_NEAR_BOUND >= ceiling.publish;
     if (atBound) return;
-    this.#errors++;
-    if (this.#failing) return;
-    this.#failing = true;
-    this.options.log.error("storage cannot be written; what is published to it is refused", {
-      provider: this.name,
-      error: text,
-    });
+    this.notWritten(text);
   }
 
   /** What `max_bytes` came to in pages. */
@@ -319,114 +258,24 @@ export class SqliteProvider implements Provider {
       "failed",
       `storage ${this.options.filePath}: a worker thread ended: ${cause.message}`,
     );
-    if (this.#open === undefined) return;
-    this.#open.writes.fail(failure);
+    if (this.parts === undefined) return;
+    this.parts.writes.fail(failure);
     this.options.onFatal(failure);
   }
 
-  // ------------------------------------------------------------------------------------- stores
-
-  append(channel: string): AppendStore {
-    return this.#store(channel, "append") as AppendStore;
-  }
-  latest(channel: string): LatestStore {
-    return this.#store(channel, "latest") as LatestStore;
-  }
-  queue(channel: string): QueueStore {
-    return this.#store(channel, "queue") as QueueStore;
-  }
-  sessions(): SessionStore {
-    return this.#opened().sessions;
-  }
-
-  amqp(): AmqpStore {
-    const { amqp } = this.#opened();
-    if (amqp === undefined) {
-      throw new TypeError(`provider "${this.name}" was made without the AMQP tables`);
-    }
-    return amqp;
-  }
-
-  ingest(): IngestStore {
-    const { ingest } = this.#opened();
-    if (ingest === undefined) {
-      throw new TypeError(`provider "${this.name}" was made without ingest tables`);
-    }
-    return ingest;
-  }
-
-  #store(channel: string, kind: StoreSpec["kind"]): AppendStore | LatestStore | QueueStore {
-    const store = this.#opened().stores.get(channel);
-    if (store?.kind !== kind) {
-      throw new TypeError(
-        `provider "${this.name}" was opened without a store ${channel} (${kind})`,
-      );
-    }
-    return store;
-  }
-
-  #opened(): Open {
-    if (this.#open === undefined) throw new TypeError(`provider "${this.name}" is not open`);
-    return this.#open;
-  }
-
-  // ----------------------------------------------------------------------------------- publishes
-
-  submit(entry: PublishEntry): void {
-    this.#opened().writes.submit(entry);
-  }
-  get accepting(): boolean {
-    return this.#opened().writes.waiting.accepting;
-  }
-  onceAccepting(resume: () => void): void {
-    this.#opened().writes.waiting.onceAccepting(resume);
-  }
-
   /** Transactions, reads and flushes that failed since the start (`saguin_storage_errors_total`). */
-  get errors(): number {
-    const open = this.#open;
-    return this.#errors + (open?.flusher.failures ?? 0) + (open?.reads.failures ?? 0);
+  override get errors(): number {
+    return super.errors + (this.parts?.flusher.failures ?? 0);
   }
 
-  async restamp(step: ClockStep): Promise<void> {
-    const { restamping, stores } = this.#opened();
-    await restamping.run(step);
-    for (const store of stores.values()) {
-      if (store instanceof QueueLeases) (store.rows as SqliteJobs).ages.restamp();
-    }
-  }
-
-  statistics(): ProviderStatistics {
-    const { writes, flusher, watch } = this.#opened();
+  protected measure(): Measured {
+    const { flusher, watch } = this.opened();
     return {
       bytes: this.#pages * this.#pageSize,
-      errors: this.errors,
-      file: {
-        publishCommits: { ...writes.publishCommits },
-        publishRecords: writes.publishRecords,
-        publishMost: writes.publishMost,
-        unflushedMs: flusher.unflushedMs,
-        flushFailing: flusher.failing || watch.missing,
-        workers: this.#threads.count,
-      },
-      waitingEntries: writes.waiting.entries,
-      waitingBytes: writes.waiting.bytes,
-      commits: writes.commits,
-      entries: writes.entries,
+      unflushedMs: flusher.unflushedMs,
+      flushFailing: flusher.failing || watch.missing,
+      workers: this.#threads.count,
     };
-  }
-
-  // --------------------------------------------------------------------------------- at the start
-
-  async sweepPositions(held: (clientId: string) => boolean, now: Nanoseconds): Promise<number> {
-    await pullBackPositions(this.#opened(), this.options.log);
-    return await sweepPositions(this.#opened(), held, now);
-  }
-
-  recoverHolds(
-    keep: (channel: string, hold: Omit<Hold, "message">) => boolean,
-  ): Promise<{ readonly kept: readonly StoredHold[]; readonly abandoned: number }> {
-    return recoverHolds(this.#opened(), keep);
   }
 
   // --------------------------------------------------------------------------------------- close
@@ -443,7 +292,7 @@ export class SqliteProvider implements Provider {
 
   /** Writes settle first, and the lock goes last. @return why the file does not hold what was kept */
   async #close(): Promise<StorageFailure | undefined> {
-    const open = this.#open;
+    const open = this.parts;
     if (open === undefined) return undefined;
     const { filePath, log } = this.options;
     const closed = new StorageFailure("failed", `storage ${filePath}: is closed`);

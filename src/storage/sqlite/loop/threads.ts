@@ -1,6 +1,7 @@
 import type { Log } from "../../../platform/log.ts";
 import { StorageFailure } from "../../contract.ts";
-import type { Answer, KeeperRequest, ReaderRequest } from "../messages.ts";
+import type { Answer } from "../../database/messages.ts";
+import type { KeeperRequest, ReaderRequest } from "../file_messages.ts";
 import { workerName, type WorkerRole } from "../worker_name.ts";
 import { WorkerLink } from "./worker_link.ts";
 

@@ -1,4 +1,4 @@
-import type { Say } from "../messages.ts";
+import type { Say } from "../file_messages.ts";
 
 import { Fifo } from "../../../platform/fifo.ts";
 

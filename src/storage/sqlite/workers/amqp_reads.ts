@@ -1,6 +1,6 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { INDEX_NUMBERS, type StoredMessageIndex } from "../../amqp.ts";
-import type { AmqpMessagesAnswer, AmqpRead } from "../amqp_messages.ts";
+import type { AmqpMessagesAnswer, AmqpRead } from "../../database/amqp_messages.ts";
 import { arraysOf } from "./connection.ts";
 
 /** Reads of the AMQP tables, prepared when the first one comes: a provider without them has none. */

@@ -10,9 +10,9 @@ import {
   type StoredBinding,
   type StoredExchange,
 } from "../../amqp.ts";
-import type { AmqpWrite } from "../amqp_messages.ts";
-import { RowKind } from "../messages.ts";
-import type { Unpacker } from "../packing.ts";
+import type { AmqpWrite } from "../../database/amqp_messages.ts";
+import { RowKind } from "../../database/messages.ts";
+import type { Unpacker } from "../../database/packing.ts";
 
 const SQL = {
   // A queue that was deleted meanwhile takes nothing, and fails nobody else's row.

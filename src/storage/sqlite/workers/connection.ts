@@ -2,7 +2,7 @@ import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { behindLinks } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log.ts";
 import { isReadOnly, sqliteCode } from "../../lock.ts";
-import type { Failure } from "../messages.ts";
+import type { Failure } from "../../database/messages.ts";
 import { PAGE_SIZE } from "./schema.ts";
 
 /** How long a statement waits for an outside program that holds the write lock. */

@@ -1,7 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted, timeIndex, topicIndex } from "../../../config/ingest_names.ts";
 import type { IngestCondition, IngestedRow, IngestPlace } from "../../ingest.ts";
-import type { IngestPiece, IngestRead } from "../ingest_messages.ts";
+import type { IngestPiece, IngestRead } from "../../database/ingest_messages.ts";
 import { arraysOf } from "./connection.ts";
 
 /** So many rows of a column's index are looked at, and sorted, in one piece. */

@@ -3,7 +3,7 @@ import { IngestStamps } from "./ingest_stamps.ts";
 import type { IngestTable } from "../../ingest.ts";
 import { documentOf, textDocument } from "./ingest_document.ts";
 import { quoted } from "../../../config/ingest_names.ts";
-import type { Unpacker } from "../packing.ts";
+import type { Unpacker } from "../../database/packing.ts";
 
 /** Rows one trim takes in one transaction. */
 const TRIM_ROWS = 1000;

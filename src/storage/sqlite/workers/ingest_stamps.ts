@@ -3,7 +3,7 @@ import { quoted } from "../../../config/ingest_names.ts";
 import { type Nanoseconds, toMilliseconds } from "../../../platform/clock.ts";
 import { type ClockStep, eraOf } from "../../../platform/stepping_clock.ts";
 import type { IngestTable } from "../../ingest.ts";
-import { RESTAMP_ROWS } from "../stamp_columns.ts";
+import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
 
 /** Moves `_received_at` with a step of the clock. Milliseconds carry no era, so the rows' ids tell it. */
 export class IngestStamps {

@@ -1,6 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { failureOf, openForKeeping, pragma } from "./connection.ts";
-import type { Answer, Copied, KeeperRequest } from "../messages.ts";
+import type { Answer } from "../../database/messages.ts";
+import type { Copied, KeeperRequest } from "../file_messages.ts";
 
 /**
  * Copies the log into the file beside the writer, so that no commit waits for it. PASSIVE: takes what

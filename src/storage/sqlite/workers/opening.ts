@@ -4,8 +4,8 @@ import { SEGMENT_RECORDS } from "../../index/segment.ts";
 import { createPrivate, sqliteCode } from "../../lock.ts";
 import { type Message, recordSize } from "../../record.ts";
 import { isFull, openForWriting, pragma, sizeOf } from "./connection.ts";
-import type { Opened, OpenWriter, Say } from "../messages.ts";
-import { parseHeaders } from "../message_text.ts";
+import type { Opened, OpenWriter, Say } from "../file_messages.ts";
+import { parseHeaders } from "../../database/message_text.ts";
 import {
   createSchema,
   SCHEMA_VERSION,
@@ -15,7 +15,8 @@ import {
 } from "./schema.ts";
 import { atomically } from "./upgrade.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./stored_channels.ts";
-import { unclaimedIn } from "../unclaimed.ts";
+import type { StoreSpec } from "../../contract.ts";
+import { ENTRIES, type Unclaimed } from "../../database/unclaimed.ts";
 
 const SQLITE_NOTADB = 26;
 
@@ -205,4 +206,19 @@ function positionsOf(database: DatabaseSync, channel: StoredChannel): [string, n
   if (channel.kind !== "append") return [];
   const select = database.prepare("SELECT reader, offset FROM positions WHERE channel = ?");
   return select.all(channel.name).map((row) => [row.reader as string, row.offset as number]);
+}
+
+/**
+ * What was renamed or taken out of the configuration, or is kept by another provider now: rows that are
+ * left alone. The names of the broker's own stores are nobody's to rename.
+ */
+function unclaimedIn(database: DatabaseSync, stores: readonly StoreSpec[]): Unclaimed[] {
+  const claimed = new Set(stores.map(({ channel }) => channel));
+  const names = database.prepare(
+    "SELECT name FROM channels WHERE next > 1 AND name NOT LIKE '$saguin/%' ORDER BY name",
+  ).all().map((row) => row.name as string);
+  const count = database.prepare(`SELECT ${ENTRIES} AS entries FROM channels WHERE name = ?`);
+  return names.filter((name) => !claimed.has(name))
+    .map((name) => ({ name, entries: Number(count.get(name)!.entries) }))
+    .filter(({ entries }) => entries > 0);
 }

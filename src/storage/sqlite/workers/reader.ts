@@ -1,6 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { failureOf, openForReading } from "./connection.ts";
-import type { Answer, ReaderRequest } from "../messages.ts";
+import type { Answer } from "../../database/messages.ts";
+import type { ReaderRequest } from "../file_messages.ts";
 import { Reads } from "./reads.ts";
 
 /** One read worker: a connection that can only read, and every statement it runs. */

@@ -13,7 +13,7 @@ import type {
   StoredPosition,
   TopicsAnswer,
   WindowAnswer,
-} from "../messages.ts";
+} from "../../database/messages.ts";
 import { AmqpReads } from "./amqp_reads.ts";
 import { arraysOf } from "./connection.ts";
 import { readIngested } from "./ingest_reads.ts";
@@ -26,7 +26,7 @@ import {
   PAYLOAD_COLUMN,
   RECORD_FLAGS_SQL,
   TOPIC_COLUMN,
-} from "../packing.ts";
+} from "../../database/packing.ts";
 import { Segments } from "./segments.ts";
 import { ValueReads } from "./value_reads.ts";
 import { readBeyond } from "../../beyond.ts";

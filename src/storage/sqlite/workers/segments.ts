@@ -2,7 +2,7 @@ import type { DatabaseSync } from "node:sqlite";
 import type { Nanoseconds } from "../../../platform/clock.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
 import type { Offset } from "../../record.ts";
-import type { TimeAnswer } from "../messages.ts";
+import type { TimeAnswer } from "../../database/messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 
 /** What a connection keeps of the segments it has read: those of some four million records. */

@@ -1,26 +1,23 @@
+import { parseWill, storedLogin, willText } from "../../database/session_text.ts";
 import type { DatabaseSync } from "node:sqlite";
 import {
   BROADCAST_LOG,
   type GroupImage,
   type InFlight,
-  type Login,
   type Position,
   sessionReader,
   type SessionRecord,
-  type StoredWill,
   type SubscriptionChange,
   type WindowChange,
 } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
-import { decodeBase64, encodeBase64 } from "../base64.ts";
-import type { LoadedSessions, Write } from "../messages.ts";
+import type { LoadedSessions, Write } from "../../database/messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 import { exact } from "./reads.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 import { Refused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 import { readBeyond } from "../../beyond.ts";
-import { parseLogin } from "../../login_text.ts";
 
 /** What a session's log cursor is kept with: positions are another part's statements. */
 interface Positions {
@@ -364,34 +361,4 @@ function sessionValues(record: SessionRecord): (string | number | bigint | null)
     record.login === undefined ? null : JSON.stringify(record.login),
     record.clientId,
   ];
-}
-
-function storedLogin(clientId: string, text: string): Login {
-  const login = parseLogin(text);
-  if (login !== undefined) return login;
-  throw new SyntaxError(`the login of session ${JSON.stringify(clientId)} is damaged`);
-}
-
-function willText(will: StoredWill): string {
-  const { correlationData } = will.properties;
-  return JSON.stringify({
-    ...will,
-    payload: encodeBase64(will.payload),
-    properties: correlationData === undefined
-      ? will.properties
-      : { ...will.properties, correlationData: encodeBase64(correlationData) },
-  });
-}
-
-function parseWill(text: string | null): StoredWill | undefined {
-  if (text === null) return undefined;
-  const will = JSON.parse(text);
-  const { correlationData } = will.properties;
-  return {
-    ...will,
-    payload: decodeBase64(will.payload),
-    properties: correlationData === undefined
-      ? will.properties
-      : { ...will.properties, correlationData: decodeBase64(correlationData) },
-  };
 }

@@ -2,7 +2,7 @@ import type { DatabaseSync } from "node:sqlite";
 import type { ClockStep } from "../../../platform/stepping_clock.ts";
 import { SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
 import type { Offset } from "../../record.ts";
-import { RESTAMP_ROWS, STAMP_COLUMNS, type StampedTable } from "../stamp_columns.ts";
+import { RESTAMP_ROWS, STAMP_COLUMNS, type StampedTable } from "../../database/stamp_columns.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 
 /** `SteppingClock.putRight` for one step, as a statement that further conditions can be added to. */

@@ -1,3 +1,4 @@
+import { optionsOf } from "../../database/session_text.ts";
 import type { DatabaseSync } from "node:sqlite";
 import type { StoredSubscription } from "../../contract.ts";
 import { prepareAll, type Statements } from "./connection.ts";
@@ -63,8 +64,4 @@ export class SubscriptionRows {
     return this.#sql.groups.all(clientId).map(({ filter }) => filter as string)
       .filter((group) => this.#sql.otherMember.get(group, clientId) === undefined);
   }
-}
-
-function optionsOf(subscription: StoredSubscription): string {
-  return JSON.stringify({ ...subscription, filter: undefined });
 }

@@ -4,7 +4,7 @@
  */
 import { statfsSync } from "node:fs";
 import type { DatabaseSync } from "node:sqlite";
-import type { Say } from "../messages.ts";
+import type { Say } from "../file_messages.ts";
 
 /** What makes a version out of the one before it. A step that was released is never changed. */
 export interface Step {

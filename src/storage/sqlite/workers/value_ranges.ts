@@ -3,9 +3,9 @@ import { literalsOf } from "../../index/levels.ts";
 import { after, orderFor, type TopicRange } from "../../index/topic_ranges.ts";
 import { NEVER, SUMMARY_VALUES, ValueSummary } from "../../index/value_summary.ts";
 import type { Offset } from "../../record.ts";
-import { parseProperties } from "../message_text.ts";
-import type { RangesAnswer, Sought } from "../messages.ts";
-import type { Unpacker } from "../packing.ts";
+import { parseProperties } from "../../database/message_text.ts";
+import type { RangesAnswer, Sought } from "../../database/messages.ts";
+import type { Unpacker } from "../../database/packing.ts";
 import { boundOf, EXPIRY_SQL, IN_RANGE } from "./value_reads.ts";
 
 /** Ranges that one answer names, and summaries that are made for it: a publish waits meanwhile. */

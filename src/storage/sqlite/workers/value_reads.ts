@@ -1,7 +1,7 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { matches } from "../../../topics/filter.ts";
 import { after, type TopicRange } from "../../index/topic_ranges.ts";
-import type { DueAnswer, Read, ValuePass, ValuesAnswer } from "../messages.ts";
+import type { DueAnswer, Read, ValuePass, ValuesAnswer } from "../../database/messages.ts";
 import {
   FLAGS_SQL,
   messageColumns,
@@ -9,7 +9,7 @@ import {
   packRows,
   PAYLOAD_COLUMN,
   TOPIC_COLUMN,
-} from "../packing.ts";
+} from "../../database/packing.ts";
 import { arraysOf } from "./connection.ts";
 
 /** Bytes of matching values that one pass answers with. */

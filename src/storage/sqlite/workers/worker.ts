@@ -1,6 +1,6 @@
 import { Keeper } from "./keeper.ts";
 import { Reader } from "./reader.ts";
-import type { Say } from "../messages.ts";
+import type { Say } from "../file_messages.ts";
 import { roleOf } from "../worker_name.ts";
 import { Writer } from "./writer.ts";
 

@@ -14,30 +14,28 @@ import {
   type Answer,
   type Failure,
   FIRST_OF_ENTRY,
-  type Opened,
-  type OpenWriter,
   type Outcome,
   type PackedPublishes,
   type PublishAnswer,
   type Read,
   RowKind,
-  type Say,
   type Sizes,
   type Write,
   type WriteAnswer,
   type WriteGroup,
-  type WriterRequest,
-} from "../messages.ts";
+} from "../../database/messages.ts";
+import type { Opened, OpenWriter, Say, WriterRequest } from "../file_messages.ts";
 import { IngestRows } from "./ingest_rows.ts";
 import { createIngestTables } from "./ingest_schema.ts";
 import { LogRoom } from "./log_room.ts";
 import { indexRecords, openStore } from "./opening.ts";
-import { type Pack, Unpacker } from "../packing.ts";
+import { type Pack, Unpacker } from "../../database/packing.ts";
 import { PublishRows } from "./publish_rows.ts";
 import { Reads } from "./reads.ts";
 import { Refused } from "./refused.ts";
 import { openPart } from "./upgrade.ts";
-import { mayUseReserve, Writes } from "./writes.ts";
+import { mayUseReserve } from "../../database/reserve.ts";
+import { Writes } from "./writes.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./stored_channels.ts";
 
 /** A session transaction commits what it has after this long, though nobody else waits. */

@@ -1,42 +1,15 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { Stamps } from "./stamps.ts";
 import type { Offset } from "../../record.ts";
-import type { StoredHold, StoredPosition, Write } from "../messages.ts";
+import type { StoredHold, StoredPosition, Write } from "../../database/messages.ts";
 import { storedSize } from "./opening.ts";
 import type { SizedRow } from "./opening.ts";
-import { Unpacker } from "../packing.ts";
-import { amqpWriteRelieves } from "../amqp_messages.ts";
+import { Unpacker } from "../../database/packing.ts";
 import type { PublishRows } from "./publish_rows.ts";
 import { SessionWrites } from "./session_writes.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 import { beyondText } from "../../beyond.ts";
 import type { Position } from "../../contract.ts";
-
-/** Writes that relieve a full provider. */
-export function mayUseReserve(write: Write): boolean {
-  switch (write.op) {
-    case "savePosition":
-    case "dropPosition":
-    case "abandonHold":
-    case "recordAttempt":
-    case "removeJob":
-    case "deadLetter":
-    case "loadSessions":
-    case "endSession":
-    case "changeWindow":
-    case "dropPositions":
-    case "dropHolds":
-    case "trimIngested":
-    case "restampTable":
-    case "restampRecords":
-    case "restampIngested":
-      return true;
-    case "amqp":
-      return amqpWriteRelieves(write.write);
-    default:
-      return false;
-  }
-}
 
 /** Rows one trim takes in one transaction: a long removal is many, so publishes go between. */
 export const TRIM_ROWS = 1000;

@@ -4,14 +4,14 @@ import {
   type RecordRow,
   type ReleaseRow,
   StorageFailure,
-} from "../../contract.ts";
-import { QueueLeases } from "../../queue_leases.ts";
-import { type Message, recordSize } from "../../record.ts";
+} from "../contract.ts";
+import { QueueLeases } from "../queue_leases.ts";
+import { type Message, recordSize } from "../record.ts";
 import type { ChannelState } from "./channel_state.ts";
 import { carrier, packExtensionRow } from "./extension_packing.ts";
-import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "../messages.ts";
+import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "./messages.ts";
 import { goesOn, type Hearing, type Turn } from "./outcomes.ts";
-import { type Pack, Packer } from "../packing.ts";
+import { type Pack, Packer } from "./packing.ts";
 
 /** A store of this provider as its publish rows name it. */
 export interface StateHolder {

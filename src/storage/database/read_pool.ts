@@ -1,7 +1,6 @@
-import { StorageFailure } from "../../contract.ts";
-import { Fifo } from "../../../platform/fifo.ts";
-import type { Answer, Read, ReaderRequest, ReadRequest } from "../messages.ts";
-import type { WorkerLink } from "./worker_link.ts";
+import { StorageFailure } from "../contract.ts";
+import { Fifo } from "../../platform/fifo.ts";
+import type { Answer, Link, Read, ReadRequest } from "./messages.ts";
 
 interface QueuedRead {
   readonly read: Read;
@@ -10,14 +9,15 @@ interface QueuedRead {
 }
 
 export interface ReadPoolOptions {
-  readonly filePath: string;
+  /** How failures name the database. */
+  readonly place: string;
   /** Read workers that may run at once; 0: the writer reads. */
   readonly most: number;
   /** The first of them, opened. */
-  readonly reader: WorkerLink<ReaderRequest> | undefined;
+  readonly reader: Link<ReadRequest> | undefined;
   /** Starts and opens another one. */
-  another(): Promise<WorkerLink<ReaderRequest>>;
-  readonly writer: Pick<WorkerLink<ReadRequest>, "ask">;
+  another(): Promise<Link<ReadRequest>>;
+  readonly writer: Link<ReadRequest>;
   /** Another one could not be started; those that run go on. */
   notStarted(error: unknown): void;
 }
@@ -31,7 +31,7 @@ export class ReadPool {
   /** Reads that failed since the start (`saguin_storage_errors_total`). */
   failures = 0;
   #waiting = new Fifo<QueuedRead>();
-  #idle: WorkerLink<ReaderRequest>[] = [];
+  #idle: Link<ReadRequest>[] = [];
   #started = 0;
   #starting = false;
   #paused = false;
@@ -88,7 +88,7 @@ export class ReadPool {
   #next(): void {
     while (!this.#paused && this.#idle.length > 0 && this.#waiting.length > 0) {
       const reader = this.#idle.pop()!;
-      this.#ask(reader as Pick<WorkerLink<ReadRequest>, "ask">, this.#waiting.shift()!, () => {
+      this.#ask(reader, this.#waiting.shift()!, () => {
         this.#idle.push(reader);
         this.#next();
       });
@@ -111,7 +111,7 @@ export class ReadPool {
   }
 
   #ask(
-    worker: Pick<WorkerLink<ReadRequest>, "ask">,
+    worker: Link<ReadRequest>,
     { read, resolve, reject }: QueuedRead,
     freed: () => void,
   ): void {
@@ -121,7 +121,7 @@ export class ReadPool {
       if (death === undefined) freed();
       if (death !== undefined || !("value" in answer)) this.failures++;
       if (death !== undefined) {
-        const text = `storage ${this.options.filePath}: a read worker ended: ${death.message}`;
+        const text = `storage ${this.options.place}: a read worker ended: ${death.message}`;
         reject(this.#closed ?? new StorageFailure("failed", text));
       } else if ("value" in answer) resolve(answer.value);
       else reject(new StorageFailure(answer.failure.kind, answer.failure.text));

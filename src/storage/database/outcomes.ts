@@ -1,5 +1,5 @@
-import { Fifo } from "../../../platform/fifo.ts";
-import type { PublishEntry } from "../../contract.ts";
+import { Fifo } from "../../platform/fifo.ts";
+import type { PublishEntry } from "../contract.ts";
 
 /**
  * `PublishEntry.reach` after which the loop looks at sockets and timers again: what is owed to as many

@@ -10,15 +10,15 @@ import {
 } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
 import type { MatchingAnswer, TimeAnswer, WindowAnswer } from "../messages.ts";
-import { SqliteRecordStore } from "./record_store.ts";
+import { DatabaseRecordStore } from "./record_store.ts";
 
 /** Offsets one removal takes in one transaction. */
 const OFFSETS_PER_REMOVAL = 500;
 
 const MQTT = "mqtt:";
 
-/** An append channel, a dead-letter channel or the broadcast log in a sqlite file. */
-export class SqliteAppend extends SqliteRecordStore implements AppendStore {
+/** An append channel, a dead-letter channel or the broadcast log in a database. */
+export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   readonly kind = "append";
 
   /** Every stored position, so that the lowest is known without a read. */

@@ -1,6 +1,6 @@
-import type { Urgency } from "../../contract.ts";
-import { Fifo } from "../../../platform/fifo.ts";
-import type { Outcome, Write } from "../messages.ts";
+import type { Urgency } from "../contract.ts";
+import { Fifo } from "../../platform/fifo.ts";
+import type { Outcome, Write } from "./messages.ts";
 
 /** Writes of one session transaction. */
 const WRITES_PER_GROUP = 8;
@@ -56,12 +56,14 @@ export class SessionTurns {
   }
 
   /** The next group and its class; undefined when nothing waits. */
-  next(): { readonly group: QueuedWrite[]; readonly urgency: Urgency } | undefined {
+  next(
+    most = WRITES_PER_GROUP,
+  ): { readonly group: QueuedWrite[]; readonly urgency: Urgency } | undefined {
     const urgency = this.#choose();
     if (urgency === undefined) return undefined;
     const list = this.#lists[urgency];
     const group: QueuedWrite[] = [];
-    while (group.length < WRITES_PER_GROUP && this.#counts[urgency] > 0) {
+    while (group.length < most && this.#counts[urgency] > 0) {
       const queued = list.shift()!;
       // One that a mark moved up left its old place behind.
       if (queued.waitsAs !== urgency) continue;

@@ -1,20 +1,20 @@
 import { type Hold, type RecordStore, StorageFailure, type Urgency } from "../../contract.ts";
 import { type Message, type Offset, type StoredRecord } from "../../record.ts";
-import type { ChannelState } from "./channel_state.ts";
+import type { ChannelState } from "../channel_state.ts";
 import { type PackedRecords, unpackRecords } from "../packing.ts";
-import type { StateHolder } from "./publish_group.ts";
-import type { ReadPool } from "./read_pool.ts";
-import type { WriteQueue } from "./write_queue.ts";
+import type { StateHolder } from "../publish_group.ts";
+import type { ReadPool } from "../read_pool.ts";
+import type { WriteQueue } from "../write_queue.ts";
 
-/** What every store of a sqlite provider works with. */
+/** What every store of a database provider works with. */
 export interface StoreParts {
-  readonly filePath: string;
+  readonly place: string;
   readonly writes: WriteQueue;
   readonly reads: ReadPool;
 }
 
 /** What the three kinds of store have in common: counters, and the holds. */
-export abstract class SqliteRecordStore implements RecordStore, StateHolder {
+export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
   constructor(protected readonly parts: StoreParts, readonly state: ChannelState) {}
 
   get channel(): string {
@@ -63,7 +63,7 @@ export abstract class SqliteRecordStore implements RecordStore, StateHolder {
     } catch (error) {
       throw new StorageFailure(
         "failed",
-        `storage ${this.parts.filePath}: a record of channel "${this.channel}" is damaged`,
+        `storage ${this.parts.place}: a record of channel "${this.channel}" is damaged`,
         { cause: error },
       );
     }

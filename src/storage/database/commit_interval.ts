@@ -1,5 +1,5 @@
-import type { Timer, Timers } from "../../../platform/timers.ts";
-import type { PublishEntry } from "../../contract.ts";
+import type { Timer, Timers } from "../../platform/timers.ts";
+import type { PublishEntry } from "../contract.ts";
 
 /** A client that publishes this soon after its answer has waited for it; a delayed TCP ACK is 40 ms. */
 const PROMPT_MS = 150;

@@ -1,9 +1,9 @@
-import type { Log } from "../../../platform/log.ts";
-import type { Nanoseconds } from "../../../platform/clock.ts";
-import { BROADCAST_LOG, type Hold } from "../../contract.ts";
-import { readerEnded } from "../../readers.ts";
-import { SqliteAppend } from "./append.ts";
-import type { StoredHold, StoredPosition } from "../messages.ts";
+import type { Log } from "../../platform/log.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
+import { BROADCAST_LOG, type Hold } from "../contract.ts";
+import { readerEnded } from "../readers.ts";
+import { DatabaseAppend } from "./stores/append.ts";
+import type { StoredHold, StoredPosition } from "./messages.ts";
 import type { ReadPool } from "./read_pool.ts";
 import type { WriteQueue } from "./write_queue.ts";
 
@@ -40,7 +40,7 @@ export async function sweepPositions(
     }
     for (const { channel, reader } of ended) {
       const store = stores.get(channel);
-      if (store instanceof SqliteAppend) store.positions.delete(reader);
+      if (store instanceof DatabaseAppend) store.positions.delete(reader);
     }
   }
 }
@@ -73,7 +73,7 @@ export async function recoverHolds(
 /** A file that was edited or put together may have such positions; their readers would skip what comes next. */
 export async function pullBackPositions({ stores }: Swept, log: Log): Promise<void> {
   for (const [channel, store] of stores) {
-    if (!(store instanceof SqliteAppend) || channel === BROADCAST_LOG) continue;
+    if (!(store instanceof DatabaseAppend) || channel === BROADCAST_LOG) continue;
     const end = store.next();
     for (const [reader, position] of store.positions) {
       if (position <= end) continue;

@@ -1,6 +1,6 @@
 import type { TopicRange } from "../../index/topic_ranges.ts";
 import type { RangesAnswer, Sought, ValuePass } from "../messages.ts";
-import type { ReadPool } from "./read_pool.ts";
+import type { ReadPool } from "../read_pool.ts";
 
 /** Values of a range that a pass looks at. Most walks end with their first, and never ask the writer. */
 const FIRST_ROWS = 256;

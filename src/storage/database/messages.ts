@@ -6,14 +6,12 @@ import type {
   InFlight,
   Position,
   SessionRecord,
-  StoreSpec,
   SubscriptionChange,
   WindowChange,
 } from "../contract.ts";
 import type { Wanted } from "../index/selector.ts";
 import type { TopicRange } from "../index/topic_ranges.ts";
 import type { Due } from "../index/value_summary.ts";
-import type { IngestTable } from "../ingest.ts";
 import type { Offset } from "../record.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { AmqpRead, AmqpWrite } from "./amqp_messages.ts";
@@ -22,8 +20,8 @@ import type { Unclaimed } from "./unclaimed.ts";
 import type { Pack, PackedRecords } from "./packing.ts";
 
 /**
- * What the event loop and the worker threads of one sqlite provider say to each other. A worker
- * answers its messages in the order it got them, one answer each, so nothing carries a number.
+ * What the stores of a provider and the connections to its database say to each other. A connection
+ * answers its requests in the order it got them, one answer each, so nothing carries a number.
  */
 
 /** Kinds of publish rows, the `kind` of a packed row; `tag` is the store, `extra` a packet id. */
@@ -41,29 +39,6 @@ export const RowKind = {
 
 /** In `kind` of a packed row, beside one of `RowKind`: the first row of an entry. */
 export const FIRST_OF_ENTRY = 16;
-
-export interface OpenWriter {
-  readonly ask: "open";
-  readonly filePath: string;
-  readonly revision: string;
-  readonly now: Nanoseconds;
-  readonly stores: readonly StoreSpec[];
-  /** Bytes; undefined for no bound. */
-  readonly maxBytes: number | undefined;
-  readonly reserveBytes: number;
-  /** One Int32: not 0 while a publish waits, so that a session transaction gives way. */
-  readonly publishWaits: SharedArrayBuffer;
-  /** Whether the AMQP tables are kept in this file. */
-  readonly amqp?: boolean;
-  /** The ingest tables of this file; none or undefined: it has none. */
-  readonly ingest?: readonly IngestTable[];
-}
-
-export interface OpenReader {
-  readonly ask: "open";
-  readonly filePath: string;
-  readonly channels: readonly string[];
-}
 
 /** A group of publish entries; all in one transaction. */
 export interface PackedPublishes {
@@ -293,29 +268,22 @@ export interface JobsAnswer {
   readonly lastDelivered: readonly Nanoseconds[];
 }
 
-/** Copies what it can of the log into the file without holding anybody up (PASSIVE). */
-export interface Checkpoint {
-  readonly ask: "checkpoint";
-}
-
 /** The writer's turn to start the log again from its beginning, once everything in it is copied. */
 export interface ResetLog {
   readonly ask: "resetLog";
 }
 
-export interface Close {
-  readonly ask: "close";
-}
+export type WriteRequest = PackedPublishes | WriteGroup | ResetLog;
 
-export type WriterRequest =
-  | OpenWriter
-  | PackedPublishes
-  | WriteGroup
-  | ReadRequest
-  | ResetLog
-  | Close;
-export type ReaderRequest = OpenReader | ReadRequest | Close;
-export type KeeperRequest = OpenReader | Checkpoint | Close;
+/** A connection to the database, in a worker thread or over a socket. */
+export interface Link<Request> {
+  /** `answered` runs in the turn of the answer; with `death` set the answer never comes. */
+  ask<Answer>(
+    request: Request,
+    transfer: Transferable[],
+    answered: (answer: Answer, death: Error | undefined) => void,
+  ): void;
+}
 
 // ------------------------------------------------------------------------------------- answers
 
@@ -333,16 +301,13 @@ export interface Failure {
 export type Counters = readonly number[];
 export const COUNTERS = 5;
 
-export interface Opened {
+/** What a provider finds when it opens. */
+export interface Found {
   /** One for each store of the request, in its order. */
   readonly counters: Counters;
   /** Per append store, its positions. */
   readonly positions: readonly (readonly (readonly [reader: string, offset: Offset])[])[];
   readonly unclaimed: readonly Unclaimed[];
-  readonly pageSize: number;
-  readonly pages: number;
-  /** Pages at which publishes stop, and pages in all; undefined without a bound. */
-  readonly ceiling: { readonly publish: number; readonly total: number } | undefined;
 }
 
 /** What the file and its log came to, looked at now and then. */
@@ -374,12 +339,6 @@ export interface WriteAnswer {
 /** The answer of everything else. */
 export type Answer = Outcome;
 
-/** What one pass of the keeper found and did, in frames of the log. */
-export interface Copied {
-  readonly log: number;
-  readonly copied: number;
-}
-
 /** What `loadSessions` answers with; records and cursors as `SessionStore.load` gives them out. */
 export interface LoadedSessions {
   readonly sessions: {
@@ -389,11 +348,3 @@ export interface LoadedSessions {
   }[];
   readonly groups: GroupImage[];
 }
-
-/** A line for the log. A worker may send it at any time; it is no answer. */
-export interface Said {
-  readonly said: string;
-  readonly fields: Readonly<Record<string, string | number>>;
-}
-
-export type Say = (said: string, fields: Said["fields"]) => void;

@@ -5,7 +5,7 @@ import type { Due } from "../../index/value_summary.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../../record.ts";
 import type { DueAnswer, TopicsAnswer, ValuesAnswer } from "../messages.ts";
 import type { PackedRecords } from "../packing.ts";
-import { SqliteRecordStore } from "./record_store.ts";
+import { DatabaseRecordStore } from "./record_store.ts";
 import { ValueWalk } from "./value_walk.ts";
 
 const LITERAL_AFTER_WILDCARD = /\+\/(?![+#])/;
@@ -13,8 +13,8 @@ const LITERAL_AFTER_WILDCARD = /\+\/(?![+#])/;
 /** Values one removal takes in one transaction. */
 const VALUES_PER_REMOVAL = 500;
 
-/** A latest channel, or the retained store, in a sqlite file. */
-export class SqliteLatest extends SqliteRecordStore implements LatestStore {
+/** A latest channel, or the retained store, in a database. */
+export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   readonly kind = "latest";
 
   size(): number {

@@ -1,9 +1,9 @@
-import { putRight } from "../../../platform/clock.ts";
-import type { ClockStep } from "../../../platform/stepping_clock.ts";
-import type { Timers } from "../../../platform/timers.ts";
-import type { Offset } from "../../record.ts";
-import type { Write } from "../messages.ts";
-import { STAMP_COLUMNS, type Stamped, type StampedTable } from "../stamp_columns.ts";
+import { putRight } from "../../platform/clock.ts";
+import type { ClockStep } from "../../platform/stepping_clock.ts";
+import type { Timers } from "../../platform/timers.ts";
+import type { Offset } from "../record.ts";
+import type { Write } from "./messages.ts";
+import { STAMP_COLUMNS, type Stamped, type StampedTable } from "./stamp_columns.ts";
 import type { ChannelState } from "./channel_state.ts";
 
 const RETRY_MS = 1_000;

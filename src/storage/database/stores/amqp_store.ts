@@ -8,11 +8,11 @@ import type {
   StoredMessageIndex,
 } from "../../amqp.ts";
 import { type AmqpMessagesAnswer, unpackMessages } from "../amqp_messages.ts";
-import type { ReadPool } from "./read_pool.ts";
-import type { WriteQueue } from "./write_queue.ts";
+import type { ReadPool } from "../read_pool.ts";
+import type { WriteQueue } from "../write_queue.ts";
 
-/** The AMQP tables of a sqlite provider as the door knows them. */
-export class SqliteAmqp implements AmqpStore {
+/** The AMQP tables of a database provider as the door knows them. */
+export class DatabaseAmqp implements AmqpStore {
   constructor(private readonly writes: WriteQueue, private readonly reads: ReadPool) {}
 
   load(): Promise<StoredAmqpObjects> {

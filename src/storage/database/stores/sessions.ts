@@ -10,17 +10,17 @@ import {
   type WindowChange,
 } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
-import type { SqliteAppend } from "./append.ts";
+import type { DatabaseAppend } from "./append.ts";
 import type { LoadedSessions } from "../messages.ts";
-import type { WriteQueue } from "./write_queue.ts";
+import type { WriteQueue } from "../write_queue.ts";
 
-/** The sessions kept in a sqlite file. */
-export class SqliteSessions implements SessionStore {
+/** The sessions kept in a database. */
+export class DatabaseSessions implements SessionStore {
   /** @param broadcastLog where the sessions' log cursors are; undefined when it is kept elsewhere */
   constructor(
     private readonly writes: WriteQueue,
     private readonly clock: Clock,
-    private readonly broadcastLog: SqliteAppend | undefined,
+    private readonly broadcastLog: DatabaseAppend | undefined,
   ) {}
 
   async load(): Promise<

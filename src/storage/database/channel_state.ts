@@ -1,6 +1,6 @@
-import type { StoreKind } from "../../contract.ts";
-import type { Offset } from "../../record.ts";
-import { COUNTERS, type Counters } from "../messages.ts";
+import type { StoreKind } from "../contract.ts";
+import type { Offset } from "../record.ts";
+import { COUNTERS, type Counters } from "./messages.ts";
 
 /**
  * What the event loop knows of one store: fields that neither wait nor fail, set from what is stored

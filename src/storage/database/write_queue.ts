@@ -1,26 +1,26 @@
-import type { PublishCommit } from "../../../config/configuration.ts";
-import type { Timers } from "../../../platform/timers.ts";
-import { type ClosedBy, type PublishEntry, StorageFailure, type Urgency } from "../../contract.ts";
+import type { PublishCommit } from "../../config/configuration.ts";
+import type { Timers } from "../../platform/timers.ts";
+import { type ClosedBy, type PublishEntry, StorageFailure, type Urgency } from "../contract.ts";
 import { applyCounters, type ChannelState } from "./channel_state.ts";
 import { CommitInterval } from "./commit_interval.ts";
-import { Fifo } from "../../../platform/fifo.ts";
+import { Fifo } from "../../platform/fifo.ts";
 import type {
   Answer,
   Failure,
+  Link,
   Outcome,
   PublishAnswer,
   Sizes,
   Write,
   WriteAnswer,
-  WriterRequest,
-} from "../messages.ts";
+  WriteRequest,
+} from "./messages.ts";
 import { Outcomes } from "./outcomes.ts";
-import { Packer } from "../packing.ts";
+import { Packer } from "./packing.ts";
 import { PublishGroup } from "./publish_group.ts";
 import { type QueuedWrite, SessionTurns } from "./session_turns.ts";
 import { withStampsPutRight } from "./restamping.ts";
 import { WaitingEntries } from "./waiting_entries.ts";
-import type { WorkerLink } from "./worker_link.ts";
 
 /** Entries of one transaction where `publish_commit_max_records` says nothing. */
 const ENTRIES_PER_GROUP = 256;
@@ -33,12 +33,15 @@ const RELIEFS_PER_GROUP = 64;
 export type WriteClass = Urgency | "relief" | "maintenance";
 
 export interface WriteQueueOptions {
-  readonly filePath: string;
-  readonly writer: WorkerLink<WriterRequest>;
+  /** How failures name the database. */
+  readonly place: string;
+  readonly writer: Link<WriteRequest>;
   readonly states: readonly ChannelState[];
   readonly publishCommit: PublishCommit;
   /** Shared with the writer: not 0 while a publish turn waits. */
   readonly publishWaits: Int32Array;
+  /** Entries of one collecting transaction, and writes of one of sessions, where a round trip is dear. */
+  readonly groupSizes?: { readonly entries: number; readonly writes: number };
   readonly timers: Timers;
   /** A transaction has committed; runs in the turn of its answer, before anybody hears of it. */
   committed(): void;
@@ -113,7 +116,8 @@ export class WriteQueue {
   get publishMost(): number {
     const { publishCommit } = this.options;
     if (publishCommit.kind === "each") return 0;
-    return publishCommit.kind === "interval" ? publishCommit.maxRecords : ENTRIES_PER_GROUP;
+    if (publishCommit.kind === "interval") return publishCommit.maxRecords;
+    return this.options.groupSizes?.entries ?? ENTRIES_PER_GROUP;
   }
 
   hurry(): void {
@@ -358,7 +362,7 @@ export class WriteQueue {
   }
 
   #runSessionTurn(): void {
-    const { group, urgency } = this.sessions.next()!;
+    const { group, urgency } = this.sessions.next(this.options.groupSizes?.writes)!;
     this.#askWrites(group, true, (left) => this.sessions.putBack(left, urgency));
   }
 
@@ -393,7 +397,7 @@ export class WriteQueue {
   }
 
   #ask<A>(
-    request: WriterRequest,
+    request: WriteRequest,
     transfer: Transferable[],
     answered: (answer: A | undefined) => void,
   ): void {
@@ -406,8 +410,8 @@ export class WriteQueue {
   }
 
   #deathOf(cause: Error): StorageFailure {
-    const { filePath } = this.options;
-    return new StorageFailure("failed", `storage ${filePath}: the writer ended: ${cause.message}`);
+    const { place } = this.options;
+    return new StorageFailure("failed", `storage ${place}: the writer ended: ${cause.message}`);
   }
 
   #committed(sizes: Sizes | undefined, entries: number): void {

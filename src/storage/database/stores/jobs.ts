@@ -3,13 +3,13 @@ import type { AppendStore, Job, JobSketch } from "../../contract.ts";
 import { JobAges } from "../../index/job_ages.ts";
 import type { JobRows } from "../../queue_leases.ts";
 import { type Message, type Offset, recordSize, type StoredRecord } from "../../record.ts";
-import { SqliteAppend } from "./append.ts";
+import { DatabaseAppend } from "./append.ts";
 import type { JobsAnswer } from "../messages.ts";
 import { Packer } from "../packing.ts";
-import { SqliteRecordStore } from "./record_store.ts";
+import { DatabaseRecordStore } from "./record_store.ts";
 
-/** The stored half of a queue in a sqlite file; who holds a job is for `QueueLeases`. */
-export class SqliteJobs extends SqliteRecordStore implements JobRows {
+/** The stored half of a queue in a database; who holds a job is for `QueueLeases`. */
+export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
   readonly ages = new JobAges((from, end) =>
     this.parts.reads.read({ op: "jobSummary", store: this.state.index, from, end })
   );
@@ -56,8 +56,8 @@ export class SqliteJobs extends SqliteRecordStore implements JobRows {
     letter: Message,
     into: AppendStore,
   ): Promise<StoredRecord | undefined> {
-    if (!(into instanceof SqliteAppend)) {
-      throw new TypeError(`dead letters of "${this.channel}" go to a channel of the same file`);
+    if (!(into instanceof DatabaseAppend)) {
+      throw new TypeError(`dead letters of "${this.channel}" go to a channel of the same provider`);
     }
     const packer = new Packer();
     packer.add(letter, 0, into.state.index, 0, recordSize(letter), 0n);

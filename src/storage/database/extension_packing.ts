@@ -1,7 +1,7 @@
-import type { ExtensionRow } from "../../contract.ts";
-import { type Message, NO_HEADERS, NO_PROPERTIES } from "../../record.ts";
-import { RowKind } from "../messages.ts";
-import type { Packer } from "../packing.ts";
+import type { ExtensionRow } from "../contract.ts";
+import { type Message, NO_HEADERS, NO_PROPERTIES } from "../record.ts";
+import { RowKind } from "./messages.ts";
+import type { Packer } from "./packing.ts";
 
 const NO_BYTES = new Uint8Array(0);
 

@@ -1,0 +1,206 @@
+import type { Clock, Nanoseconds } from "../../platform/clock.ts";
+import { errorText, type Log } from "../../platform/log.ts";
+import type { ClockStep } from "../../platform/stepping_clock.ts";
+import type { Timers } from "../../platform/timers.ts";
+import type { AmqpStore } from "../amqp.ts";
+import {
+  type AppendStore,
+  BROADCAST_LOG,
+  type FileStatistics,
+  type Hold,
+  type LatestStore,
+  type Provider,
+  type ProviderStatistics,
+  type PublishEntry,
+  type QueueStore,
+  type SessionStore,
+  type StoreSpec,
+} from "../contract.ts";
+import type { IngestStore } from "../ingest.ts";
+import { QueueLeases } from "../queue_leases.ts";
+import type { ChannelState } from "./channel_state.ts";
+import type { Found, StoredHold } from "./messages.ts";
+import { Restamping } from "./restamping.ts";
+import { pullBackPositions, recoverHolds, sweepPositions } from "./start_sweeps.ts";
+import { DatabaseAmqp } from "./stores/amqp_store.ts";
+import { DatabaseAppend } from "./stores/append.ts";
+import { DatabaseJobs } from "./stores/jobs.ts";
+import { DatabaseLatest } from "./stores/latest.ts";
+import type { StoreParts } from "./stores/record_store.ts";
+import { DatabaseSessions } from "./stores/sessions.ts";
+
+/** What every provider has while its database is open. */
+export interface OpenDatabase extends StoreParts {
+  readonly stores: ReadonlyMap<string, AppendStore | LatestStore | QueueStore>;
+  readonly restamping: Restamping;
+  readonly sessions: SessionStore;
+  readonly amqp: AmqpStore | undefined;
+  readonly ingest: IngestStore | undefined;
+}
+
+/** The statistics that each kind of database finds in its own way. */
+export type Measured = Pick<FileStatistics, "unflushedMs" | "flushFailing" | "workers"> & {
+  readonly bytes: number;
+};
+
+export function makeStores(
+  parts: StoreParts,
+  states: readonly ChannelState[],
+  found: Found,
+  ingest: IngestStore | undefined,
+  options: { readonly clock: Clock; readonly timers: Timers; readonly amqp?: boolean },
+): OpenDatabase {
+  const { writes, reads } = parts;
+  const stores = new Map<string, AppendStore | LatestStore | QueueStore>();
+  states.forEach((state, i) => {
+    if (state.kind === "append") {
+      const store = new DatabaseAppend(parts, state);
+      for (const [reader, offset] of found.positions[i]) store.positions.set(reader, offset);
+      stores.set(state.channel, store);
+    } else if (state.kind === "latest") stores.set(state.channel, new DatabaseLatest(parts, state));
+    else stores.set(state.channel, new QueueLeases(new DatabaseJobs(parts, state)));
+  });
+  const broadcastLog = stores.get(BROADCAST_LOG) as DatabaseAppend | undefined;
+  const sessions = new DatabaseSessions(writes, options.clock, broadcastLog);
+  const amqp = options.amqp === true ? new DatabaseAmqp(writes, reads) : undefined;
+  const restamping = new Restamping(
+    (write) => writes.write("maintenance", write),
+    states,
+    ingest?.tables.length ?? 0,
+    options.timers,
+  );
+  return { ...parts, stores, restamping, sessions, amqp, ingest };
+}
+
+/** A provider in any SQL database, as the broker knows it. Statements and connections are the subclass's. */
+export abstract class DatabaseProvider<Open extends OpenDatabase> implements Provider {
+  abstract readonly kind: Provider["kind"];
+  protected parts: Open | undefined;
+  protected failures = 0;
+  /** No transaction has committed since one failed. */
+  protected failing = false;
+
+  constructor(readonly name: string, private readonly log: Log) {}
+
+  abstract open(stores: readonly StoreSpec[]): Promise<void>;
+  abstract close(): Promise<void>;
+  abstract abandon(): Promise<void>;
+  protected abstract measure(): Measured;
+
+  /** Counted each time, said once per streak. */
+  protected notWritten(text: string): void {
+    this.failures++;
+    if (this.failing) return;
+    this.failing = true;
+    this.log.error("storage cannot be written; what is published to it is refused", {
+      provider: this.name,
+      error: text,
+    });
+  }
+
+  protected untold(error: unknown): void {
+    this.log.error("a publisher could not be told what became of its publish", {
+      provider: this.name,
+      error: errorText(error),
+    });
+  }
+
+  /** Transactions and reads that failed since the start. */
+  get errors(): number {
+    return this.failures + (this.parts?.reads.failures ?? 0);
+  }
+
+  statistics(): ProviderStatistics {
+    const { publishCommits, publishRecords, publishMost, waiting, commits, entries } =
+      this.opened().writes;
+    const { bytes, ...measured } = this.measure();
+    return {
+      bytes,
+      errors: this.errors,
+      file: { publishCommits: { ...publishCommits }, publishRecords, publishMost, ...measured },
+      waitingEntries: waiting.entries,
+      waitingBytes: waiting.bytes,
+      commits,
+      entries,
+    };
+  }
+
+  // ------------------------------------------------------------------------------------- stores
+
+  append(channel: string): AppendStore {
+    return this.#store(channel, "append") as AppendStore;
+  }
+  latest(channel: string): LatestStore {
+    return this.#store(channel, "latest") as LatestStore;
+  }
+  queue(channel: string): QueueStore {
+    return this.#store(channel, "queue") as QueueStore;
+  }
+  sessions(): SessionStore {
+    return this.opened().sessions;
+  }
+
+  amqp(): AmqpStore {
+    const { amqp } = this.opened();
+    if (amqp === undefined) {
+      throw new TypeError(`provider "${this.name}" was made without the AMQP tables`);
+    }
+    return amqp;
+  }
+
+  ingest(): IngestStore {
+    const { ingest } = this.opened();
+    if (ingest === undefined) {
+      throw new TypeError(`provider "${this.name}" was made without ingest tables`);
+    }
+    return ingest;
+  }
+
+  #store(channel: string, kind: StoreSpec["kind"]): AppendStore | LatestStore | QueueStore {
+    const store = this.opened().stores.get(channel);
+    if (store?.kind !== kind) {
+      throw new TypeError(
+        `provider "${this.name}" was opened without a store ${channel} (${kind})`,
+      );
+    }
+    return store;
+  }
+
+  protected opened(): Open {
+    if (this.parts === undefined) throw new TypeError(`provider "${this.name}" is not open`);
+    return this.parts;
+  }
+
+  // ----------------------------------------------------------------------------------- publishes
+
+  submit(entry: PublishEntry): void {
+    this.opened().writes.submit(entry);
+  }
+  get accepting(): boolean {
+    return this.opened().writes.waiting.accepting;
+  }
+  onceAccepting(resume: () => void): void {
+    this.opened().writes.waiting.onceAccepting(resume);
+  }
+
+  async restamp(step: ClockStep): Promise<void> {
+    const { restamping, stores } = this.opened();
+    await restamping.run(step);
+    for (const store of stores.values()) {
+      if (store instanceof QueueLeases) (store.rows as DatabaseJobs).ages.restamp();
+    }
+  }
+
+  // --------------------------------------------------------------------------------- at the start
+
+  async sweepPositions(held: (clientId: string) => boolean, now: Nanoseconds): Promise<number> {
+    await pullBackPositions(this.opened(), this.log);
+    return await sweepPositions(this.opened(), held, now);
+  }
+
+  recoverHolds(
+    keep: (channel: string, hold: Omit<Hold, "message">) => boolean,
+  ): Promise<{ readonly kept: readonly StoredHold[]; readonly abandoned: number }> {
+    return recoverHolds(this.opened(), keep);
+  }
+}

@@ -1,0 +1,28 @@
+import { amqpWriteRelieves } from "./amqp_messages.ts";
+import type { Write } from "./messages.ts";
+
+/** Writes that relieve a full provider. */
+export function mayUseReserve(write: Write): boolean {
+  switch (write.op) {
+    case "savePosition":
+    case "dropPosition":
+    case "abandonHold":
+    case "recordAttempt":
+    case "removeJob":
+    case "deadLetter":
+    case "loadSessions":
+    case "endSession":
+    case "changeWindow":
+    case "dropPositions":
+    case "dropHolds":
+    case "trimIngested":
+    case "restampTable":
+    case "restampRecords":
+    case "restampIngested":
+      return true;
+    case "amqp":
+      return amqpWriteRelieves(write.write);
+    default:
+      return false;
+  }
+}

@@ -1,0 +1,38 @@
+/** The parts of a session that a table keeps as JSON. */
+import type { Login, StoredSubscription, StoredWill } from "../contract.ts";
+import { parseLogin } from "../login_text.ts";
+import { decodeBase64, encodeBase64 } from "./base64.ts";
+
+export function storedLogin(clientId: string, text: string): Login {
+  const login = parseLogin(text);
+  if (login !== undefined) return login;
+  throw new SyntaxError(`the login of session ${JSON.stringify(clientId)} is damaged`);
+}
+
+export function willText(will: StoredWill): string {
+  const { correlationData } = will.properties;
+  return JSON.stringify({
+    ...will,
+    payload: encodeBase64(will.payload),
+    properties: correlationData === undefined
+      ? will.properties
+      : { ...will.properties, correlationData: encodeBase64(correlationData) },
+  });
+}
+
+export function parseWill(text: string | null): StoredWill | undefined {
+  if (text === null) return undefined;
+  const will = JSON.parse(text);
+  const { correlationData } = will.properties;
+  return {
+    ...will,
+    payload: decodeBase64(will.payload),
+    properties: correlationData === undefined
+      ? will.properties
+      : { ...will.properties, correlationData: decodeBase64(correlationData) },
+  };
+}
+
+export function optionsOf(subscription: StoredSubscription): string {
+  return JSON.stringify({ ...subscription, filter: undefined });
+}
