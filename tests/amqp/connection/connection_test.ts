@@ -1,9 +1,9 @@
 /** Handshake, tuning, heartbeats, and how a connection ends. */
 import assert from "node:assert/strict";
-import { until } from "../support/wait.ts";
-import * as amqp from "./support/amqp_bytes.ts";
-import { AmqpClient } from "./support/client.ts";
-import { AmqpHouse } from "./support/house.ts";
+import { until } from "../../support/wait.ts";
+import * as amqp from "../support/amqp_bytes.ts";
+import { AmqpClient } from "../support/client.ts";
+import { AmqpHouse } from "../support/house.ts";
 
 /** The start of a connection up to `tune`. */
 async function tuned(house: AmqpHouse): Promise<AmqpClient> {

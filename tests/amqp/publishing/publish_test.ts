@@ -1,10 +1,10 @@
 /** Publishing, confirms, mandatory, and stores that refuse. */
 import assert from "node:assert/strict";
-import { StorageFailure } from "../../src/storage/contract.ts";
-import { until } from "../support/wait.ts";
-import * as amqp from "./support/amqp_bytes.ts";
-import { type AmqpClient, text } from "./support/client.ts";
-import { AmqpHouse } from "./support/house.ts";
+import { StorageFailure } from "../../../src/storage/contract.ts";
+import { until } from "../../support/wait.ts";
+import * as amqp from "../support/amqp_bytes.ts";
+import { type AmqpClient, text } from "../support/client.ts";
+import { AmqpHouse } from "../support/house.ts";
 
 const PERSISTENT: amqp.Publish = { properties: amqp.PERSISTENT };
 

@@ -1,11 +1,11 @@
 /** AMQPS and logins as the executable serves them: files, and a reload of both. */
 import assert from "node:assert/strict";
-import { cheapHash } from "../auth/cheap_hash.ts";
-import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
-import { Certified } from "../support/certificates.ts";
-import { freePort } from "../support/ports.ts";
-import * as amqp from "./support/amqp_bytes.ts";
-import { AmqpClient, text } from "./support/client.ts";
+import { cheapHash } from "../../auth/cheap_hash.ts";
+import { BrokerProcess, configurationText, type Place } from "../../support/broker_process.ts";
+import { Certified } from "../../support/certificates.ts";
+import { freePort } from "../../support/ports.ts";
+import * as amqp from "../support/amqp_bytes.ts";
+import { AmqpClient, text } from "../support/client.ts";
 
 const authority = Certified.authority("servers");
 

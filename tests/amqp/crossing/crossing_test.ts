@@ -1,13 +1,13 @@
 /** `amq.topic` and MQTT topics, both ways. */
 import assert from "node:assert/strict";
-import { Acl } from "../../src/auth/acl/acl.ts";
-import { readAcl } from "../../src/auth/acl/read.ts";
-import { Findings } from "../../src/config/finding.ts";
-import { until } from "../support/wait.ts";
-import * as amqp from "./support/amqp_bytes.ts";
-import { type AmqpClient, text } from "./support/client.ts";
-import { AmqpHouse } from "./support/house.ts";
-import { atOnce } from "../../src/platform/steps.ts";
+import { Acl } from "../../../src/auth/acl/acl.ts";
+import { readAcl } from "../../../src/auth/acl/read.ts";
+import { Findings } from "../../../src/config/finding.ts";
+import { until } from "../../support/wait.ts";
+import * as amqp from "../support/amqp_bytes.ts";
+import { type AmqpClient, text } from "../support/client.ts";
+import { AmqpHouse } from "../support/house.ts";
+import { atOnce } from "../../../src/platform/steps.ts";
 
 const PERSISTENT: amqp.Publish = { properties: amqp.PERSISTENT };
 

@@ -1,12 +1,12 @@
 /** Queues: declaring, exclusivity, deletion, the bound. */
 import assert from "node:assert/strict";
-import { ReadyEntries } from "../../src/amqp/queues/ready_entries.ts";
-import { seeded } from "../support/random.ts";
-import * as amqp from "./support/amqp_bytes.ts";
-import { text } from "./support/client.ts";
-import { AmqpHouse } from "./support/house.ts";
-import { QueueEntry } from "../../src/amqp/queues/entry.ts";
-import type { Source } from "../../src/amqp/queues/source.ts";
+import { ReadyEntries } from "../../../src/amqp/queues/ready_entries.ts";
+import { seeded } from "../../support/random.ts";
+import * as amqp from "../support/amqp_bytes.ts";
+import { text } from "../support/client.ts";
+import { AmqpHouse } from "../support/house.ts";
+import { QueueEntry } from "../../../src/amqp/queues/entry.ts";
+import type { Source } from "../../../src/amqp/queues/source.ts";
 
 Deno.test("A34 a name we make begins amq.gen- and is never the same", async () => {
   await using house = await AmqpHouse.open();

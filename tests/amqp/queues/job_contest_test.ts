@@ -3,14 +3,14 @@
  * going without a word: at no moment has a job two holders, and one that is done stays done.
  */
 import assert from "node:assert/strict";
-import { CAMPAIGN } from "../support/campaign.ts";
-import { encodeDisconnect } from "../support/mqtt_bytes.ts";
-import { type Random, seeded } from "../support/random.ts";
-import { sleep, until } from "../support/wait.ts";
-import type { WireClient } from "../support/wire.ts";
-import * as amqp from "./support/amqp_bytes.ts";
-import { type AmqpClient, type Received, text } from "./support/client.ts";
-import { AmqpHouse } from "./support/house.ts";
+import { CAMPAIGN } from "../../support/campaign.ts";
+import { encodeDisconnect } from "../../support/mqtt_bytes.ts";
+import { type Random, seeded } from "../../support/random.ts";
+import { sleep, until } from "../../support/wait.ts";
+import type { WireClient } from "../../support/wire.ts";
+import * as amqp from "../support/amqp_bytes.ts";
+import { type AmqpClient, type Received, text } from "../support/client.ts";
+import { AmqpHouse } from "../support/house.ts";
 
 const JOBS = 400 * CAMPAIGN;
 const CHANNELS = `

@@ -1,10 +1,10 @@
 /** `queue` channels as AMQP queues: one pool for MQTT workers and AMQP consumers. */
 import assert from "node:assert/strict";
-import { until } from "../support/wait.ts";
-import type { WireClient } from "../support/wire.ts";
-import * as amqp from "./support/amqp_bytes.ts";
-import { type AmqpClient, type Received, text } from "./support/client.ts";
-import { AmqpHouse } from "./support/house.ts";
+import { until } from "../../support/wait.ts";
+import type { WireClient } from "../../support/wire.ts";
+import * as amqp from "../support/amqp_bytes.ts";
+import { type AmqpClient, type Received, text } from "../support/client.ts";
+import { AmqpHouse } from "../support/house.ts";
 
 const JOBS = `
 jobs:

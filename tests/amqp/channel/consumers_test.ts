@@ -1,9 +1,9 @@
 /** Consumers, prefetch, fairness, and settling. */
 import assert from "node:assert/strict";
-import { until } from "../support/wait.ts";
-import * as amqp from "./support/amqp_bytes.ts";
-import { type AmqpClient, text } from "./support/client.ts";
-import { AmqpHouse } from "./support/house.ts";
+import { until } from "../../support/wait.ts";
+import * as amqp from "../support/amqp_bytes.ts";
+import { type AmqpClient, text } from "../support/client.ts";
+import { AmqpHouse } from "../support/house.ts";
 
 /** Publishes `count` messages m1, m2, ... */
 async function fill(client: AmqpClient, queue: string, count: number, persistent = false) {

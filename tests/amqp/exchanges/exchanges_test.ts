@@ -1,11 +1,11 @@
 /** Exchanges, bindings and routing. */
 import assert from "node:assert/strict";
-import { Exchange, type ExchangeType } from "../../src/amqp/exchanges/exchange.ts";
-import { TopicKeys } from "../../src/amqp/exchanges/topic_keys.ts";
-import { EMPTY_TABLE } from "../../src/amqp/wire/table.ts";
-import { type Random, seeded } from "../support/random.ts";
-import * as amqp from "./support/amqp_bytes.ts";
-import { AmqpHouse } from "./support/house.ts";
+import { Exchange, type ExchangeType } from "../../../src/amqp/exchanges/exchange.ts";
+import { TopicKeys } from "../../../src/amqp/exchanges/topic_keys.ts";
+import { EMPTY_TABLE } from "../../../src/amqp/wire/table.ts";
+import { type Random, seeded } from "../../support/random.ts";
+import * as amqp from "../support/amqp_bytes.ts";
+import { AmqpHouse } from "../support/house.ts";
 
 function routed(pattern: string, key: string): boolean {
   const keys = new TopicKeys<string>();
