@@ -102,8 +102,8 @@ export class AmqpHouse implements AsyncDisposable {
   }
 
   /** The broker that starts on what is committed at this instant, as after a `kill -9`. */
-  async killed(): Promise<AmqpHouse> {
-    const made = new AmqpHouse(await this.house.killed(), this.parts);
+  async killed(downtimeMs = 0): Promise<AmqpHouse> {
+    const made = new AmqpHouse(await this.house.killed(downtimeMs), this.parts);
     made.#serve();
     return made;
   }

@@ -1,0 +1,105 @@
+/** `/api` over HTTP: who may read and who may act, and what is said of bad requests. */
+import assert from "node:assert/strict";
+import { basic } from "../../support/http.ts";
+import { AmqpClient } from "../support/client.ts";
+import { managedBroker } from "../support/managed.ts";
+import { declareAll, persistent } from "../support/shortcuts.ts";
+
+const PUBLISH = "POST exchanges/%2F/amq.default/publish";
+const CHANGES = [
+  ...["PUT", "DELETE"].flatMap((method) => [`${method} queues/%2F/q`, `${method} exchanges/%2F/x`]),
+  "DELETE queues/%2F/q/contents",
+  "POST queues/%2F/q/get",
+  "POST bindings/%2F/e/amq.topic/q/q",
+  "DELETE bindings/%2F/e/amq.topic/q/q/k",
+  "DELETE connections/any",
+  PUBLISH,
+];
+
+Deno.test("A71 without actions the API shows everything and changes nothing", async () => {
+  await using broker = await managedBroker(false);
+  const { api } = broker;
+  using client = await AmqpClient.connected(broker.port);
+  await declareAll(client, { q: { "x-message-ttl": 600_000 }, "a/b ü": {} });
+  await client.send(
+    ...["out", "first", "second"].map((body) => persistent("q", body, { priority: 2 })),
+  );
+  await client.get("q");
+  for (const change of CHANGES) {
+    const { status, json } = await api(change, { ackmode: "ack_requeue_false" });
+    assert.deepEqual([status, /operations.actions/.test(json.reason)], [403, true], change);
+  }
+  const json = async (path: string) => (await api(`GET ${path}`)).json;
+  assert.deepEqual((await json("overview")).queue_totals, {
+    messages: 3,
+    messages_ready: 2,
+    messages_unacknowledged: 1,
+  });
+  assert.deepEqual(await json("queues/%2f/?columns=name,messages,arguments"), [
+    { name: "a/b ü", messages: 0, arguments: {} },
+    { name: "q", messages: 3, arguments: { "x-message-ttl": 600_000 } },
+  ]);
+  assert.equal((await json("queues/%2F/a%2Fb%20%C3%BC")).durable, true);
+  assert.deepEqual((await json("queues?page=2&page_size=1&columns=name")).items, [{ name: "q" }]);
+  assert.deepEqual(await json("connections?columns=user,channels"), [{
+    user: "guest",
+    channels: 1,
+  }]);
+  assert.deepEqual(await json("aliveness-test/%2F"), { status: "ok" });
+  assert.deepEqual(
+    (await api("POST queues/%2F/q/get", { ackmode: "ack_requeue_true", truncate: 3 })).json,
+    [{
+      exchange: "",
+      routing_key: "q",
+      redelivered: false,
+      message_count: 1,
+      properties: { delivery_mode: 2, priority: 2 },
+      payload: "fir",
+      payload_bytes: 5,
+      payload_encoding: "string",
+    }],
+  );
+  assert.deepEqual(await client.drain("q"), ["first", "second"]);
+  assert.equal((await api("GET overview", undefined, basic("guest", "wrong"))).status, 401);
+});
+
+Deno.test("A71 an action takes an operator without scopes and no foreign page, and is logged", async () => {
+  await using broker = await managedBroker(true);
+  const { api } = broker;
+  const others: Record<string, string>[] = [basic("watcher", "w"), {
+    Origin: "https://example.org",
+  }, { "Sec-Fetch-Site": "same-site" }];
+  for (const headers of others) {
+    assert.equal((await api("GET queues", undefined, headers)).status, 200);
+    assert.equal((await api("PUT queues/%2F/q", {}, headers)).status, 403);
+  }
+  const message = { routing_key: "q", payload: "x".repeat(1_000_000) };
+  const cases: [status: number, request: string, body?: unknown][] = [
+    [201, "PUT queues/%2F/q"],
+    [204, "PUT queues/%2F/q", { durable: true }],
+    [400, "PUT queues/%2F/q", { durable: false }],
+    [400, "PUT queues/%2F/r", { arguments: { "x-expires": "soon" } }],
+    [400, `PUT queues/%2F/${"r".repeat(256)}`],
+    [400, "PUT queues/%2F/r", "{"],
+    [400, "GET queues/%FF"],
+    [200, PUBLISH, message],
+    [400, PUBLISH, { ...message, properties: { priority: 256 } }],
+    [400, "POST queues/%2F/q/get", { count: -1 }],
+    [400, "DELETE queues/%2F/q?if-empty=true"],
+    [404, "GET queues/other"],
+    [404, "DELETE queues/%2F/r"],
+    [404, "GET policies"],
+    [405, "DELETE overview"],
+  ];
+  for (const [status, request, body] of cases) {
+    assert.equal((await api(request, body)).status, status, request);
+  }
+  await broker.process.line(
+    /an operator acted.*user=guest method=PUT path=\S*queues\/%2F\/q"? status=201/,
+  );
+  using client = await AmqpClient.connected(broker.port);
+  assert.deepEqual(await client.drain("q"), [message.payload]);
+  const [{ name }] = (await api("GET connections")).json;
+  await api(`DELETE connections/${encodeURIComponent(name)}`);
+  await client.expectClose(320);
+});

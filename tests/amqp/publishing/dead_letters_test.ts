@@ -1,0 +1,106 @@
+/** Dead letters where something is in their way. */
+import assert from "node:assert/strict";
+import * as amqp from "../support/amqp_bytes.ts";
+import { AmqpHouse } from "../support/house.ts";
+import { StorageFailure } from "../../../src/storage/contract.ts";
+import { until } from "../../support/wait.ts";
+import {
+  deadTo,
+  declareAll,
+  holds,
+  persistent,
+  reject,
+  storedMessages,
+  withQueues,
+} from "../support/shortcuts.ts";
+
+Deno.test("A63 a dead letter that cannot be stored stays where it was, and goes later", async () => {
+  await using house = await AmqpHouse.open();
+  using client = await withQueues(house, { q: deadTo("dead"), dead: {} });
+  await client.call(persistent("q", "m"), "ack");
+  const { store } = house.amqp.host;
+  const { settle } = store;
+  store.settle = () => Promise.reject(new StorageFailure("failed", "the card"));
+  await reject(client, "q");
+  assert.deepEqual(storedMessages(house), ["q:m"]);
+  assert.deepEqual(await client.drain("dead"), []);
+  store.settle = settle;
+  await house.time.pass(2_000);
+  await holds(house, "dead", 1);
+  assert.deepEqual(storedMessages(house), ["dead:m"]);
+});
+
+Deno.test("A64 at-least-once keeps a letter that no queue takes, without holding up the next", async () => {
+  await using house = await AmqpHouse.open();
+  const once = { "x-queue-type": "quorum", "x-dead-letter-exchange": "amq.direct" };
+  using client = await withQueues(house, {
+    q: { ...once, "x-dead-letter-strategy": "at-least-once" },
+    once,
+    dead: {},
+  });
+  await client.call(amqp.queueBind(1, "dead", "amq.direct", "known"), "bind-ok");
+  await client.call(persistent("once", "dropped"), "ack");
+  await client.call(persistent("q", "waits"), "ack");
+  await client.call(persistent("q", "passes", { headers: { CC: ["known"] } }), "ack");
+  for (const queue of ["once", "q", "q"]) await reject(client, queue);
+  assert.deepEqual(storedMessages(house), ["q:waits", "dead:passes"]);
+  assert.equal(house.amqp.host.counters.deadLettersDropped, 1);
+  await client.call(amqp.queueBind(1, "dead", "amq.direct", "q"), "bind-ok");
+  await house.time.pass(2_000);
+  await holds(house, "dead", 2);
+});
+
+Deno.test("A64 max_ready drops no dead letter: it waits, and its own queue fills", async () => {
+  await using house = await AmqpHouse.open({ amqp: "max_ready: 1" });
+  using client = await withQueues(house, { q: deadTo("dead"), dead: {} });
+  for (const body of "abc") {
+    await client.call(persistent("q", body), "ack");
+    await reject(client, "q");
+  }
+  await client.call(persistent("q", "d"), "nack");
+  assert.deepEqual(await client.drain("dead"), ["a", "b"]);
+  await house.time.pass(2_000);
+  await holds(house, "dead", 1);
+});
+
+Deno.test("A63 what expired just before its queue does still arrives", async () => {
+  await using house = await AmqpHouse.open();
+  using client = await withQueues(house, { dead: {} });
+  await declareAll(client, { q: { ...deadTo("dead"), "x-message-ttl": 999, "x-expires": 1_000 } });
+  await client.send(...Array.from({ length: 1_000 }, () => persistent("q", "m")));
+  await holds(house, "q", 1_000);
+  await using later = await house.killed();
+  await later.time.leap(1_000);
+  await holds(later, "dead", 1_000);
+  assert.ok(!later.amqp.host.queues.has("q"));
+});
+
+Deno.test("A63 a provider that delayed messages have filled is emptied by their consumer", async () => {
+  await using house = await AmqpHouse.open({
+    providerKeys: "max_bytes: 1MiB",
+    limits: "max_message_size: 16KiB",
+  });
+  using client = await house.client({ properties: {} });
+  await client.call(amqp.confirmSelect(1), "select-ok");
+  await declareAll(client, { wait: { ...deadTo("work"), "x-message-ttl": 1_000 }, work: {} });
+  let left = -1;
+  do {
+    left++;
+    await client.send(persistent("wait", "x".repeat(1_950)));
+  } while ((await client.next()).name === "ack");
+  await until("every message to arrive", async () => {
+    await house.time.pass(2_000);
+    return (left -= (await client.drain("work")).length) === 0;
+  });
+});
+
+Deno.test("A63 headers that the broker cannot read or did not write are carried along", async () => {
+  await using house = await AmqpHouse.open();
+  using client = await withQueues(house, { q: deadTo("dead"), dead: {} });
+  const noText = amqp.join([2, 0xc3, 0x28], amqp.field(1));
+  const headers = amqp.join(noText, amqp.short("x-death"), amqp.field([1, { count: "many" }]));
+  const header = amqp.contentHeader(1, 0, amqp.join(amqp.u16(0x2000), amqp.long(headers)));
+  await client.call(amqp.join(amqp.publishMethod(1, "", "q"), header), "ack");
+  await reject(client, "q");
+  assert.deepEqual((await client.get("dead")).properties!.slice(-noText.length), noText);
+});
