@@ -12,6 +12,9 @@ import { freePort } from "../support/ports.ts";
 import { WireClient } from "../support/wire.ts";
 import * as amqp from "./support/amqp_bytes.ts";
 import { AmqpClient } from "./support/client.ts";
+import { cheapHash } from "../auth/support.ts";
+import { AmqpHouse } from "./support/house.ts";
+import { persistent, withQueues } from "./support/shortcuts.ts";
 
 Deno.test("C1 --check-config lists the doors, and what it finds wrong of AMQP and ingest at once", async () => {
   const place = temporaryPlace();
@@ -135,4 +138,50 @@ Deno.test("C5, C6 the start says what it found and how it acknowledges; metrics 
   await broker.kill();
   await broker.startAgain();
   await broker.line(/AMQP recovered what is stored.* queues=1 messages=2/);
+});
+
+Deno.test("A69 the check and the start say what an ACL file grants by silence, and the line to write", async () => {
+  const rule = '{amqp: "*", allow: [configure, write, read]}';
+  const write = (directory: string, more: string) =>
+    Deno.writeTextFileSync(
+      `${directory}/acl`,
+      `roles: {erp: [{broker: amqp, allow: [connect]}, ${more}]}\nusers: {ann: [erp]}`,
+    );
+  await using broker = await BrokerProcess.start((place) => {
+    write(place.directory, "");
+    Deno.writeTextFileSync(`${place.directory}/users`, `ann:${cheapHash("a")}\n`, { mode: 0o600 });
+    return configurationText(place, {
+      mqtt: `password_file: ${place.directory}/users\nacl_file: ${place.directory}/acl`,
+      broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${freePort()}"}}}`,
+    });
+  });
+  await broker.line(/acl_file has no amqp: rule.* role=erp write=.*configure, write, read/);
+  const check = () => runToEnd(["--check-config", broker.configurationPath]);
+  const { code, stderr } = await check();
+  assert.deepEqual([code, stderr.includes("role erp"), stderr.includes(rule)], [0, true, true]);
+  write(broker.directory, rule);
+  assert.equal((await check()).stderr, "");
+});
+
+Deno.test("--check-storage finds AMQP rows that no broker writes", async () => {
+  await using house = await AmqpHouse.open();
+  using client = await withQueues(house, { q: {} });
+  await client.call(persistent("q", "m"), "ack");
+  const copy = `${house.house.database}.copy`;
+  house.execute(`UPDATE amqp_msg SET priority = -1;
+    INSERT INTO saguin_amqp_exchange_bind VALUES ('amq.topic', 'gone', '', x'00000000', NULL);
+    VACUUM INTO '${copy}'`);
+  const { code, stdout, stderr } = await runToEnd(["--check-storage", copy]);
+  assert.equal(code, 1);
+  assert.match(
+    stdout + stderr,
+    /without an end: amq.topic to gone.*out of range: queue 1, position 1/s,
+  );
+});
+
+Deno.test("A7 a message that its provider could never hold is refused at its header", async () => {
+  await using house = await AmqpHouse.open({ providerKeys: "max_bytes: 32MiB" });
+  using client = await house.client();
+  await client.send(amqp.publishMethod(1, "", "q"), amqp.contentHeader(1, 2 ** 25 + 1));
+  assert.match((await client.expectChannelClose(406)).text, /than the 33554432 bytes/);
 });

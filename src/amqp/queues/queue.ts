@@ -137,7 +137,11 @@ export class AmqpQueue implements Source, QueueOptions {
     const { expiresMs } = this.policy;
     this.#unusedTimer?.cancel();
     if (expiresMs === Infinity || this.#ring.size > 0 || this.deleted) return;
-    this.#unusedTimer = this.host.timers.after(expiresMs, () => this.host.unused(this));
+    this.#unusedTimer = this.host.timers.after(expiresMs, () => {
+      // Messages that were due before it are dead letters, however far behind their timer is.
+      this.#expiry.run(Infinity);
+      this.host.unused(this);
+    });
   }
 
   // -------------------------------------------------------------------------------------- arrival

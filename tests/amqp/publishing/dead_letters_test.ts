@@ -67,11 +67,11 @@ Deno.test("A63 what expired just before its queue does still arrives", async () 
   await using house = await AmqpHouse.open();
   using client = await withQueues(house, { dead: {} });
   await declareAll(client, { q: { ...deadTo("dead"), "x-message-ttl": 999, "x-expires": 1_000 } });
-  await client.send(...Array.from({ length: 1_000 }, () => persistent("q", "m")));
-  await holds(house, "q", 1_000);
+  await client.send(...Array.from({ length: 5_000 }, () => persistent("q", "m")));
+  await holds(house, "q", 5_000);
   await using later = await house.killed();
   await later.time.leap(1_000);
-  await holds(later, "dead", 1_000);
+  await holds(later, "dead", 5_000);
   assert.ok(!later.amqp.host.queues.has("q"));
 });
 
