@@ -117,6 +117,8 @@ function oneSync(): number {
 const chosen = SCENARIOS.filter(({ name }) => values.scenarios.split(",").includes(name));
 const wanted = values.contenders.split(",");
 const contenders = CONTENDERS.filter(({ name }) => wanted.includes(name)).filter((contender) => {
+  // Its start alone takes longer than a smoke run may.
+  if (contender === rabbitmq && values.smoke) return false;
   if (contender !== rabbitmq || rabbitmq.installed) return true;
   console.log("rabbitmq-server is not installed: nothing to compare with");
   return false;
