@@ -19,6 +19,7 @@ const CASES: Record<string, readonly [text: string, finding: RegExp]> = {
   "key:value as the only key": [channels("log:", "  type:append"), /^12:5 has no space/],
   "key = value": [GOOD.replace("id: b", "id = b"), /^2:3 has = after id/],
   "typographic quotes": [GOOD.replace("append", "“append”"), /^12:11 has the typographic/],
+  "a Markdown fence": ["```yaml\n" + GOOD + "```\n", /^1:1 is the fence/],
   "tabs": [GOOD.replaceAll("  ", "\t"), /^2:1 is indented by a tab/],
   "carriage returns": [GOOD.replaceAll("\n", "\r"), /^1:8 ends a line with a carriage return/],
   "channels with a key name": [
