@@ -97,7 +97,9 @@ class Team {
 
   stored(): Uint8Array {
     using database = new DatabaseSync(this.broker.database, { readOnly: true });
-    const { offset, beyond } = database.prepare("SELECT * FROM positions WHERE reader = ?")
+    const { offset, beyond } = database.prepare(
+      "SELECT offset, beyond FROM positions WHERE reader = ?",
+    )
       .get(`group:${this.name}/log/#`) as { offset: number; beyond: string | null };
     let at = offset - 1;
     const done = new Uint8Array(RECORDS).fill(1, 0, at);

@@ -62,6 +62,9 @@ export const CATALOGUE: readonly Metric[] = [
   ["saguin_queue_dead_lettered_total", "counter", "channel"],
   ["saguin_queue_expired_total", "counter", "channel"],
   ["saguin_queue_retain_ignored_total", "counter", "channel"],
+  ["saguin_group_lag_records", "gauge", "channel", "group", "filter"],
+  ["saguin_group_lag_seconds", "gauge", "channel", "group", "filter"],
+  ["saguin_group_members", "gauge", "channel", "group", "filter"],
   ["saguin_provider_info", "gauge", "provider", "type"],
   ["saguin_provider_bytes", "gauge", "provider"],
   ["saguin_provider_max_bytes", "gauge", "provider"],
@@ -112,5 +115,8 @@ export const ON_EVENT: readonly string[] = [
   "saguin_publish_refused_total",
   "saguin_subscriptions_refused_total",
   "saguin_channel_consumer_position_min",
+  "saguin_group_lag_records",
+  "saguin_group_lag_seconds",
+  "saguin_group_members",
   "saguin_storage_errors_total",
 ];

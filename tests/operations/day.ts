@@ -232,6 +232,10 @@ export async function aDay(): Promise<Day> {
     // The only member of a group leaves for good, with what the group still has.
     using gone = await WireClient.connected(broker.port, { clientId: `${MARK}-away-2` });
     await gone.disconnect();
+    // A consumer group has series of its own, so its name is the one thing of a client's in them.
+    using member = await WireClient.connected(broker.port, { clientId: `${MARK}-member` });
+    await subscribe(member, "$share/desk/ev/#");
+    await member.expectPublish();
     await fail(broker, back);
     const get = (path: string): Promise<RawAnswer> => ask(where, path);
     const bodies = new Map<string, string>();
@@ -254,6 +258,7 @@ export const ROUTES: readonly string[] = [
   `acl?user=${MARK}`,
   "config",
   "consumers",
+  "groups",
   "ingest/states",
   "overview",
   "position-lost",

@@ -61,7 +61,7 @@ export class Lanes {
   }
 
   add(open: OpenRecord, returned: boolean): void {
-    if (open.lane.empty) this.#blocked.push(open.lane);
+    if (open.lane.empty) this.#due.push(open.lane);
     open.lane.add(open, returned);
     this.length++;
     this.bytes += open.bytes;

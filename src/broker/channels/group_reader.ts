@@ -15,9 +15,12 @@ import type { AppendChannel } from "./append.ts";
 import { AppendCursor } from "./append_cursor.ts";
 import { Lanes, type OpenRecord } from "./group_lanes.ts";
 
-/** How far an ordered group reads past records whose member has no room, to serve the others. */
+/**
+ * How far a group reads ahead of its members: the next read is under way while they are served, and an
+ * ordered group finds records for those that have room.
+ */
 const AHEAD_RECORDS = 2_048;
-const AHEAD_BYTES = 4 * 1024 * 1024;
+const AHEAD_BYTES = 1024 * 1024;
 
 /** So many acknowledgements are written without waiting for the interval: a crash would repeat them. */
 const UNWRITTEN_RECORDS = 2_048;
@@ -203,19 +206,17 @@ export class GroupReader implements Feed, WindowSource, Flushable {
 
   step(): boolean {
     const lanes = this.#lanes;
-    const { members } = this.group;
-    if (lanes.offer(this.#hand)) return true;
-    const ahead = members.ordered ? AHEAD_RECORDS : 1;
-    if (lanes.length >= ahead || lanes.bytes >= AHEAD_BYTES) return false;
-    const record = this.#peek();
-    if (record === undefined) return false;
-    const { offset, message } = record;
-    const lane = lanes.of(members.sliceOf(message.topic));
-    const open = { record, bytes: recordSize(message), lane, holder: undefined };
-    this.#cursor.moveTo(offset + 1);
-    this.#open.set(offset, open);
-    if (!lane.empty || !this.#hand(open)) lanes.add(open, false);
-    return true;
+    while (lanes.length < AHEAD_RECORDS && lanes.bytes < AHEAD_BYTES) {
+      const record = this.#peek();
+      if (record === undefined) break;
+      const { offset, message } = record;
+      const lane = lanes.of(this.group.members.sliceOf(message.topic));
+      const open = { record, bytes: recordSize(message), lane, holder: undefined };
+      this.#cursor.moveTo(offset + 1);
+      this.#open.set(offset, open);
+      lanes.add(open, false);
+    }
+    return lanes.offer(this.#hand);
   }
 
   /** False: it has to wait. A slice goes to another member only when the last one has nothing of it. */
