@@ -1,6 +1,7 @@
 /** The database file itself at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
+import { TABLE_NAMES } from "../../src/storage/sqlite/workers/schema.ts";
 import { check } from "../storage/check/support.ts";
 import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
 import { encodePublish, join } from "../support/mqtt_bytes.ts";
@@ -27,7 +28,7 @@ for (const at of ["inside", "before", "after"] as const) {
       return Promise.resolve();
     });
     const tables = rows(broker, "SELECT name FROM sqlite_schema WHERE type = 'table'").length;
-    assert.equal(tables, at === "after" ? 11 : 0);
+    assert.equal(tables, at === "after" ? TABLE_NAMES.length : 0);
     assert.equal(Deno.statSync(broker.database).mode! & 0o777, 0o600);
     await broker.startAgain();
     await publishAll(broker.port, [{ topic: "events/a", payload: "1" }]);

@@ -152,7 +152,7 @@ export type Read =
     readonly time: Nanoseconds;
     readonly from: Offset;
   }
-  | { readonly op: "matching"; readonly store: number } & Wanted
+  | { readonly op: "matching"; readonly store: number; readonly reads: readonly Wanted[] }
   | { readonly op: "position"; readonly store: number; readonly reader: string }
   | { readonly op: "lowestPositions"; readonly store: number; readonly max: number }
   | {
@@ -225,7 +225,14 @@ export interface ReadRequest {
 
 export type WindowAnswer = { readonly floor: Offset; readonly records?: PackedRecords };
 
-export type MatchingAnswer = WindowAnswer & { readonly next: Offset };
+export interface MatchingAnswer {
+  readonly floor: Offset;
+  /** Of the first reads, one after the other. */
+  readonly records: PackedRecords;
+  /** For each of those, how many of the records are its own, and where it goes on. */
+  readonly counts: readonly number[];
+  readonly nexts: readonly Offset[];
+}
 
 /** The record that was found, or where to look on. */
 export type TimeAnswer = { readonly offset: Offset; readonly found: boolean };

@@ -7,7 +7,7 @@ import { type Segment, SEGMENT_RECORDS, segmentOf } from "./segment.ts";
 export const MOST_FILTERS = 1024;
 
 /** What one read may do, in searches of a segment for a filter: a few milliseconds. */
-const WORK_A_READ = 4096;
+export const WORK_A_READ = 4096;
 
 /** So few records are looked at without a segment, and a small channel never has one. */
 const FEW_RECORDS = 16;
@@ -43,11 +43,12 @@ export function matchesAny(filters: readonly string[], topic: string): boolean {
 export function select<Row>(
   log: IndexedLog<Row>,
   { from, filters, max, maxBytes }: Wanted,
-): { readonly rows: Row[]; readonly next: Offset } {
+): { readonly rows: Row[]; readonly next: Offset; readonly work: number } {
   const rows: Row[] = [];
   let bytes = 0;
   let work = 0;
   let stop: Offset | undefined;
+  const spent = () => work + 16 * rows.length + bytes / 256;
   const visit = (row: Row, offset: Offset, topic: string, size: number) => {
     if (!matchesAny(filters, topic)) work++;
     else if ((bytes += size) > maxBytes && rows.length > 0) stop = offset;
@@ -56,7 +57,7 @@ export function select<Row>(
   };
   if (log.end - from <= FEW_RECORDS) {
     log.walk(from, log.end, visit);
-    return { rows, next: stop ?? Math.max(from, log.end) };
+    return { rows, next: stop ?? Math.max(from, log.end), work: spent() };
   }
   const literals = filters.map(literalsOf);
   let at = from;
@@ -77,5 +78,5 @@ export function select<Row>(
     }
     at = end;
   }
-  return { rows, next: stop ?? at };
+  return { rows, next: stop ?? at, work: spent() };
 }

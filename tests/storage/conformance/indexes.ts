@@ -7,7 +7,7 @@ import type {
 } from "../../../src/storage/contract.ts";
 import type { Message, StoredRecord } from "../../../src/storage/record.ts";
 import { matches } from "../../../src/topics/filter.ts";
-import { type Random, seeded } from "../../support/random.ts";
+import { Random, seeded } from "../../support/random.ts";
 import {
   appended,
   enqueued,
@@ -97,6 +97,7 @@ export function indexesScript(subject: Subject): void {
   Deno.test(`${name}: F1 F2 records are found by filters and by time, across trims and restarts`, async () => {
     await using opened = await subject.open();
     const random = seeded("records by index");
+    const seeds = new Random(random.uint32());
     let all: StoredRecord[] = [];
     for (const count of [10, 2_037, 1, 4_500, 300]) {
       const store = opened.provider.append("events");
@@ -105,7 +106,8 @@ export function indexesScript(subject: Subject): void {
         (_, i) => message(topicOf(random), "x", { timestamp: timeOf(store.next() + i, random) }),
       );
       all.push(...await stored(opened.provider, messages, (each) => appended(store, each)));
-      for (let i = 0; i < 15; i++) {
+      await Promise.all(Array.from({ length: 15 }, async () => {
+        const random = new Random(seeds.uint32());
         const filters = Array.from(
           { length: random.pick([1, 1, 3]) },
           () => filterFor(random.pick(all).message.topic, random),
@@ -124,7 +126,7 @@ export function indexesScript(subject: Subject): void {
           offset: first?.offset ?? store.next(),
           found: first !== undefined,
         });
-      }
+      }));
       if (count < 4_000) continue;
       all = all.slice((await store.trim(0n, store.bytes() * 0.6 | 0)).removed);
       assert.deepEqual(await store.readMatching(1, ["#"], 1, 1), {

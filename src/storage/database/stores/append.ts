@@ -8,8 +8,10 @@ import {
   type Urgency,
   type Window,
 } from "../../contract.ts";
+import type { Wanted } from "../../index/selector.ts";
 import type { Offset } from "../../record.ts";
 import type { MatchingAnswer, TimeAnswer, WindowAnswer } from "../messages.ts";
+import { MatchingReads } from "./matching_reads.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 
 /** Offsets one removal takes in one transaction. */
@@ -23,6 +25,8 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
 
   /** Every stored position, so that the lowest is known without a read. */
   readonly positions = new Map<string, Offset>();
+
+  readonly #matching = new MatchingReads((reads) => this.#readTogether(reads));
 
   async readFrom(offset: Offset, max: number, maxBytes: number): Promise<Window | BelowFloor> {
     const { state } = this;
@@ -40,18 +44,25 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     return { belowFloor: false, floor, records: this.unpack(records) };
   }
 
-  async readMatching(
+  readMatching(
     from: Offset,
     filters: readonly string[],
     max: number,
     maxBytes: number,
   ): Promise<Selection | BelowFloor> {
-    const { index: store } = this.state;
-    const { floor, records, next } = await this.parts.reads.read<MatchingAnswer>(
-      { op: "matching", store, from, filters, max, maxBytes },
+    return this.#matching.read({ from, filters, max, maxBytes });
+  }
+
+  async #readTogether(reads: readonly Wanted[]): Promise<(Selection | BelowFloor)[]> {
+    const { floor, records, counts, nexts } = await this.parts.reads.read<MatchingAnswer>(
+      { op: "matching", store: this.state.index, reads },
     );
-    if (records === undefined) return { belowFloor: true, floor };
-    return { belowFloor: false, floor, records: this.unpack(records), next };
+    const all = this.unpack(records);
+    return counts.map((count, i) =>
+      reads[i].from < floor
+        ? { belowFloor: true, floor }
+        : { belowFloor: false, floor, records: all.splice(0, count), next: nexts[i] }
+    );
   }
 
   async firstAtOrAfter(time: Nanoseconds, lowest: Offset = 0): Promise<TimeAnswer> {

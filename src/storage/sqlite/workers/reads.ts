@@ -3,7 +3,7 @@ import { matches } from "../../../topics/filter.ts";
 import type { JobSketch, Position } from "../../contract.ts";
 import { SUMMARY_JOBS } from "../../index/job_ages.ts";
 import { NEVER } from "../../index/value_summary.ts";
-import { select } from "../../index/selector.ts";
+import { type IndexedLog, select, WORK_A_READ } from "../../index/selector.ts";
 import type { Offset } from "../../record.ts";
 import type {
   JobsAnswer,
@@ -247,8 +247,7 @@ export class Reads {
   #readMatching(read: Extract<Read, { op: "matching" }>): MatchingAnswer {
     const channel = this.channels[read.store];
     const { floor, next: end } = this.#floor.get(channel) as Record<string, Offset>;
-    if (read.from < floor) return { floor, next: floor };
-    const { rows, next } = select<MessageRow>({
+    const log: IndexedLog<MessageRow> = {
       end,
       segment: (number, end) => this.#segments.get(channel, number, end),
       walk: (from, end, visit) => {
@@ -260,8 +259,22 @@ export class Reads {
           if (!visit(row, row[0], row[TOPIC_COLUMN], row[PAYLOAD_COLUMN].byteLength)) return;
         }
       },
-    }, read);
-    return { floor, next, records: packRows(rows) };
+    };
+    const rows: MessageRow[][] = [];
+    const nexts: Offset[] = [];
+    let work = 0;
+    for (const wanted of read.reads) {
+      const found = wanted.from < floor ? { rows: [], next: floor, work: 0 } : select(log, wanted);
+      rows.push(found.rows);
+      nexts.push(found.next);
+      if ((work += found.work) >= WORK_A_READ) break;
+    }
+    return {
+      floor,
+      records: packRows(rows.flat()),
+      counts: rows.map(({ length }) => length),
+      nexts,
+    };
   }
 
   /** As many topics as fit a page are one value here: a row each costs five times as much. */
