@@ -1,5 +1,5 @@
 /** Topics made from other topics: `$1` is what a filter's first `+` matched, `$#` its `#` tail. */
-import { matches } from "./filter.ts";
+import { levelEnd, matches } from "./filter.ts";
 
 const TAIL = "$#";
 const CAPTURE = /\$(\d+)/;
@@ -28,15 +28,15 @@ export function templateFault(filter: string, template: string): string | undefi
 export class TopicMapping {
   /** Text, and numbers of the levels that are put between it. */
   readonly #pieces: readonly (string | number)[];
-  /** The level at which the tail begins. */
-  readonly #tailAt: number;
+  /** Levels of the filter before its tail. */
+  readonly #depth: number;
 
   /** `template` has no fault; without one, topics stay as they are. */
   constructor(readonly filter: string, readonly template: string | undefined) {
     const captures = captureLevels(filter);
     this.#pieces = headOf(template ?? "").split(CAPTURE)
       .map((piece, at) => at % 2 === 0 ? piece : captures[+piece - 1]);
-    this.#tailAt = filter.endsWith("#") ? filter.split("/").length - 1 : Infinity;
+    this.#depth = filter.split("/").length - (filter.endsWith("#") ? 1 : 0);
   }
 
   matches(topic: string): boolean {
@@ -63,12 +63,18 @@ export class TopicMapping {
 
   #fill(topic: string): string {
     if (this.template === undefined) return topic;
-    const levels = topic.split("/");
+    const levels: string[] = [];
+    let at = 0;
+    while (levels.length < this.#depth) {
+      const end = levelEnd(topic, at);
+      levels.push(topic.slice(at, end));
+      at = end + 1;
+    }
+    if (this.template === TAIL) return topic.slice(at);
     let made = "";
     for (const piece of this.#pieces) made += typeof piece === "string" ? piece : levels[piece];
-    if (this.template === TAIL) return levels.slice(this.#tailAt).join("/");
-    for (let at = this.#tailAt; at < levels.length; at++) made += "/" + levels[at];
-    return made;
+    // A tail of no levels takes the slash before it along.
+    return at > topic.length ? made : `${made}/${topic.slice(at)}`;
   }
 }
 

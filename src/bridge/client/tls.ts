@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { isIP } from "node:net";
-import { connect, type TLSSocket } from "node:tls";
+import { connect, type ConnectionOptions, type TLSSocket } from "node:tls";
 import type { Peer } from "../../config/peer.ts";
 import type { ByteLink } from "../../doors/byte_link.ts";
 import type { Secrets } from "./secrets.ts";
@@ -22,12 +22,35 @@ export async function connectTls(
   signal: AbortSignal,
   failed: (error: Error) => void,
 ): Promise<ByteLink> {
-  const socket = connect({ host, port, servername: isIP(host) ? undefined : host, ca, cert, key });
-  socket.on("error", failed);
+  const where = { host, port, servername: isIP(host) ? undefined : host };
+  try {
+    const socket = await handshake({ ...where, ca, cert, key }, signal);
+    return new SocketLink(socket.on("error", failed).setNoDelay(true));
+  } catch (error) {
+    if (!/^UNABLE_TO_|SELF_SIGNED/.test((error as { code?: string }).code ?? "")) throw error;
+    throw new Error(`the peer's certificate ${await whyUntrusted(where, signal)}`);
+  }
+}
+
+async function handshake(options: ConnectionOptions, signal: AbortSignal): Promise<TLSSocket> {
+  // An error that nobody waits for any more must not end the process.
+  const socket = connect(options).on("error", () => {});
   signal.addEventListener("abort", () => socket.destroy());
   await once(socket, "secureConnect", { signal });
-  socket.setNoDelay(true);
-  return new SocketLink(socket);
+  return socket;
+}
+
+/**
+ * The runtime says the same of an expired certificate as of a stranger's, and shows neither. A second
+ * handshake, which presents and sends nothing, reads its dates.
+ */
+async function whyUntrusted(where: ConnectionOptions, signal: AbortSignal): Promise<string> {
+  const socket = await handshake({ ...where, rejectUnauthorized: false }, signal).catch(() => {});
+  const { valid_from: from = "", valid_to: to = "" } = socket?.getPeerCertificate() ?? {};
+  socket?.destroy();
+  if (Date.parse(to) < Date.now()) return `expired at ${to}`;
+  if (Date.parse(from) > Date.now()) return `is not valid before ${from}; is this clock right?`;
+  return "cannot be verified; check ca_file, and the dates of its chain";
 }
 
 function systemAuthorities(): string | undefined {

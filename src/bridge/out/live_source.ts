@@ -2,7 +2,7 @@ import type { Copies } from "../../broker/publishing/copies.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { type Message, recordSize } from "../../storage/record.ts";
+import { type Message, ownedMessage, recordSize } from "../../storage/record.ts";
 import type { Lane } from "./lane.ts";
 import type { OutboundRule, Source } from "./rule.ts";
 
@@ -49,7 +49,7 @@ export class LiveSource implements Source {
       const reason = "the link is too slow, and the rule has no keep";
       return void parts.notSent("live_queue_full", published.topic, reason);
     }
-    const message = this.rule.addressed(published);
+    const message = this.rule.addressed(ownedMessage(published));
     if (message === undefined) return undefined;
     const bytes = recordSize(message) + OVERHEAD_BYTES;
     const offered: Offered = { message, bytes, accepted: undefined };

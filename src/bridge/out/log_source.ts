@@ -1,13 +1,15 @@
 import { AppendCursor, type ReadChannel } from "../../broker/channels/append_cursor.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { Fifo } from "../../platform/fifo.ts";
-import type { Offset, StoredRecord } from "../../storage/record.ts";
+import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { Bookmark } from "./bookmark.ts";
 import type { Lane } from "./lane.ts";
 import { BYTES_IN_HAND, type OutboundRule, type Source } from "./rule.ts";
 
 /** Records beyond the window that are in hand, so that the next read runs while they are sent. */
 const READ_AHEAD = 256;
+/** A payload is a view of its whole read, and is copied where that would keep more than this alive. */
+const SHARED_BYTES = 64 * 1024;
 
 /** A log that a rule reads: an append channel, or its kept broadcasts. */
 export interface Readable {
@@ -44,6 +46,7 @@ export class LogSource implements Source {
   /** Of payloads that are read or in the lane. */
   #bytes = 0;
   #reading = false;
+  #planned = false;
 
   private constructor(
     private readonly rule: OutboundRule,
@@ -117,7 +120,8 @@ export class LogSource implements Source {
   #keep({ offset, message: stored }: StoredRecord): void {
     const message = this.rule.takes(stored) ? this.rule.addressed(stored) : undefined;
     if (message === undefined) return;
-    this.#read.push({ offset, message });
+    const pins = message.payload.buffer.byteLength > SHARED_BYTES;
+    this.#read.push({ offset, message: pins ? ownedMessage(message) : message });
     this.#bytes += message.payload.length;
   }
 
@@ -144,11 +148,19 @@ export class LogSource implements Source {
       taken.done = true;
       this.#bytes -= message.payload.length;
       while (this.#open.peek()?.done) this.#unstored.push(this.#open.shift()!.offset);
-      this.#bookmark.touch();
-      this.fill();
+      if (this.#planned) return;
+      this.#planned = true;
+      queueMicrotask(this.#answered);
     };
     this.lane.add({ message, perishable: this.log.perishable, done });
   }
+
+  /** Once for all the answers of one read, so that they share one write of the position. */
+  readonly #answered = () => {
+    this.#planned = false;
+    this.#bookmark.touch();
+    this.fill();
+  };
 
   async #fetch(): Promise<void> {
     const { rule, log: { channel: { store } } } = this;

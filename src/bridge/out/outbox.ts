@@ -13,6 +13,11 @@ import { Lane, type Parcel } from "./lane.ts";
 const QOS_2_IDS = 16;
 export const LAST_PUBLISH_ID = 65_000;
 
+/** Messages of one lane in a row. */
+const TURN = 16;
+/** Messages after which local clients are served, however wide the window is. */
+const BURST = 64;
+
 /** Connections that end on the same message before the peer counts as refusing it. */
 const STRIKES = 3;
 
@@ -49,6 +54,7 @@ export class Outbox {
   readonly #strikes = new WeakMap<Parcel, number>();
   #lastId = QOS_2_IDS;
   #planned = false;
+  #burst = 0;
   #saidNoRetain = false;
 
   /** `left` hears of every message that is written to the peer. */
@@ -63,7 +69,10 @@ export class Outbox {
       this.#turns.add(lane);
       if (this.#planned) return;
       this.#planned = true;
-      queueMicrotask(() => this.pump());
+      queueMicrotask(() => {
+        this.#planned = false;
+        this.pump();
+      });
     });
   }
 
@@ -140,7 +149,6 @@ export class Outbox {
 
   /** Sends what there is room for. */
   pump(): void {
-    this.#planned = false;
     while (this.#hasRoom && this.#again.length > 0) {
       const flight = this.#again.shift()!;
       if (this.#flights.get(flight.packetId) !== flight) continue;
@@ -149,14 +157,22 @@ export class Outbox {
     }
     for (const lane of this.#turns) {
       if (!this.#hasRoom) return;
-      if (!this.#sendNext(lane)) continue;
+      let sent = 0;
+      while (sent < TURN && lane.ready.length > 0 && this.#hasRoom && this.#sendNext(lane)) sent++;
+      if (sent === 0) continue;
       // Added again, the lane comes up again in this loop, behind the others.
       this.#turns.delete(lane);
       if (lane.ready.length > 0) this.#turns.add(lane);
     }
   }
 
+  readonly #rested = () => {
+    this.#burst = 0;
+    this.pump();
+  };
+
   get #hasRoom(): boolean {
+    if (this.#burst >= BURST) return false;
     if (this.#link === undefined || this.#link.connection.congested) return false;
     const window = Math.min(this.#link.terms.window, LAST_PUBLISH_ID - QOS_2_IDS);
     return this.#flights.size - this.#again.length < window;
@@ -230,6 +246,7 @@ export class Outbox {
       return this.#drop(flight, `it is larger than the ${most} bytes that the peer takes`);
     }
     connection.flush();
+    if (this.#burst++ === 0) setImmediate(this.#rested);
     this.left(message);
     if (qos > 0) return;
     this.parts.sent++;

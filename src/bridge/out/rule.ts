@@ -3,7 +3,7 @@ import type { BridgeRule } from "../../config/bridges.ts";
 import { LONGEST_FIELD_BYTES } from "../../mqtt/codec/primitives.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
-import { type Message, ownedMessage, utf8Length } from "../../storage/record.ts";
+import { type Message, utf8Length } from "../../storage/record.ts";
 import { intersects } from "../../topics/filter.ts";
 import { TopicMapping } from "../../topics/template.ts";
 import { NO_TOPIC, type Parts } from "../parts.ts";
@@ -63,7 +63,7 @@ export class OutboundRule {
   addressed(message: Message): Message | undefined {
     const topic = this.#mapping.map(message.topic);
     if (topic !== undefined && utf8Length(topic) <= LONGEST_FIELD_BYTES) {
-      return ownedMessage({ ...message, topic });
+      return { ...message, topic };
     }
     const reason = topic === undefined ? NO_TOPIC : "its rule makes a topic too long for MQTT";
     this.parts.notSent("unmappable", message.topic, reason);
