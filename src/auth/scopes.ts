@@ -5,6 +5,7 @@ import { quoted } from "../config/finding.ts";
 export const SCOPED_ROUTES: readonly string[] = [
   "/metrics",
   "/v1/operations/acl",
+  "/v1/operations/bridges",
   "/v1/operations/config",
   "/v1/operations/consumers",
   "/v1/operations/groups",

@@ -2,6 +2,7 @@ import type { Broker } from "../broker/broker.ts";
 import type { BridgeConfiguration } from "../config/bridges.ts";
 import { PacketType } from "../mqtt/packet.ts";
 import type { Provider } from "../storage/contract.ts";
+import type { Message } from "../storage/record.ts";
 import { DISCONNECT } from "./client/client_packets.ts";
 import { Connection, type ConnectionEvents, type Ending, type Terms } from "./client/connection.ts";
 import type { Answer, Incoming } from "./client/server_packets.ts";
@@ -171,8 +172,8 @@ export class Bridge implements ConnectionEvents {
     this.outbox.pump();
   }
 
-  bytesAhead(): number {
-    return this.outbox.oldestBytes;
+  unanswered(): Message | undefined {
+    return this.outbox.oldest;
   }
 
   ended({ reason, kind }: Ending): void {

@@ -10,7 +10,7 @@ import { toMilliseconds } from "../../platform/clock.ts";
 import { readNamedFile } from "../../platform/files.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
-import type { QoS } from "../../storage/record.ts";
+import type { Message, QoS } from "../../storage/record.ts";
 import { connectPacket, PINGREQ } from "./client_packets.ts";
 import { dial } from "./dial.ts";
 import { ownCertificateFault, readSecrets } from "./secrets.ts";
@@ -40,8 +40,8 @@ export interface ConnectionEvents {
   read(): Promise<void> | undefined;
   /** The system has taken all that was written. */
   drained(): void;
-  /** Bytes that have to reach the peer before it owes an answer. */
-  bytesAhead(): number;
+  /** The oldest message that the peer owes an answer for. */
+  unanswered(): Message | undefined;
   /** Told once, and nothing after it. */
   ended(ending: Ending): void;
 }
@@ -79,6 +79,7 @@ export class Connection {
   #wroteAt = 0;
   /** When the oldest PINGREQ left after which nothing was heard. */
   #askedAt: number | undefined;
+  #owed: { readonly message: Message; readonly since: number } | undefined;
 
   constructor(
     private readonly bridge: BridgeConfiguration,
@@ -191,8 +192,16 @@ export class Connection {
   /** Pings after silence in either direction, and ends a link that does not answer. */
   #watch(keepAliveMs: number): void {
     const now = this.context.clock.monotonic();
-    const patienceMs = keepAliveMs + this.events.bytesAhead() / SLOWEST_BYTES_PER_MS;
+    const message = this.events.unanswered();
+    const patienceMs = keepAliveMs + (message?.payload.length ?? 0) / SLOWEST_BYTES_PER_MS;
     if (this.#paused) this.#askedAt = undefined;
+    if (this.#paused || message !== this.#owed?.message) {
+      this.#owed = message && { message, since: now };
+    }
+    // Some peers drop a message and go on answering pings. Only a new connection may repeat it.
+    if (now - (this.#owed?.since ?? now) >= 2 * patienceMs) {
+      return this.end({ reason: "the peer left a message unanswered" });
+    }
     if (now - (this.#askedAt ?? now) >= patienceMs) {
       return this.end({ reason: "the peer did not answer within keep_alive" });
     }

@@ -15,7 +15,7 @@ export const LAST_PUBLISH_ID = 65_000;
 
 /** Messages of one lane in a row. */
 const TURN = 16;
-/** Messages after which local clients are served, however wide the window is. */
+/** Messages with QoS after which local clients are served, however wide the window is. */
 const BURST = 64;
 
 /** Connections that end on the same message before the peer counts as refusing it. */
@@ -80,8 +80,9 @@ export class Outbox {
     return this.#flights.size;
   }
 
-  get oldestBytes(): number {
-    return this.#flights.values().next().value?.parcel.message.payload.length ?? 0;
+  /** The message that has waited longest for its answer. */
+  get oldest(): Message | undefined {
+    return this.#flights.values().next().value?.parcel.message;
   }
 
   opened(connection: Connection, terms: Terms): void {
@@ -246,7 +247,7 @@ export class Outbox {
       return this.#drop(flight, `it is larger than the ${most} bytes that the peer takes`);
     }
     connection.flush();
-    if (this.#burst++ === 0) setImmediate(this.#rested);
+    if (qos > 0 && this.#burst++ === 0) setImmediate(this.#rested);
     this.left(message);
     if (qos > 0) return;
     this.parts.sent++;
