@@ -2,7 +2,7 @@ type Metric = readonly [name: string, type: string, ...labels: string[]];
 
 /**
  * The catalogue of metrics: name, type and labels. Every name is permanent;
- * a line changes here only when a metric is added. Those of bridges come with bridges, and what names
+ * a line changes here only when a metric is added. What names
  * another runtime is not published.
  */
 export const CATALOGUE: readonly Metric[] = [
@@ -119,4 +119,21 @@ export const ON_EVENT: readonly string[] = [
   "saguin_group_lag_seconds",
   "saguin_group_members",
   "saguin_storage_errors_total",
+];
+
+/** What follows where there are bridges; their own tests scrape it. */
+export const BRIDGE_CATALOGUE: readonly Metric[] = [
+  ["saguin_bridge_info", "gauge", "bridge", "peer"],
+  ["saguin_bridge_connected", "gauge", "bridge"],
+  ["saguin_bridge_stopped", "gauge", "bridge"],
+  ["saguin_bridge_held", "gauge", "bridge"],
+  ["saguin_bridge_lag_records", "gauge", "bridge"],
+  ["saguin_bridge_lag_seconds", "gauge", "bridge"],
+  ["saguin_bridge_sent_total", "counter", "bridge"],
+  ["saguin_bridge_loops_skipped_total", "counter", "bridge"],
+  ["saguin_bridge_unsent_total", "counter", "bridge", "cause"],
+  ["saguin_bridge_received_total", "counter", "bridge"],
+  ["saguin_bridge_unstored_total", "counter", "bridge", "cause"],
+  ["saguin_bridge_reconnects_total", "counter", "bridge"],
+  ["saguin_bridge_retries_total", "counter", "bridge"],
 ];

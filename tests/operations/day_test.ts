@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { parse } from "yaml";
 import { Metrics } from "../support/metrics.ts";
-import { AMQP_CATALOGUE, CATALOGUE, INGEST_CATALOGUE } from "./catalogue.ts";
+import { AMQP_CATALOGUE, BRIDGE_CATALOGUE, CATALOGUE, INGEST_CATALOGUE } from "./catalogue.ts";
 import { aDay, MARK, PAYLOAD } from "./day.ts";
 
 const ALL = [...CATALOGUE, ...AMQP_CATALOGUE, ...INGEST_CATALOGUE];
@@ -104,13 +104,16 @@ Deno.test("05 9 a scripted day: every metric, its type, its labels, and nothing 
   );
 
   await t.step("the ready-made files use metrics and labels that there are", () => {
-    const known = new Map(ALL.map(([name, , ...labels]) => [name, labels]));
+    const known = new Map(
+      [...ALL, ...BRIDGE_CATALOGUE].map(([name, , ...labels]) => [name, labels]),
+    );
     const used = new Set<string>();
     for (const { file, expr } of expressions()) {
       const names = expr.match(/\bsaguin_[a-z0-9_]+/g) ?? [];
       const labels = new Set(ADDED);
       for (const name of names) {
-        assert.ok(known.has(name) && metrics.families.has(name), `${file}: ${name} in ${expr}`);
+        const scraped = metrics.families.has(name) || name.startsWith("saguin_bridge_");
+        assert.ok(known.has(name) && scraped, `${file}: ${name} in ${expr}`);
         used.add(name);
         for (const label of known.get(name)!) labels.add(label);
       }

@@ -1,0 +1,42 @@
+import assert from "node:assert/strict";
+import { example, ROOT } from "../manual/pages.ts";
+import { BrokerProcess, runToEnd, temporaryPlace } from "../support/broker_process.ts";
+import { freePort } from "../support/ports.ts";
+import { Ear, publish } from "./sites.ts";
+
+const GATEWAY = `${ROOT}fixtures/pair-gateway.yaml`;
+
+Deno.test("the pair of the manual works, on other ports and in other folders", async () => {
+  const places = [temporaryPlace(), temporaryPlace()];
+  const commands = example("rfcs/manual/topologies.md", "Gateways and a central broker", "sh");
+  const start = (n: number) =>
+    BrokerProcess.start(
+      ({ directory }) =>
+        Deno.readTextFileSync(ROOT + commands.match(/fixtures\/\S+/g)![n])
+          .replaceAll("/var/tmp", directory).replace(/:988\d/, `:${freePort()}`)
+          .replace(":1884", `:${places[0].port}`).replace(":1885", `:${places[1].port}`),
+      places[n],
+    );
+  await using gateway = await start(1);
+  await publish(gateway, "readings/boiler=71.5", "state/pump=on");
+  await using central = await start(0);
+  using there = await Ear.at(central);
+  await there.upTo(
+    ["readings/boiler=71.5", "state/pump=on", "status=online"].map((line) => `sites/north/${line}`),
+  );
+  await publish(central, "sites/north/orders/pump=off");
+  using here = await Ear.at(gateway, "orders/#");
+  await here.upTo(["orders/pump=off"]);
+});
+
+Deno.test("D18.15 --check-config and --route say what the rules carry", async () => {
+  const { stdout } = await runToEnd(["--check-config", GATEWAY]);
+  assert.ok(stdout.includes(example("rfcs/manual/bridges.md", "Rules", "text")), stdout);
+  const out = await runToEnd(["--route", GATEWAY, "readings/a"]);
+  assert.match(
+    out.stdout,
+    /out "readings\/#", sends it to the peer as sites\/north\/readings\/a\n/,
+  );
+  const back = await runToEnd(["--route", GATEWAY, "sites/north/orders"]);
+  assert.match(back.stdout, /brings it from the peer as orders, into orders\n/);
+});

@@ -1,0 +1,161 @@
+/** Brokers with bridges as real processes, and clients that publish and listen at them. */
+import type { BridgeReport } from "../../src/bridge/report.ts";
+import {
+  BrokerProcess,
+  type Parts,
+  type Place,
+  temporaryPlace,
+} from "../support/broker_process.ts";
+import { published, publishedTwice, subscribed } from "../support/clients.ts";
+import { configuration, type Files, write } from "../support/guarded.ts";
+import { ask } from "../support/http.ts";
+import type { PublishOptions } from "../support/mqtt_bytes.ts";
+import { freePort } from "../support/ports.ts";
+import { until } from "../support/wait.ts";
+import { type Received, WireClient } from "../support/wire.ts";
+
+export const CHANNELS = "log: {type: append}\nstate: {type: latest}\norders: {type: append}";
+
+export interface Plan extends Parts, Files {
+  readonly bridges?: Readonly<Record<string, object>>;
+}
+
+interface Reachable {
+  readonly port: number;
+}
+
+/** A rule; without `topic`, topics stay as they are. */
+export function rule(direction: string, filter: string, more: object = {}) {
+  const topic = direction === "both" ? undefined : filter.replace("#", "$#");
+  return { direction, filter, topic, ...more };
+}
+
+/** A bridge that tries again quickly. */
+export function to({ port }: Reachable, topics: readonly object[], more: object = {}) {
+  const waits = { retry_min: "20ms", retry_max: "200ms" };
+  return { peer: `tcp://127.0.0.1:${port}`, client_id: "gateway", ...waits, topics, ...more };
+}
+
+export class Site implements AsyncDisposable {
+  private constructor(readonly broker: BrokerProcess, readonly operations: number) {}
+
+  static async start(plan: Plan = {}, place = temporaryPlace()): Promise<Site> {
+    const operations = freePort();
+    return new Site(await BrokerProcess.start(text(plan, operations), place), operations);
+  }
+
+  get port(): number {
+    return this.broker.port;
+  }
+
+  /** SIGKILL and a new start, with another plan if one is given. */
+  async crash(plan?: Plan): Promise<void> {
+    await this.broker.kill();
+    if (plan !== undefined) this.broker.configure(text(plan, this.operations));
+    await this.broker.startAgain();
+  }
+
+  async get(path: string): Promise<string> {
+    return (await ask({ hostname: "127.0.0.1", port: this.operations }, path)).body;
+  }
+
+  /** The report of a bridge, once it is as `wanted`. */
+  async bridge(
+    wanted = (report: BridgeReport): unknown => report.state === "connected",
+    name = "up",
+  ): Promise<BridgeReport> {
+    let last: BridgeReport | undefined;
+    const look = async () => {
+      const all: BridgeReport[] = JSON.parse(await this.get("/v1/operations/bridges")).bridges;
+      last = all.find((each) => each.name === name)!;
+      return Boolean(wanted(last)) && last;
+    };
+    return await until(`${wanted}`, look, undefined, 40).catch((cause) => {
+      throw new Error([JSON.stringify(last), ...this.broker.lines.slice(-8)].join("\n"), { cause });
+    });
+  }
+
+  /** How many lines of the log match, once one does. */
+  async said(pattern: RegExp): Promise<number> {
+    await this.broker.line(pattern);
+    return this.broker.lines.filter((line) => pattern.test(line)).length;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.broker[Symbol.asyncDispose]();
+  }
+}
+
+function text(plan: Plan, port: number): (place: Place) => string {
+  const broker = `operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`;
+  return (place) => {
+    write(place, plan);
+    return configuration(place, plan, { provider: "sqlite", channels: CHANNELS, broker, ...plan }) +
+      `bridges: ${JSON.stringify(plan.bridges ?? {})}\n`;
+  };
+}
+
+/** Publishes one after the other, at QoS 1 unless a message says otherwise; text is `topic=payload`. */
+export async function publish(
+  { port }: Reachable,
+  ...messages: readonly (string | PublishOptions)[]
+): Promise<void> {
+  using client = await WireClient.connected(port, { clientId: crypto.randomUUID() });
+  for (const each of messages) {
+    const message: PublishOptions = typeof each !== "string"
+      ? each
+      : { topic: each.split("=")[0], payload: each.split("=")[1] };
+    await (message.qos === 2 ? publishedTwice : published)(client, message.topic, "", message);
+  }
+  await client.disconnect();
+}
+
+export function numbered(count: number, line: (n: number) => string): string[] {
+  return Array.from({ length: count }, (_, n) => line(n));
+}
+
+export function lineOf(
+  { topic, payload }: { topic: string; payload: Uint8Array | string },
+): string {
+  return `${topic}=${typeof payload === "string" ? payload : new TextDecoder().decode(payload)}`;
+}
+
+/** A subscriber at QoS 2 that sees the RETAIN flag as published. */
+export class Ear implements Disposable {
+  readonly heard: Received<"publish">[] = [];
+
+  private constructor(readonly client: WireClient) {}
+
+  static async at({ port }: Reachable, filter = "#", qos = 2): Promise<Ear> {
+    const client = await WireClient.connected(port, { clientId: crypto.randomUUID() });
+    await subscribed(client, filter, qos, { retainAsPublished: true });
+    return new Ear(client);
+  }
+
+  /** Reads until each of `lines` has come; returns all that was heard, as `topic=payload`. */
+  async upTo(lines: Iterable<string>): Promise<string[]> {
+    const missing = new Set(lines).difference(new Set(this.heard.map(lineOf)));
+    while (missing.size > 0) {
+      const packet = await this.next().catch((cause) => {
+        throw new Error(`${missing.size} did not come, such as ${[...missing][0]}`, { cause });
+      });
+      missing.delete(lineOf(packet));
+    }
+    return this.heard.map(lineOf);
+  }
+
+  async next(): Promise<Received<"publish">> {
+    for (const { client } = this;;) {
+      const packet = await client.next();
+      if (packet.type === "pubrel") await client.pubcomp(packet.packetId);
+      if (packet.type !== "publish") continue;
+      if (packet.qos > 0) await client[packet.qos === 1 ? "puback" : "pubrec"](packet.packetId);
+      this.heard.push(packet);
+      return packet;
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.client.close();
+  }
+}
