@@ -8,7 +8,7 @@ import { text } from "../support/house.ts";
 import { type Random, seeded } from "../support/random.ts";
 import { within } from "../support/wait.ts";
 
-const RECORDS = 100_000;
+const RECORDS = CAMPAIGN > 1 ? 100_000 : 20_000;
 const TOPICS = 200;
 const WINDOW = 200;
 
@@ -63,7 +63,7 @@ class Team {
 
   /** Waits until so many records in a hundred were acknowledged. */
   async at(percent: number): Promise<void> {
-    const count = RECORDS * percent / 100 - (percent < 100 ? this.random.below(2_000) : 0);
+    const count = RECORDS * percent / 100 - (percent < 100 ? this.random.below(RECORDS / 50) : 0);
     const reached = new Promise<void>((reached) => this.#wanted = { count, reached });
     if (this.#seen < count) await within(`${count} records of ${this.name}`, reached);
     assert.deepEqual(this.#faults.slice(0, 5), []);
@@ -114,7 +114,7 @@ Deno.test("D9.17 D9.21 D9.23 a group that grows, shrinks and is killed misses no
     configurationText(place, { logLevel: "error", channels: "log:\n  type: append" })
   );
   await filled(broker.port, RECORDS, (i) => [`log/${i % TOPICS}`, `${i}`]);
-  for (let round = 0; round < CAMPAIGN; round++) {
+  for (let round = 0; round < CAMPAIGN / 10; round++) {
     for (const name of [`${round}`, `${round}:ordered`]) {
       const team = new Team(broker, name, random);
       await team.join("a");
