@@ -4,6 +4,8 @@ import { DatabaseSync } from "node:sqlite";
 import { gunzipSync } from "node:zlib";
 import { OLDEST_SCHEMA, SCHEMA_VERSION } from "../../src/storage/sqlite/workers/schema.ts";
 import { runSteps } from "../../src/storage/sqlite/workers/upgrade.ts";
+import { ScriptedPeer } from "../bridge/peers.ts";
+import { rule, to } from "../bridge/sites.ts";
 import { BrokerProcess, type Place, runToEnd, temporaryPlace } from "../support/broker_process.ts";
 import { Contents, type Kind, KINDS, query } from "./contents.ts";
 
@@ -118,4 +120,27 @@ Deno.test("F8 F9 what a newer broker wrote is refused by name, and a wrong index
     broker.startAgain(),
     /schema version 99 .* start the newer saguin that wrote it/,
   );
+});
+
+Deno.test("D18.8 positions of bridges in the oldest schema are kept, and a rule goes on at its own", async () => {
+  const place = unpacked("stopped");
+  const { database } = place;
+  query(
+    database,
+    "INSERT INTO positions VALUES ('log', 'bridge:old', 7, 0, 0), ('log', 'bridge:up log/#', 2000, 0, 0)",
+  );
+  const [id] = query(
+    database,
+    "SELECT message_id FROM records WHERE channel = 'log' AND offset = 2000",
+  );
+  using peer = new ScriptedPeer();
+  const text = new Contents("stopped").configuration(place) +
+    `bridges: ${JSON.stringify({ up: to(peer, [rule("both", "log/#")]) })}`;
+  await using broker = await BrokerProcess.start(() => text, place);
+  const [first] = await peer.got("publish", 1);
+  assert.equal(first.properties?.userProperties?.["saguin-id"], id);
+  await broker.stop();
+  assert.deepEqual(query(database, "SELECT offset FROM positions WHERE reader = 'bridge:old'"), [
+    7,
+  ]);
 });
