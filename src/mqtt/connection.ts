@@ -53,6 +53,9 @@ const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5" } as const;
 /** What the last packet of a connection may take where `limits.write_timeout` is none. */
 const LAST_WRITE_MS = 5_000;
 
+/** More than the topic and the properties of any delivery. */
+const AMPLE_BYTES = 255 * 1024 * 1024;
+
 type State = "opening" | "connected" | "closing" | "closed";
 
 /**
@@ -405,6 +408,8 @@ export class MqttConnection implements Requester, PacketTaker {
 
   takes(delivery: Delivery): boolean {
     const { packets } = this.output;
+    // Most clients set no limit, and a group asks for every delivery.
+    if (packets.maximumPacketSize - delivery.message.payload.length > AMPLE_BYTES) return true;
     return packets.publishSize(delivery) <= packets.maximumPacketSize;
   }
 

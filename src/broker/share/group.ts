@@ -226,7 +226,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     if (this.#pumping) return;
     this.#pumping = true;
     try {
-      const logFirst = this.backlog.hasBelow(this.logFirstBelow);
+      const logFirst = this.backlog.hasBelow(this.logFirstBelow) && this.connected;
       const due = logFirst ? [this.#logFeed] : this.#feeds.filter((feed) => feed.prepare());
       this.#takeTurns(due);
       if (due.length > 0 || (logFirst && !this.backlog.hasBelow(this.logFirstBelow))) {

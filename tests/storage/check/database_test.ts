@@ -133,6 +133,11 @@ const BROKEN: readonly (readonly [name: string, sql: string, ...findings: string
     "channel events has positions past its end 4: bridge:up at 5",
   ],
   [
+    "D9.21 acknowledgements past the end",
+    "UPDATE positions SET reader = 'group:g/#', beyond = '1 99' WHERE channel = 'events'",
+    "channel events has a position with impossible acknowledgements: group:g/#",
+  ],
+  [
     "S37 a reader of no scheme",
     "UPDATE positions SET reader = 'up' WHERE channel = 'events'",
     "channel events has a reader of no scheme: up",

@@ -18,6 +18,17 @@ function at(reader: string, offset: number, expiry = 60, lastSeen = 1_000_000_00
 export function positionsScript(subject: Subject): void {
   const { name } = subject;
 
+  Deno.test(`${name}: D9.21 what is acknowledged beyond a position is stored and replaced with it`, async () => {
+    await using opened = await subject.open();
+    await fill(opened.provider);
+    const store = opened.provider.append("events");
+    for (const position of [{ ...at("group:g/#", 2), beyond: [1, 2, 1, 1] }, at("group:g/#", 7)]) {
+      await store.savePosition(position, "connected");
+      assert.deepEqual(await store.position(position.reader), position);
+      assert.deepEqual(await store.lowestPositions(1), [position]);
+    }
+  });
+
   Deno.test(`${name}: S36 S88 a position is set, replaced, read and dropped by its reader`, async () => {
     await using opened = await subject.open();
     await fill(opened.provider);

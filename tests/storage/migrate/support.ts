@@ -107,13 +107,21 @@ function message(dice: Dice, topic: string): Message {
 
 function readers(dice: Dice, next: number): Position[] {
   const names = ["mqtt:a", "mqtt:\u{e9}", "bridge:up a/# b"].filter(() => dice.roll(2) === 0);
-  return names.map((reader) => ({
+  const positions = names.map((reader) => ({
     reader,
     // Below the floor and at the end are both legal.
     offset: 1 + dice.roll(next),
     expiry: dice.one([0, 60, 2 ** 32 - 1]),
     lastSeen: moment(dice),
   }));
+  if (next < 4) return positions;
+  return [...positions, {
+    reader: "group:g/#",
+    offset: 1,
+    beyond: [1, 2],
+    expiry: 0,
+    lastSeen: 1n,
+  }];
 }
 
 /** Up to `most` offsets, ascending, in what becomes [floor, next). */

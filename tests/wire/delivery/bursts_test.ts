@@ -1,8 +1,16 @@
 /** More than a session's bound, for subscribers that read. */
 import assert from "node:assert/strict";
-import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  durable,
+  nothingMore,
+  published,
+  stuffed,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
 import { type House, overBoth, type Rule, rules, text } from "../../support/house.ts";
 import type { WireClient } from "../../support/wire.ts";
+import { until } from "../../support/wait.ts";
 
 const picture = (i: number) => `${i}`.padEnd(50_000);
 
@@ -90,3 +98,18 @@ overBoth("D9.16 a group at its bound is named in the log once", {}, async (house
   );
   assert.deepEqual(lines.map(({ fields }) => fields?.group), ["$share/g/x"]);
 }, ["memory"]);
+
+overBoth(
+  "D8.3 a full socket is given the time that a slow reader needs for it, and no more",
+  {},
+  async (house) => {
+    using _client = await reader(house, "x", 0, "slow");
+    using writer = await house.client({ clientId: "writer", keepAlive: 0 });
+    await stuffed(house, "slow", writer, "x");
+    const cuts = () => house.lines("disconnected a consumer that stopped reading").length;
+    await house.time.pass(20_000);
+    assert.equal(cuts(), 0);
+    await until("the cut", () => house.time.pass(520_000).then(() => cuts() === 1));
+  },
+  ["memory"],
+);

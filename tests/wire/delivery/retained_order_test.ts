@@ -85,13 +85,24 @@ overBoth(
     using writer = await house.client({ clientId: "switch" });
     using lamp = await house.client({ clientId: "lamp" });
     await subscribed(lamp, "light");
+    let hurried = 0;
+    const provider = house.providers.get("store")!;
+    const { hurry } = provider;
+    Object.assign(provider, {
+      hurry: () => {
+        hurried++;
+        hurry!();
+      },
+    });
     const gate = house.faults.hold("submit");
     await published(writer, "light", "on", AT_ONCE);
     await published(writer, "light", "pressed", { qos: 0 });
     await taken(lamp, "light", "on");
     await taken(lamp, "light", "pressed");
     using dashboard = await house.client({ clientId: "dashboard" });
+    assert.equal(hurried, 0, "a switch costs no commit of its own");
     await subscribed(dashboard, "light");
+    assert.equal(hurried, 1, "a subscription does not wait for the interval");
     gate.open();
     assert.equal((await taken(dashboard, "light", "on")).retain, true);
     await nothingMore(lamp);
