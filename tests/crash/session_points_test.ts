@@ -87,7 +87,7 @@ for (const at of ["before", "after"] as const) {
     const { client } = await resumed(broker.port, "one");
     using one = client;
     await publish(broker.port, "news/a", "older");
-    await diesAt(broker, { sql: "UPDATE sessions", at }, async () => {
+    await diesAt(broker, { sql: "INSERT INTO saguin_subscriptions", at }, async () => {
       await one.subscribe({ subscriptions: [{ filter: "news/#", qos: 1 }] });
       await one.expectClose();
     });

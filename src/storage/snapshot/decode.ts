@@ -10,34 +10,14 @@ import type {
   StoredWill,
 } from "../contract.ts";
 import type { ChannelState } from "../memory/state.ts";
-import {
-  type Headers,
-  type Message,
-  NO_HEADERS,
-  NO_PROPERTIES,
-  type PublishProperties,
-  type QoS,
-  type StoredRecord,
-} from "../record.ts";
+import { type QoS } from "../record.ts";
 import { ByteReader } from "./byte_reader.ts";
+import { decodeRecord, headers, message, properties, SMALLEST } from "./decode_record.ts";
 import { PackedRecords } from "./packed_records.ts";
 import { IN_FLIGHT_STATES, type ManifestEntry, SnapshotFault, STORE_KINDS } from "./format.ts";
 import { beyondField } from "../beyond.ts";
 import { parseLogin } from "../login_text.ts";
 
-/** The fewest bytes that an item of each list takes: what a count is held against. */
-export const SMALLEST = {
-  channel: 4 + 1 + 8 + 8 + 4 + 4,
-  record: 8 + 4 + 4 + 8 + 4 + 4 + 5 + 1 + 4 + 4 + 1 + 1 + 4,
-  position: 4 + 8 + 4 + 8,
-  header: 4 + 4,
-  entry: 4 + 4,
-  text: 4,
-  session: 4 + 4 + 8 + 4 + 1 + 8 + 2 + 4,
-  subscription: 4 + 1 + 1 + 1 + 1 + 1 + 1 + 8,
-  inFlight: 8 + 2 + 1 + 1 + 4,
-  group: 4 + 8 + 4,
-};
 const SMALLEST_JOB = SMALLEST.record + 4 + 8 + 8;
 const SMALLEST_HOLD = SMALLEST.record - 8 + 4 + 2 + 8;
 
@@ -102,55 +82,6 @@ function channel(from: ByteReader, packed: (channel: string) => boolean): Channe
   const holds = from.list(SMALLEST_HOLD, () => hold(from));
   const channel = { name, kind, next, floor, records, jobs, positions, holds };
   return pack === undefined ? channel : { ...channel, packed: pack };
-}
-
-/** The record at which `from` stands. */
-export function decodeRecord(from: ByteReader): StoredRecord {
-  const offset = from.offset();
-  return { offset, message: message(from) };
-}
-
-function message(from: ByteReader): Message {
-  const messageId = from.text();
-  const topic = from.sharedText();
-  const timestamp = from.time();
-  const userProperties = headers(from);
-  const payload = from.bytes();
-  return {
-    messageId,
-    topic,
-    timestamp,
-    headers: userProperties,
-    properties: properties(from),
-    payload,
-    retain: from.bool(),
-    bridge: from.sharedText(),
-    clientId: from.sharedText(),
-    qos: from.oneOf(3) as QoS,
-    groupCopy: from.bool(),
-    onlyFor: from.sharedText(),
-  };
-}
-
-function headers(from: ByteReader): Headers {
-  if (from.skipZeros(4)) return NO_HEADERS;
-  return from.list(SMALLEST.header, () => [from.text(), from.text()] as const);
-}
-
-function properties(from: ByteReader): PublishProperties {
-  if (from.skipZeros(5)) return NO_PROPERTIES;
-  const contentType = from.optional(() => from.sharedText());
-  const responseTopic = from.optional(() => from.sharedText());
-  const correlationData = from.optional(() => from.bytes().slice());
-  const payloadFormat = from.optional(() => from.oneOf(2) as 0 | 1);
-  const messageExpiry = from.optional(() => from.u32());
-  return {
-    ...(contentType !== undefined && { contentType }),
-    ...(responseTopic !== undefined && { responseTopic }),
-    ...(correlationData !== undefined && { correlationData }),
-    ...(payloadFormat !== undefined && { payloadFormat }),
-    ...(messageExpiry !== undefined && { messageExpiry }),
-  };
 }
 
 function job(from: ByteReader): Job {

@@ -1,7 +1,7 @@
 import { type Nanoseconds, putRight } from "../../platform/clock.ts";
 import { type Offset, recordSize, type StoredRecord } from "../record.ts";
 import { ByteReader } from "./byte_reader.ts";
-import { decodeRecord, SMALLEST } from "./decode.ts";
+import { decodeRecord, SMALLEST } from "./decode_record.ts";
 
 /** Records that are let go of together. */
 const PIECE_BYTES = 256 * 1024;
