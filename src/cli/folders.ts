@@ -34,8 +34,10 @@ function* neededBy(configuration: Configuration): Generator<Needed> {
   for (const [name, provider] of storage.providers) {
     if (!used.has(name)) continue;
     const key = `broker.storage.providers.${name}`;
-    if (provider.type === "sqlite") yield around(`${key}.file_path`, provider.filePath, PRIVATE);
-    else if (provider.snapshotDir !== undefined) {
+    if (provider.type === "sqlite") {
+      const shared = ((provider.fileMode ?? 0) & ~PRIVATE) !== 0;
+      yield around(`${key}.file_path`, provider.filePath, shared ? REACHABLE : PRIVATE);
+    } else if (provider.snapshotDir !== undefined) {
       const folder = provider.snapshotDir;
       yield { by: `${key}.snapshot_dir ${folder}`, folder, mode: PRIVATE };
     }

@@ -3,6 +3,7 @@
  * has been filled in from the schema table, so no room repeats one. Durations are milliseconds, sizes
  * bytes; `undefined` where the file said `none` or where absence means that there is no bound.
  */
+import type { IngestTable } from "./ingest_table.ts";
 import type { LogLevel } from "../platform/log.ts";
 import type { Address } from "./address.ts";
 import type { Place } from "./finding.ts";
@@ -171,14 +172,11 @@ export interface IngestRoute {
   /** A plain filter. */
   readonly filter: string;
   readonly table: string;
+  /** Absent for JSON, which needs no decoding. */
+  readonly payload?: "text" | "binary" | "cbor" | "sparkplug";
 }
 
-export interface IngestTableConfiguration {
-  readonly name: string;
-  /** Dotted keys of the payload that are columns, with their types. */
-  readonly columns: ReadonlyMap<string, "TEXT" | "REAL" | "INTEGER">;
-  /** Of those, the ones with an index. */
-  readonly index: readonly string[];
+export interface IngestTableConfiguration extends IngestTable {
   readonly retentionPeriodMs: number | undefined;
 }
 
@@ -215,6 +213,9 @@ export interface SqliteProviderConfiguration extends ProviderBase {
   /** 0 to 8; 0 puts reads on the write connection. */
   readonly readConnections: number;
   readonly flushIntervalMs: number;
+  readonly lockTimeoutMs: number;
+  readonly fileMode?: number;
+  readonly fileGroup?: string;
 }
 
 /**

@@ -38,16 +38,3 @@ export function columnIndex(table: string, key: string): string {
 export function documentView(table: string): string {
   return `${table}_doc`;
 }
-
-/** Every name that `table` takes in the schema: table, indexes and view share one space in SQLite. */
-export function namesOf(
-  { name, index }: { readonly name: string; readonly index: readonly string[] },
-): string[] {
-  return [
-    name,
-    topicIndex(name),
-    timeIndex(name),
-    documentView(name),
-    ...index.map((key) => columnIndex(name, key)),
-  ];
-}

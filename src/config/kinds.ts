@@ -4,6 +4,8 @@
  */
 import { addressFault } from "./address.ts";
 import type { Node } from "./document.ts";
+import { itemOf, pairsOf, readColumns, readIndexes, readLevels } from "./ingest_items.ts";
+import { COLUMN_TYPES } from "./ingest_table.ts";
 import {
   checked,
   list,
@@ -18,14 +20,12 @@ import {
   readPath,
   readTexts,
   readWord,
-  readWords,
   type RefuseItem,
-  wordPairs,
   type Written,
 } from "./reading.ts";
 import type { Setting } from "./settings.ts";
 import type { Key, Kind, KindOf } from "./table/key.ts";
-import { headed, quote, yamlKey, yamlText } from "./yaml_text.ts";
+import { headed, quote, yamlText } from "./yaml_text.ts";
 
 /** A kind with neither `read` nor `readItems` holds further keys, which `walk.ts` descends into. */
 interface Treatment<K extends Kind> {
@@ -99,13 +99,27 @@ const KINDS: { readonly [Of in Kind["of"]]: Treatment<KindOf<Of>> } = {
     yaml: (name, setting) => [`${name}: [${items(setting).map(yamlText).join(", ")}]`],
     json: items,
   },
-  words: {
-    wanted: (kind) => `a mapping of names to ${list(kind.words)}`,
-    takes: (kind) => `mapping of names to ${list(kind.words)}`,
-    readItems: readWords,
-    yaml: (name, setting) =>
-      headed(`${name}:`, wordPairs(items(setting)).map(([of, word]) => `${yamlKey(of)}: ${word}`)),
-    json: (setting) => Object.fromEntries(wordPairs(items(setting))),
+  columns: {
+    wanted: () => `a mapping of names to ${list(COLUMN_TYPES)}`,
+    takes: () => `mapping of names to ${list(COLUMN_TYPES)}, or to \`{type, from, decimal}\``,
+    readItems: (_, node, refuse) => readColumns(node, refuse),
+    yaml: (name, setting) => headed(`${name}:`, items(setting)),
+    json: (setting) => Object.fromEntries(pairsOf(items(setting))),
+  },
+  levels: {
+    wanted: () => "a mapping of names to numbers",
+    takes: () => "mapping of names to numbers",
+    readItems: (_, node, refuse) => readLevels(node, refuse),
+    yaml: (name, setting) => headed(`${name}:`, items(setting)),
+    json: (setting) =>
+      Object.fromEntries(pairsOf(items(setting)).map(([of, n]) => [of, Number(n)])),
+  },
+  indexes: {
+    wanted: () => "a list of texts",
+    takes: () => "list of columns and of lists of columns",
+    readItems: (_, node, refuse) => readIndexes(node, refuse),
+    yaml: (name, setting) => [`${name}: [${items(setting).join(", ")}]`],
+    json: (setting) => items(setting).map(itemOf),
   },
   block: { wanted: () => "a mapping of keys", takes: () => "keys below" },
   doors: {

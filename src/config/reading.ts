@@ -39,30 +39,6 @@ export function readTexts(
   });
 }
 
-/** A mapping of free names to words is kept as `name: word` texts. */
-export function readWords(
-  kind: KindOf<"words">,
-  node: Node,
-  refuse: RefuseItem,
-): string[] | undefined {
-  if (node.form !== "map") return undefined;
-  return node.entries.flatMap(({ key: name, value }) => {
-    if (value.form === "scalar" && kind.words.includes(value.text)) {
-      return [`${name}: ${value.text}`];
-    }
-    refuse(value, `is not ${kind.noun}; write ${list(kind.words)}`, name);
-    return [];
-  });
-}
-
-/** Takes apart what `readWords` made. */
-export function wordPairs(texts: readonly string[]): [name: string, word: string][] {
-  return texts.map((text) => {
-    const colon = text.lastIndexOf(": ");
-    return [text.slice(0, colon), text.slice(colon + 2)];
-  });
-}
-
 export function readCount(kind: KindOf<"count">, { text, quoted }: Written, { why }: Key): Reading {
   if (text === NONE) return orNone(kind.none, kind, why);
   if (!/^\d+$/.test(text)) {

@@ -6,7 +6,7 @@ import type { LogLevel } from "../platform/log.ts";
 import { parseAddress } from "./address.ts";
 import { resolveBridge } from "./bridges.ts";
 import { type Door, doorsOf } from "./checks/doors.ts";
-import { columnsOf } from "./checks/ingest.ts";
+import { resolveTable } from "./resolve_table.ts";
 import { cleanPath } from "./checks/storage.ts";
 import type {
   AmqpConfiguration,
@@ -157,6 +157,8 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
   const routes = blocks.map((block): IngestRoute => ({
     filter: text(block, "filter"),
     table: text(block, "table"),
+    ...block.text("payload") !== "json" &&
+      { payload: block.text("payload") as IngestRoute["payload"] },
   }));
   const names = new Set(routes.map(({ table }) => table));
   return {
@@ -167,9 +169,7 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
       const of = blocks.filter((block) => block.text("table") === name);
       const saying = (key: string) => of.find((block) => block.settings.has(key)) ?? of[0];
       return {
-        name,
-        columns: columnsOf(saying("columns")),
-        index: saying("index").texts("index"),
+        ...resolveTable(name, of),
         retentionPeriodMs: saying("retention_period").number("retention_period"),
       };
     }),
@@ -258,6 +258,9 @@ function resolveProvider(block: Block): ProviderConfiguration {
     publishCommit: publishCommit(block),
     readConnections: number(block, "read_connections"),
     flushIntervalMs: number(block, "flush_interval"),
+    lockTimeoutMs: number(block, "lock_timeout"),
+    ...block.settings.has("file_mode") && { fileMode: parseInt(text(block, "file_mode"), 8) },
+    ...block.settings.has("file_group") && { fileGroup: text(block, "file_group") },
   };
 }
 

@@ -205,6 +205,8 @@ export interface AppendStore extends RecordStore {
   trim(before: Nanoseconds, maxBytes: number | undefined): Promise<Removed>;
   /** Removes these offsets, wherever they stand; the floor becomes the lowest kept. */
   removeMany(offsets: readonly Offset[]): Promise<Removed>;
+  /** Empties these records in one transaction, as `erased.ts` says. The floor stays. */
+  erase(offsets: readonly Offset[]): Promise<void>;
   /** Lowest stored position; 0 when there is none. */
   lowestPosition(): Offset;
   /** Readers with a stored position. */

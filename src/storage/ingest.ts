@@ -1,20 +1,12 @@
 /**
- * Tables that publishes become rows of: in the provider's file, outside the eleven.
- * Only a sqlite provider has them. What a payload becomes is decided by its writer, off the
- * event loop.
+ * Tables that publishes become rows of. A database stores and finds rows; buckets, figures and the
+ * decoding of payloads that are no text are the business of `src/ingest`.
  */
+import type { IngestTable } from "../config/ingest_table.ts";
 import type { Message } from "./record.ts";
+import type { Figures } from "./tables/figures.ts";
 
-export type ColumnType = "TEXT" | "REAL" | "INTEGER";
-
-/** One table, as the configuration wants it. Names were checked. */
-export interface IngestTable {
-  readonly name: string;
-  /** Dotted keys of the payload that become generated columns, with their types. */
-  readonly columns: ReadonlyMap<string, ColumnType>;
-  /** Of those, the ones with an index. */
-  readonly index: readonly string[];
-}
+export type { ColumnType, IngestTable } from "../config/ingest_table.ts";
 
 /** A publish as a row of a table: a publish row like the others, so one transaction with them. */
 export interface IngestRow {
@@ -75,6 +67,67 @@ export interface IngestAnswer {
   readonly next: IngestPlace | undefined;
 }
 
+/** A whole number beyond 2^53 is its digits. Text of a payload is cut at `LONGEST_CELL` characters. */
+export type Cell = string | number | null;
+
+export const LONGEST_CELL = 4096;
+
+/** A row is chosen if all of this holds. */
+export interface RowChoice {
+  /** A topic filter that `_topic` matches. */
+  readonly filter?: string;
+  /** By column, the values of which it holds one. */
+  readonly among: ReadonlyMap<string, readonly (Cell | bigint)[]>;
+  readonly conditions: readonly IngestCondition[];
+}
+
+export interface IngestScan extends RowChoice {
+  /** The name of an ingest table or of a rollup. */
+  readonly table: string;
+  /** A column that holds a number at or above `from` and below `to`. With `_id`, rows come in its order. */
+  readonly time: string;
+  readonly from?: number;
+  readonly to?: number;
+  readonly columns: readonly string[];
+  /** A column that is not NULL. */
+  readonly present?: string;
+  /** Only the rows with the highest time of each group of these columns are needed; others may come too. */
+  readonly newestBy?: readonly string[];
+}
+
+/** `_id`, the time, then the columns that were asked for. */
+export type ScannedRow = readonly [id: number, time: number, ...cells: Cell[]];
+
+export interface RollupState {
+  /** The rows up to this `_id` are in its figures. Rows become visible in the order of their ids. */
+  readonly upTo: number;
+  /** Retention has removed the buckets that begin before this; undefined where it never ran. */
+  readonly since: number | undefined;
+}
+
+export interface RollupRow {
+  readonly bucket: number;
+  /** In the order of the rollup's `by` and `values`. */
+  readonly group: readonly Cell[];
+  readonly figures: readonly (Figures | undefined)[];
+}
+
+/** One transaction on a rollup's table and its state. */
+export interface RollupChange {
+  readonly rollup: string;
+  readonly rows: readonly RollupRow[];
+  /** Whether they take the place of the stored rows of their bucket and group, or are `merged` into them. */
+  readonly replace: boolean;
+  readonly state: RollupState;
+}
+
+export interface IndexProgress {
+  readonly table: string;
+  readonly index: string;
+  /** From 0 to 1, which means that the index is in use. */
+  readonly done: number;
+}
+
 /** All calls reject with StorageFailure. */
 export interface IngestStore {
   readonly tables: readonly IngestTable[];
@@ -83,6 +136,17 @@ export interface IngestStore {
    * stamped after `after`; how many, 0 at the end.
    */
   trim(table: number, before: number, after?: number): Promise<number>;
-  /** One at a time, in pieces, so that nothing else waits for long. */
+  /** Reads in pieces, so that nothing else waits for long. */
   query(query: IngestQuery): Promise<IngestAnswer>;
+  /**
+   * The chosen rows in any order, in pieces of some thousands at most, read on connections that serve no
+   * client. The work for one piece is bounded, so a piece may be empty. The caller may stop at any piece.
+   */
+  scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]>;
+  /** Deletes rows of an ingest table or a rollup in one transaction; how many there were. */
+  remove(table: string, ids: readonly number[]): Promise<number>;
+  rollupState(rollup: string): Promise<RollupState>;
+  changeRollup(change: RollupChange): Promise<void>;
+  /** Does a piece of the work on indexes that the start left for later; undefined when none is left. */
+  buildIndexes(): Promise<IndexProgress | undefined>;
 }

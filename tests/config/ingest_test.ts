@@ -140,7 +140,10 @@ Deno.test("N2 a column key is dotted identifiers, and makes a column that is not
   for (const fixed of ["_id", "_topic", "_received_at", "_message_id", "doc", "DOC"]) {
     columns(`${fixed}: TEXT`, /which every ingest table has/);
   }
-  columns("a: BLOB", /columns\.a "BLOB" is not a column type; write TEXT, REAL or INTEGER/);
+  columns(
+    "a: BLOB",
+    /columns\.a "BLOB" is not a column type; write TEXT, REAL, INTEGER or TIMESTAMP/,
+  );
 });
 
 Deno.test("N2 an index is of a column of the table, once", () => {

@@ -38,6 +38,8 @@ Object.assign(BESIDE, {
 /** The sample of a kind that any check lets pass. */
 function sample(key: Key): string {
   const { kind } = key;
+  if (key.path === "ingest.routes.rollups.table") return "figures";
+  if (key.path === "ingest.routes.rollups.values") return "[number]";
   switch (kind.of) {
     case "text":
       return key.path.endsWith(".peer") ? "tls://peer.example:8883" : "sample";
@@ -63,8 +65,12 @@ function sample(key: Key): string {
       return '"0600"';
     case "texts":
       return '["https://a.example"]';
-    case "words":
-      return `{sample: ${kind.words[0]}}`;
+    case "columns":
+      return "{sample: TEXT}";
+    case "levels":
+      return "{sample: 1}";
+    case "indexes":
+      return "[[_topic, _message_id]]";
     default:
       throw new TypeError(`${key.path} has no single sample`);
   }
@@ -135,6 +141,9 @@ function require(tree: Tree, node: SchemaNode, type: string, target: string): vo
     } else if (key.required === true || key.required?.includes(type)) {
       tree.set(name, sample(key));
     }
+  }
+  if (node.path === "ingest.routes" && target.includes(".rollups")) {
+    tree.set("columns", "{number: REAL}");
   }
   // Blocks that open something must say what.
   if (["broker.amqp", "broker.operations"].includes(node.path)) {

@@ -51,6 +51,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
           publishCommit: { kind: "collecting" },
           readConnections: 2,
           flushIntervalMs: 150,
+          lockTimeoutMs: 60_000,
         }],
         ["ram", {
           name: "ram",
@@ -66,6 +67,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
     share: { expiresAfterMs: undefined },
     session: { storage: "disk", ackCommitIntervalMs: 200, willGraceMs: 5_000 },
     amqp: undefined,
+    bridges: [],
     ingest: undefined,
     operations: undefined,
     limits: {

@@ -217,7 +217,9 @@ async function resume(port: number, options: { clientId: string; properties: obj
 }
 
 Deno.test("S178 what cannot be written for another reason than room is refused with 0x83, and then goes on", async () => {
-  await using broker = await started("sqlite");
+  await using broker = await BrokerProcess.start((place) =>
+    configurationText(place, { channels: channels("1h"), providerKeys: "lock_timeout: 5s" })
+  );
   using client = await WireClient.connected(broker.port);
   assert.equal(await put(client, "events/a", "1"), 0);
   const other = new DatabaseSync(broker.database);

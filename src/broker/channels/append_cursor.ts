@@ -1,4 +1,5 @@
 import { type AppendStore, type BelowFloor, StorageFailure } from "../../storage/contract.ts";
+import { ERASED_TOPIC } from "../../storage/erased.ts";
 import { matchesAny } from "../../storage/index/selector.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
 import type { Tail } from "../tail.ts";
@@ -58,7 +59,8 @@ export class AppendCursor {
       const record = this.#batch[this.#batchAt];
       if (record.offset < this.#at) continue;
       this.#at = record.offset;
-      return record;
+      if (record.message.topic !== ERASED_TOPIC) return record;
+      this.#at++;
     }
     this.#batch = NONE;
     this.#at = Math.max(this.#at, Math.min(this.#batchEnd, this.channel.end));

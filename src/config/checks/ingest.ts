@@ -2,8 +2,11 @@
 import { filterFault, isSystem } from "../../topics/filter.ts";
 import type { Place } from "../configuration.ts";
 import { at, type Findings, quoted } from "../finding.ts";
-import { columnName, FIXED_COLUMNS, namesOf } from "../ingest_names.ts";
-import { list, wordPairs } from "../reading.ts";
+import { pairsOf } from "../ingest_items.ts";
+import { columnName, documentView, FIXED_COLUMNS, timeIndex, topicIndex } from "../ingest_names.ts";
+import { type ColumnType, FIXED_TYPES, indexesOf, type IngestTable } from "../ingest_table.ts";
+import { list } from "../reading.ts";
+import { resolveTable } from "../resolve_table.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
 
 /** Tables of the broker's own in the same database; a test compares them with its schema. */
@@ -24,13 +27,6 @@ export const BROKER_TABLES: readonly string[] = [
 /** Tables of SQLite, of AMQP, and of what this broker may keep in times to come. */
 const RESERVED_PREFIXES: readonly string[] = ["sqlite_", "amqp_", "saguin_"];
 
-type ColumnType = "TEXT" | "REAL" | "INTEGER";
-
-/** The columns that a route writes down, by payload key. */
-export function columnsOf(route: Block): ReadonlyMap<string, ColumnType> {
-  return new Map(wordPairs(route.texts("columns")) as [string, ColumnType][]);
-}
-
 export function checkIngest(settings: Settings, findings: Findings): void {
   const ingest = settings.blocks.get("ingest");
   if (ingest === undefined) return;
@@ -40,14 +36,13 @@ export function checkIngest(settings: Settings, findings: Findings): void {
   for (const route of ingest.list("routes")) {
     const filter = route.settings.get("filter");
     if (filter !== undefined) checkFilter(filter, settings, findings);
-    checkColumns(route, findings);
     const table = route.settings.get("table");
     if (table === undefined) continue;
     const fault = tableFault(table.text);
     if (fault !== undefined) findings.add(table.place, table.path, fault, table.text);
     else addRoute(tables, table, route, findings);
   }
-  for (const table of tables.values()) checkIndex(table, findings);
+  for (const table of tables.values()) checkTable(table, findings);
   for (const route of ingest.list("routes")) fillRetention(route, tables);
   checkNames([...tables.values()], findings);
 }
@@ -99,7 +94,9 @@ function whyNeverMatches(filter: string, settings: Settings): string | undefined
 
 /** A route without a retention of its own has that of its table, where another route says it. */
 function fillRetention(route: Block, tables: ReadonlyMap<string, Table>): void {
-  const retention = tables.get(route.text("table")?.toLowerCase() ?? "")?.retention;
+  const retention = tables.get(route.text("table")?.toLowerCase() ?? "")?.said.get(
+    "retention_period",
+  );
   if (retention === undefined || route.settings.get("retention_period")?.written) return;
   const path = `${route.path}.retention_period`;
   route.settings.set("retention_period", { ...retention, path, written: false });
@@ -117,23 +114,22 @@ function tableFault(name: string): string | undefined {
 }
 
 /** Each key an identifier, or several with dots between; each column once. */
-function checkColumns(route: Block, findings: Findings): void {
-  const setting = route.settings.get("columns");
-  if (setting === undefined) return;
+function checkColumns({ said }: Table, findings: Findings): void {
   const taken = new Map(FIXED_COLUMNS.map((column) => [column, "every ingest table"]));
-  for (const key of columnsOf(route).keys()) {
-    const path = `${setting.path}.${key}`;
-    if (!/^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*$/.test(key)) {
-      const says = "is no payload key; write letters, digits and _, with a dot between levels";
-      findings.add(setting.place, path, says);
-      continue;
-    }
-    const column = columnName(key);
-    const other = taken.get(column.toLowerCase());
-    if (other === undefined) taken.set(column.toLowerCase(), quoted(key));
-    else {
-      const says = `would be column ${column}, which ${other} has; leave one of the two out`;
-      findings.add(setting.place, path, says);
+  for (const setting of [said.get("levels"), said.get("columns")]) {
+    if (setting === undefined) continue;
+    for (const [key] of pairsOf(setting.value as readonly string[])) {
+      const path = `${setting.path}.${key}`;
+      const column = columnName(key);
+      const other = taken.get(column.toLowerCase());
+      if (!/^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*$/.test(key)) {
+        const says = "is no payload key; write letters, digits and _, with a dot between levels, " +
+          "and any other key as name: {type: REAL, from: key}";
+        findings.add(setting.place, path, says);
+      } else if (other !== undefined) {
+        const says = `would be column ${column}, which ${other} has; leave one of the two out`;
+        findings.add(setting.place, path, says);
+      } else taken.set(column.toLowerCase(), quoted(key));
     }
   }
 }
@@ -142,11 +138,9 @@ function checkColumns(route: Block, findings: Findings): void {
 interface Table {
   readonly name: string;
   readonly place: Place;
-  columns: Setting | undefined;
-  index: Setting | undefined;
-  retention: Setting | undefined;
-  /** By payload key; undefined when what was written is refused. */
-  types: ReadonlyMap<string, ColumnType> | undefined;
+  readonly routes: Block[];
+  /** What is in force, by key. */
+  readonly said: Map<string, Setting | undefined>;
 }
 
 /** Any route may say what its table is; two that do must say the same. */
@@ -157,28 +151,16 @@ function addRoute(
   findings: Findings,
 ): void {
   const lower = name.toLowerCase();
-  const table = tables.get(lower) ?? {
-    name,
-    place,
-    columns: undefined,
-    index: undefined,
-    retention: undefined,
-    types: new Map(),
-  };
+  const table: Table = tables.get(lower) ?? { name, place, routes: [], said: new Map() };
   tables.set(lower, table);
   if (table.name !== name) {
     const says = `is table ${quoted(table.name)} at ${at(table.place)} in other letters, and ` +
       "SQLite takes both for one; spell it the same way";
     findings.add(place, path, says, name);
   }
-  const join = (earlier: Setting | undefined, key: string, order: (texts: string[]) => string[]) =>
-    agreed(earlier, route.settings.get(key), order, findings);
-  table.columns = join(table.columns, "columns", (texts) => texts.sort());
-  table.index = join(table.index, "index", (texts) => texts.sort());
-  table.retention = join(table.retention, "retention_period", (texts) => texts);
-  if (route.refused("columns")) table.types = undefined;
-  else if (table.columns === route.settings.get("columns") && table.columns !== undefined) {
-    table.types = columnsOf(route);
+  table.routes.push(route);
+  for (const key of ["columns", "levels", "index", "unique", "retention_period"]) {
+    table.said.set(key, agreed(table.said.get(key), route.settings.get(key), findings));
   }
 }
 
@@ -186,13 +168,12 @@ function addRoute(
 function agreed(
   earlier: Setting | undefined,
   setting: Setting | undefined,
-  order: (texts: string[]) => string[],
   findings: Findings,
 ): Setting | undefined {
   if (setting?.written !== true) return earlier;
   if (earlier === undefined) return setting;
   const form = ({ value }: Setting) =>
-    JSON.stringify(Array.isArray(value) ? order([...value]) : value);
+    JSON.stringify(Array.isArray(value) ? value.toSorted() : value);
   if (form(earlier) !== form(setting)) {
     const says = `is another one than ${earlier.path} at ${at(earlier.place)}, for the same ` +
       "table; write it with one of the two routes";
@@ -201,39 +182,107 @@ function agreed(
   return earlier;
 }
 
-function checkIndex({ index, types }: Table, findings: Findings): void {
-  if (index === undefined || types === undefined || !Array.isArray(index.value)) return;
-  const keys = [...types.keys()];
-  const seen = new Set<string>();
-  for (const key of index.value as readonly string[]) {
-    if (seen.has(key)) {
-      findings.add(index.place, index.path, "names a column twice; write it once", key);
-    } else if (!types.has(key)) {
-      const says = keys.length === 0
-        ? "is no column of the table; write it under columns too"
-        : `is no column of the table; write ${list(keys)}, or add the column`;
-      findings.add(index.place, index.path, says, key);
-    }
-    seen.add(key);
+function checkTable(described: Table, findings: Findings): void {
+  const { name, routes, said } = described;
+  checkColumns(described, findings);
+  if (routes.some((route) => route.refused("columns") || route.refused("levels"))) return;
+  const table = resolveTable(name, routes);
+  checkLevels(described, table, findings);
+  const index = said.get("index");
+  checkKeys(index, table, findings, table.index.filter((keys) => typeof keys === "string"));
+  for (const keys of table.index) {
+    if (typeof keys !== "string") checkKeys(index, table, findings, keys);
   }
+  checkKeys(said.get("unique"), table, findings);
+  for (const rollup of routes.flatMap((route) => route.list("rollups"))) {
+    checkRollup(rollup, table, findings);
+  }
+}
+
+function checkLevels({ routes, said }: Table, { sources }: IngestTable, findings: Findings): void {
+  const filters = routes.map((route) => route.text("filter") ?? "#");
+  if (filters.some((filter) => filter.endsWith("#"))) return;
+  const most = Math.max(...filters.map((filter) => filter.split("/").length));
+  for (const [key, source] of sources ?? []) {
+    if (!("level" in source) || source.level <= most) continue;
+    const { place, path } = said.get("levels")!;
+    const says = `is beyond the table's topics; write a level from 1 to ${most}`;
+    findings.add(place, `${path}.${key}`, says, String(source.level));
+  }
+}
+
+const ROLLUP_TYPES: readonly (readonly [key: string, types: readonly ColumnType[]])[] = [
+  ["time", ["TIMESTAMP", "INTEGER"]],
+  ["by", ["TEXT", "INTEGER"]],
+  ["values", ["REAL", "INTEGER"]],
+];
+
+function checkRollup({ settings }: Block, table: IngestTable, findings: Findings): void {
+  const name = settings.get("table");
+  const fault = name && tableFault(name.text);
+  if (fault !== undefined) findings.add(name!.place, name!.path, fault, name!.text);
+  for (const [key, types] of ROLLUP_TYPES) {
+    const setting = settings.get(key);
+    if (setting === undefined) continue;
+    const { place, path } = setting;
+    checkKeys(setting, table, findings);
+    if (key === "values" && setting.text === "") {
+      findings.add(place, path, "is empty; write a column of numbers");
+    }
+    for (const column of keysOf(setting)) {
+      const type = table.columns.get(column) ?? FIXED_TYPES.get(column);
+      if (type === undefined || types.includes(type)) continue;
+      findings.add(place, path, `is ${type}; write a column that is ${list(types)}`, column);
+    }
+  }
+}
+
+function keysOf(setting: Setting | undefined): readonly string[] {
+  return [setting?.value ?? []].flat() as string[];
+}
+
+/** Each key names a column of the table, once. */
+function checkKeys(
+  setting: Setting | undefined,
+  { columns }: IngestTable,
+  findings: Findings,
+  keys = keysOf(setting),
+): void {
+  if (setting === undefined) return;
+  for (const [i, key] of keys.entries()) {
+    if (keys.indexOf(key) < i) {
+      findings.add(setting.place, setting.path, "names a column twice; write it once", key);
+    } else if (!columns.has(key) && !FIXED_TYPES.has(key)) {
+      const says = columns.size === 0
+        ? "is no column of the table; write it under columns too"
+        : `is no column of the table; write ${list([...columns.keys()])}, or add the column`;
+      findings.add(setting.place, setting.path, says, key);
+    }
+  }
+}
+
+function namesOf(table: IngestTable): string[] {
+  const tables = [table, ...table.rollups ?? []].map(({ name }) => name).filter(Boolean);
+  return [
+    ...tables,
+    ...[...new Set(tables)].flatMap((name) => [topicIndex(name), timeIndex(name)]),
+    documentView(table.name),
+    ...indexesOf({ ...table, index: [...new Set(table.index)] }).map(({ name }) => name),
+  ];
 }
 
 /** Tables, views and indexes share one space of names. */
 function checkNames(tables: readonly Table[], findings: Findings): void {
   const taken = new Map<string, Table>();
   for (const table of tables) {
-    const index = table.index?.value;
-    const names = namesOf({
-      name: table.name,
-      index: Array.isArray(index) ? [...new Set(index as readonly string[])] : [],
-    });
+    const names = namesOf(resolveTable(table.name, table.routes));
     for (const name of names.map((each) => each.toLowerCase())) {
       const other = taken.get(name);
       if (other === undefined) taken.set(name, table);
       else {
         const says = `needs the name ${name} in the database, and so does ` +
           (other === table
-            ? "another index of it"
+            ? "another index or rollup of it"
             : `table ${quoted(other.name)} at ${at(other.place)}`) +
           "; rename one of the two";
         findings.add(table.place, "ingest.routes", says, table.name);

@@ -1,9 +1,10 @@
 /** The AMQP 0-9-1 door and the ingest of topics into tables. */
+import { widthFault, zoneFault } from "../../platform/buckets.ts";
 import { amqpDoorKeys } from "./doors.ts";
 import { DEFAULT_PERIOD } from "./channels.ts";
 import type { Key } from "./key.ts";
 import { block, count, doors, filter, flag, optionalBlock, provider } from "./kinds.ts";
-import { seconds, size, text } from "./kinds.ts";
+import { seconds, size, text, word } from "./kinds.ts";
 import { DEFAULT_PROVIDER } from "./storage.ts";
 
 export const EXTENSION_KEYS: readonly Key[] = [
@@ -127,14 +128,76 @@ export const EXTENSION_KEYS: readonly Key[] = [
     doc: "Age at which rows of the table are deleted.",
   },
   {
+    path: "ingest.routes.payload",
+    kind: word("a kind of payload", "json", "text", "binary", "cbor", "sparkplug"),
+    default: "json",
+    doc: "How the route's payloads become documents.",
+  },
+  {
     path: "ingest.routes.columns",
-    kind: { of: "words", noun: "a column type", words: ["TEXT", "REAL", "INTEGER"] },
+    kind: { of: "columns" },
     doc: "Payload keys that become columns, dots for nesting, with their types.",
   },
   {
+    path: "ingest.routes.levels",
+    kind: { of: "levels" },
+    doc: "Levels of the topic that become TEXT columns; the first level is 1.",
+  },
+  {
     path: "ingest.routes.index",
+    kind: { of: "indexes" },
+    doc: "The indexes of the table, each of one column or of several.",
+  },
+  {
+    path: "ingest.routes.unique",
     kind: { of: "texts" },
-    doc: "Which of the columns have an index.",
+    doc: "Columns in which a publish must differ from every stored row to become one.",
+  },
+  {
+    path: "ingest.routes.rollups",
+    kind: { of: "rows" },
+    doc: "Tables of figures that the broker keeps of the route's table.",
+  },
+  {
+    path: "ingest.routes.rollups.table",
+    kind: text,
+    required: true,
+    doc: "Table of the figures.",
+  },
+  {
+    path: "ingest.routes.rollups.every",
+    kind: { of: "text", fault: widthFault },
+    default: "1h",
+    doc: "Width of a bucket: 15m, 1h, 1d, 1w, 1mo or the like.",
+  },
+  {
+    path: "ingest.routes.rollups.time_zone",
+    kind: { of: "text", fault: zoneFault },
+    default: "UTC",
+    doc: "Whose clocks say where a bucket begins.",
+  },
+  {
+    path: "ingest.routes.rollups.time",
+    kind: text,
+    default: { says: "the first TIMESTAMP column, or _received_at" },
+    doc: "Column that puts a row into its bucket.",
+  },
+  {
+    path: "ingest.routes.rollups.by",
+    kind: { of: "texts" },
+    doc: "Columns whose values have figures of their own.",
+  },
+  {
+    path: "ingest.routes.rollups.values",
+    kind: { of: "texts" },
+    required: true,
+    doc: "Number columns that figures are kept of.",
+  },
+  {
+    path: "ingest.routes.rollups.retention_period",
+    kind: seconds("1s", undefined, "keep everything"),
+    default: "none",
+    doc: "Age at which a bucket is deleted, from its end.",
   },
 ];
 

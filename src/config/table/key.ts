@@ -54,8 +54,10 @@ export type Kind =
   | { readonly of: "mode" }
   /** A list of texts. */
   | { readonly of: "texts"; readonly fault?: (text: string) => string | undefined }
-  /** A mapping of free names to words. */
-  | { readonly of: "words"; readonly noun: string; readonly words: readonly string[] }
+  /** The parts of an ingest table. */
+  | { readonly of: "columns" }
+  | { readonly of: "levels" }
+  | { readonly of: "indexes" }
   /** A mapping of keys; `optional`: its absence means something, so it is not filled in. */
   | { readonly of: "block"; readonly optional?: true }
   /** One mapping, or a list of mappings with a `name` each. */

@@ -55,6 +55,25 @@ export const STORAGE_KEYS: readonly Key[] = [
     doc: "The database file.",
   },
   {
+    path: "broker.storage.providers.*.file_mode",
+    kind: { of: "mode" },
+    only: SQLITE,
+    doc: "Permissions given to the database at each start; absent, a new file has 0600.",
+  },
+  {
+    path: "broker.storage.providers.*.file_group",
+    kind: { of: "text" },
+    only: SQLITE,
+    doc: "Name or number of the group given to the database at each start.",
+  },
+  {
+    path: "broker.storage.providers.*.lock_timeout",
+    kind: seconds("5s", "1h"),
+    default: "60s",
+    only: SQLITE,
+    doc: "How long publishes wait for another program's write lock before they are refused.",
+  },
+  {
     path: "broker.storage.providers.*.snapshot_dir",
     kind: { of: "path", none: "a stop or a crash loses everything" },
     required: ["memory"],

@@ -1,4 +1,5 @@
 import type { DatabaseSync } from "node:sqlite";
+import { ERASED_TOPIC } from "../erased.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
 import type { CheckedChannel } from "./entries.ts";
@@ -36,6 +37,7 @@ export function checkSegments(
       segment.first + SEGMENT_RECORDS,
     );
     for (const { offset, topic, later } of rows) {
+      if (topic === ERASED_TOPIC) continue;
       if (later === 0 && segment.has(offset as number, topic as string)) continue;
       findings.add("has records that its index does not find", `offset ${offset}`);
     }

@@ -15,7 +15,7 @@ import type { Due } from "../index/value_summary.ts";
 import type { Offset } from "../record.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { AmqpRead, AmqpWrite } from "./amqp_messages.ts";
-import type { IngestRead } from "./ingest_messages.ts";
+import type { TableRead, TableWrite } from "./ingest_messages.ts";
 import type { Unclaimed } from "./unclaimed.ts";
 import type { Pack, PackedRecords } from "./packing.ts";
 
@@ -118,6 +118,8 @@ export type Write =
   | { readonly op: "dropHolds"; readonly rows: readonly StoredHold[] }
   | { readonly op: "amqp"; readonly write: AmqpWrite }
   | Restamp
+  | TableWrite
+  | { readonly op: "eraseRecords"; readonly store: number; readonly offsets: readonly Offset[] }
   | {
     readonly op: "trimIngested";
     readonly table: number;
@@ -216,7 +218,7 @@ export type Read =
     readonly after: readonly [channel: string, clientId: string, packetId: number];
   }
   | { readonly op: "amqp"; readonly read: AmqpRead }
-  | { readonly op: "ingested"; readonly read: IngestRead };
+  | TableRead;
 
 export interface ReadRequest {
   readonly ask: "read";

@@ -13,7 +13,7 @@ export interface ReadPoolOptions {
   readonly place: string;
   /** Read workers that may run at once; 0: the writer reads. */
   readonly most: number;
-  /** The first of them, opened. */
+  /** The first of them, opened; without it, the first read starts one. */
   readonly reader: Link<ReadRequest> | undefined;
   /** Starts and opens another one. */
   another(): Promise<Link<ReadRequest>>;
@@ -47,7 +47,7 @@ export class ReadPool {
 
   /** @throws StorageFailure */
   read<T>(read: Read): Promise<T> {
-    return this.#submit(read, this.#started === 0);
+    return this.#submit(read, this.options.most === 0);
   }
 
   /** A read of what the writer alone knows. @throws StorageFailure */
@@ -105,8 +105,15 @@ export class ReadPool {
       this.#idle.push(reader);
       this.#next();
     }, (error) => {
-      // Not tried again: what runs serves all.
+      // Where one runs it serves all, and no other is tried.
       if (this.#closed === undefined) this.options.notStarted(error);
+      if (this.#started > 0) return;
+      this.#starting = false;
+      const failure = new StorageFailure(
+        "failed",
+        `storage ${this.options.place}: no read worker starts`,
+      );
+      while (this.#waiting.length > 0) this.#waiting.shift()!.reject(failure);
     });
   }
 

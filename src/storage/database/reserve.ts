@@ -16,6 +16,8 @@ export function mayUseReserve(write: Write): boolean {
     case "dropPositions":
     case "dropHolds":
     case "trimIngested":
+    case "removeIngested":
+    case "eraseRecords":
     case "restampTable":
     case "restampRecords":
     case "restampIngested":

@@ -1,3 +1,4 @@
+import { erased, ERASED_SIZE } from "../erased.ts";
 import { type Nanoseconds, putRight } from "../../platform/clock.ts";
 import {
   type AppendStore,
@@ -219,6 +220,18 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
 
   removeMany(offsets: readonly Offset[]): Promise<Removed> {
     return Promise.resolve(this.take(offsets));
+  }
+
+  erase(offsets: readonly Offset[]): Promise<void> {
+    if (this.#packed.last !== undefined) this.#unpack();
+    for (const offset of offsets) {
+      const record = this.#records.get(offset);
+      if (record === undefined) continue;
+      this.#records.replace({ offset, message: erased(record.message) });
+      this.#bytes -= this.#discharge(record) - ERASED_SIZE;
+      this.count.adjust(ERASED_SIZE);
+    }
+    return Promise.resolve();
   }
 
   take(offsets: readonly Offset[]): Removed {

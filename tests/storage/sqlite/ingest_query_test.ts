@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { type Provider, StorageFailure } from "../../../src/storage/contract.ts";
 import { openForReading } from "../../../src/storage/sqlite/workers/connection.ts";
-import { readIngested } from "../../../src/storage/sqlite/workers/ingest_reads.ts";
+import { readIngested } from "../../../src/storage/sqlite/tables/query.ts";
 import { type AmqpHouse, openProvider } from "./support/amqp_provider.ts";
 import { filled, PLAIN, rowOf, stored, WITH_COLUMNS } from "./support/ingest.ts";
 

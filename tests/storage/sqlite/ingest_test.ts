@@ -5,9 +5,9 @@ import { checkDatabase } from "../../../src/storage/check/check_database.ts";
 import { StorageFailure } from "../../../src/storage/contract.ts";
 import type { IngestTable } from "../../../src/storage/ingest.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
-import { documentOf } from "../../../src/storage/sqlite/workers/ingest_document.ts";
-import { IngestRows } from "../../../src/storage/sqlite/workers/ingest_rows.ts";
-import { createIngestTables } from "../../../src/storage/sqlite/workers/ingest_schema.ts";
+import { documentOf } from "../../../src/storage/tables/document.ts";
+import { IngestRows } from "../../../src/storage/sqlite/tables/rows.ts";
+import { createIngestTables } from "../../../src/storage/sqlite/tables/schema.ts";
 import { openProvider } from "./support/amqp_provider.ts";
 import { bytes, filled, PLAIN, rowOf, stored, submit, WITH_COLUMNS } from "./support/ingest.ts";
 

@@ -121,6 +121,14 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     return { removed, freed };
   }
 
+  erase(offsets: readonly Offset[]): Promise<void> {
+    return this.parts.writes.write("maintenance", {
+      op: "eraseRecords",
+      store: this.state.index,
+      offsets,
+    });
+  }
+
   lowestPosition(): Offset {
     let lowest = 0;
     for (const offset of this.positions.values()) {

@@ -1,11 +1,18 @@
-import { columnIndex, columnName } from "../../../config/ingest_names.ts";
+import { indexesOf } from "../../../config/ingest_table.ts";
+import type { ScanCursor, ScanPiece } from "../tables/scan.ts";
+import { Serial } from "../../../platform/serial.ts";
 import type { Clock } from "../../../platform/clock.ts";
 import type {
+  IndexProgress,
   IngestAnswer,
   IngestedRow,
   IngestQuery,
+  IngestScan,
   IngestStore,
   IngestTable,
+  RollupChange,
+  RollupState,
+  ScannedRow,
 } from "../../ingest.ts";
 import type { IngestPiece } from "../../database/ingest_messages.ts";
 import type { ReadPool } from "../../database/read_pool.ts";
@@ -23,12 +30,15 @@ const FIRST_SCAN = 500;
 const LEAST_SCAN = 16;
 const MOST_SCAN = 20_000;
 
+/** Queries that gather documents at the same time. */
+const LANES = 4;
+
 const NO_INDEXES: ReadonlyMap<string, string> = new Map();
 
 /** The ingest tables of a sqlite provider as the broker knows them. */
 export class SqliteIngest implements IngestStore {
-  /** One query at a time: channels are read by the same workers. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #lanes = Array.from({ length: LANES }, () => new Serial());
+  #queries = 0;
 
   constructor(
     readonly tables: readonly IngestTable[],
@@ -41,20 +51,43 @@ export class SqliteIngest implements IngestStore {
     return this.writes.write("maintenance", { op: "trimIngested", table, before, after });
   }
 
+  remove(table: string, ids: readonly number[]): Promise<number> {
+    return this.writes.write("maintenance", { op: "removeIngested", table, ids });
+  }
+
+  rollupState(rollup: string): Promise<RollupState> {
+    return this.reads.read({ op: "rollupState", rollup });
+  }
+
+  changeRollup(change: RollupChange): Promise<void> {
+    return this.writes.write("maintenance", { op: "changeRollup", change });
+  }
+
+  buildIndexes(): Promise<IndexProgress | undefined> {
+    return this.writes.write("maintenance", { op: "buildIndexes" });
+  }
+
+  async *scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]> {
+    let cursor: ScanCursor | undefined;
+    while (!cursor?.ended) {
+      const piece = await this.reads.read<ScanPiece>({ op: "scanIngested", scan, cursor });
+      cursor = piece.cursor;
+      yield JSON.parse(piece.rows);
+    }
+  }
+
   query(query: IngestQuery): Promise<IngestAnswer> {
-    const run = () => this.#run(query);
-    const answer = this.#last.then(run, run);
-    this.#last = answer;
-    return answer;
+    const lane = this.#lanes.find(({ idle }) => idle) ?? this.#lanes[this.#queries++ % LANES];
+    return lane.run(() => this.#run(query));
   }
 
   async #run(query: IngestQuery): Promise<IngestAnswer> {
     const { clock, reads } = this;
-    const { name, index } = this.tables[query.table];
+    const table = this.tables[query.table];
     const began = clock.monotonic();
     const rows: IngestedRow[] = [];
     let indexes: ReadonlyMap<string, string> = new Map(
-      index.map((key) => [columnName(key), columnIndex(name, key)]),
+      indexesOf(table).map(({ columns, name }) => [columns.join(), name]),
     );
     let room = MOST_CHARACTERS;
     let scan = FIRST_SCAN;
@@ -62,7 +95,7 @@ export class SqliteIngest implements IngestStore {
     for (;;) {
       const limit = query.limit - rows.length;
       const asked = clock.monotonic();
-      const read = { ...query, table: name, before, limit, scan, room, indexes };
+      const read = { ...query, table: table.name, before, limit, scan, room, indexes };
       const piece = await reads.read<IngestPiece>({ op: "ingested", read });
       const now = clock.monotonic();
       rows.push(...piece.rows);

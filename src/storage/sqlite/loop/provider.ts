@@ -4,6 +4,7 @@ import {
   type Measured,
   type OpenDatabase,
 } from "../../database/provider.ts";
+import { type FileAccess, grantAccess } from "../file_access.ts";
 import { warnOfPlace } from "../file_place.ts";
 import type { PublishCommit } from "../../../config/configuration.ts";
 import type { Clock } from "../../../platform/clock.ts";
@@ -28,7 +29,10 @@ import { SqliteIngest } from "./ingest_store.ts";
 /** A file this close to its bound is full because of it; the page count known here lags a little. */
 const PAGES_NEAR_BOUND = 2048;
 
-export interface SqliteProviderOptions {
+/** Each is started when a question has to wait. */
+const QUESTION_WORKERS = 2;
+
+export interface SqliteProviderOptions extends FileAccess {
   readonly name: string;
   /** Absolute path of the database; the lock is beside it. */
   readonly filePath: string;
@@ -41,6 +45,8 @@ export interface SqliteProviderOptions {
   /** Read workers, 0 to 8. */
   readonly readConnections: number;
   readonly flushIntervalMs: number;
+  /** How long writes wait for another program's write lock. */
+  readonly lockTimeoutMs?: number;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -65,6 +71,8 @@ interface Open extends OpenDatabase {
   readonly flusher: LogFlusher;
   readonly watch: FileWatch;
   readonly logKeeper: LogKeeper;
+  /** Reads ingest tables, so that no client waits behind a dashboard. */
+  readonly questions: ReadPool;
 }
 
 /**
@@ -109,10 +117,12 @@ export class SqliteProvider extends DatabaseProvider<Open> {
         stores: specs,
         maxBytes: this.options.maxBytes,
         reserveBytes: this.options.reserveBytes,
+        lockTimeoutMs: this.options.lockTimeoutMs,
         publishWaits,
         amqp: this.options.amqp === true,
         ...(this.options.ingest !== undefined && { ingest: this.options.ingest }),
       }) as Opened;
+      grantAccess(filePath, this.options);
       const channels = specs.map((spec) => spec.channel);
       if (reader !== undefined) {
         await this.#threads.ask(reader, { ask: "open", filePath, channels });
@@ -147,19 +157,21 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     applyCounters(states, opened.counters);
     this.#pageSize = opened.pageSize;
     this.#pages = opened.pages;
-    const reads = new ReadPool({
+    const reading = {
       place: filePath,
-      most: options.readConnections,
-      reader,
       another: () => this.#threads.another("reader", channels),
       writer,
-      notStarted: (error) =>
+      notStarted: (error: unknown) =>
         log.warn("cannot start another read worker", { provider, error: errorText(error) }),
-    });
+    };
+    const reads = new ReadPool({ ...reading, most: options.readConnections, reader });
+    const questions = new ReadPool({ ...reading, most: QUESTION_WORKERS, reader: undefined });
     const resetLog = (answered: (answer: Answer | undefined) => void) => {
       reads.pause();
+      questions.pause();
       writes.resetLog((answer) => {
         reads.resume();
+        questions.resume();
         answered(answer);
       });
     };
@@ -227,9 +239,9 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     const { ingest: tables = [] } = options;
     const ingest = tables.length === 0
       ? undefined
-      : new SqliteIngest(tables, writes, reads, options.clock);
+      : new SqliteIngest(tables, writes, questions, options.clock);
     const kept = makeStores(parts, states, opened, ingest, options);
-    return { lock, writer, flusher, watch, logKeeper, ...kept };
+    return { lock, writer, flusher, watch, logKeeper, questions, ...kept };
   }
 
   /** A provider at its bound is no error. */
@@ -265,7 +277,8 @@ export class SqliteProvider extends DatabaseProvider<Open> {
 
   /** Transactions, reads and flushes that failed since the start (`saguin_storage_errors_total`). */
   override get errors(): number {
-    return super.errors + (this.parts?.flusher.failures ?? 0);
+    return super.errors + (this.parts?.flusher.failures ?? 0) +
+      (this.parts?.questions.failures ?? 0);
   }
 
   protected measure(): Measured {
@@ -300,6 +313,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     await open.writes.drain(closed);
     open.logKeeper.close();
     await open.reads.drain(closed);
+    await open.questions.drain(closed);
     open.watch.close();
     try {
       const whole = await this.#threads.close();

@@ -14,10 +14,11 @@ export const BUSY_TIMEOUT_MS = 5000;
  */
 const LOG_KEPT_BYTES = 64 * 1024 * 1024;
 
+const SQLITE_BUSY = 5;
 const SQLITE_FULL = 13;
 
 /** Codes that say the transaction could not be written, whoever was in it. */
-const CANNOT_WRITE = new Set([5, 6, 7, 8, 10, 11, SQLITE_FULL, 14, 26]);
+const CANNOT_WRITE = new Set([SQLITE_BUSY, 6, 7, 8, 10, 11, SQLITE_FULL, 14, 26]);
 
 /** Whether an error is the file's and not that of the row that met it. */
 export function cannotWrite(error: unknown): boolean {
@@ -166,10 +167,14 @@ export class Transactions {
   #raise: StatementSync | undefined;
   #lower: StatementSync | undefined;
   #raised = false;
+  /** How long another program has held the write lock without a break. */
+  #lockedMs = 0;
 
   constructor(
     private readonly database: DatabaseSync,
     ceiling: { readonly publish: number; readonly total: number } | undefined,
+    private readonly lockTimeoutMs = BUSY_TIMEOUT_MS,
+    private readonly waiting: () => void = () => {},
   ) {
     this.#begin = database.prepare("BEGIN IMMEDIATE");
     this.#commit = database.prepare("COMMIT");
@@ -182,7 +187,18 @@ export class Transactions {
   }
 
   begin(): void {
-    this.#begin.run();
+    for (;;) {
+      try {
+        this.#begin.run();
+        this.#lockedMs = 0;
+        return;
+      } catch (error) {
+        if (sqliteCode(error) !== SQLITE_BUSY) throw error;
+        this.#lockedMs += BUSY_TIMEOUT_MS;
+        if (this.#lockedMs >= this.lockTimeoutMs) throw error;
+        if (this.#lockedMs === BUSY_TIMEOUT_MS) this.waiting();
+      }
+    }
   }
 
   commit(): void {

@@ -1,6 +1,6 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import type { AmqpRows } from "./amqp_rows.ts";
-import type { IngestRows } from "./ingest_rows.ts";
+import type { IngestRows } from "../tables/rows.ts";
 import { RowKind } from "../../database/messages.ts";
 import type { Unpacker } from "../../database/packing.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";

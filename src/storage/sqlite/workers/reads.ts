@@ -16,7 +16,9 @@ import type {
 } from "../../database/messages.ts";
 import { AmqpReads } from "./amqp_reads.ts";
 import { arraysOf } from "./connection.ts";
-import { readIngested } from "./ingest_reads.ts";
+import { rollupState } from "../tables/rollup_rows.ts";
+import { readScan, type ScanCursor } from "../tables/scan.ts";
+import { readIngested } from "../tables/query.ts";
 import {
   FLAGS_SQL,
   messageColumns,
@@ -139,6 +141,12 @@ export class Reads {
       case "amqp":
         this.#amqp ??= new AmqpReads(this.database);
         return this.#amqp.read(read.read);
+      case "scanIngested":
+        return this.#inTransaction(() =>
+          readScan(this.database, read.scan, read.cursor as ScanCursor | undefined)
+        );
+      case "rollupState":
+        return rollupState(this.database, read.rollup);
       case "ingested":
         return readIngested(this.database, read.read);
       case "window":

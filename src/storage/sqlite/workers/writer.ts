@@ -25,8 +25,8 @@ import {
   type WriteGroup,
 } from "../../database/messages.ts";
 import type { Opened, OpenWriter, Say, WriterRequest } from "../file_messages.ts";
-import { IngestRows } from "./ingest_rows.ts";
-import { createIngestTables } from "./ingest_schema.ts";
+import { IngestRows } from "../tables/rows.ts";
+import { createIngestTables } from "../tables/schema.ts";
 import { LogRoom } from "./log_room.ts";
 import { indexRecords, openStore } from "./opening.ts";
 import { type Pack, Unpacker } from "../../database/packing.ts";
@@ -126,7 +126,12 @@ export class Writer {
       this.#rows.ingest = new IngestRows(database, request.ingest);
     }
     // The ceiling holds from here on: a file at its bound has to get through its upgrade.
-    this.#transactions = new Transactions(database, opened.ceiling);
+    this.#transactions = new Transactions(
+      database,
+      opened.ceiling,
+      request.lockTimeoutMs,
+      () => this.say("another program holds the write lock; publishes wait for it", {}),
+    );
     indexRecords(database, channels, this.say);
     this.#writes = new Writes(database, channels, this.#rows);
     this.#logRoom = new LogRoom(database, channels);

@@ -1,4 +1,5 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
+import { ERASED_SIZE, ERASED_TOPIC } from "../../erased.ts";
 import { Stamps } from "./stamps.ts";
 import type { Offset } from "../../record.ts";
 import type { StoredHold, StoredPosition, Write } from "../../database/messages.ts";
@@ -26,6 +27,7 @@ export class Writes {
   #selectRecordSize: StatementSync;
   #deleteRecordsTo: StatementSync;
   #deleteRecord: StatementSync;
+  #eraseRecord: StatementSync;
   #lowestRecord: StatementSync;
   #selectValue: StatementSync;
   #deleteValue: StatementSync;
@@ -70,6 +72,10 @@ export class Writes {
       "DELETE FROM records WHERE channel = ? AND offset <= ?",
     );
     this.#deleteRecord = database.prepare("DELETE FROM records WHERE channel = ? AND offset = ?");
+    this.#eraseRecord = database.prepare(
+      "UPDATE records SET topic = ?, message_id = '', headers = NULL, props = NULL, payload = x'', " +
+        "bridge = NULL, client = NULL WHERE channel = ? AND offset = ?",
+    );
     this.#lowestRecord = database.prepare(
       "SELECT offset FROM records WHERE channel = ? ORDER BY offset LIMIT 1",
     );
@@ -100,6 +106,12 @@ export class Writes {
       }
       case "amqp":
         return this.rows.amqp!.run(write.write);
+      case "removeIngested":
+      case "changeRollup":
+      case "buildIndexes":
+        return this.rows.ingest!.run(write);
+      case "eraseRecords":
+        return this.#eraseRecords(this.channels.at(write.store), write.offsets);
       case "trimIngested":
         return this.rows.ingest!.trim(write.table, write.before, write.after);
       case "restampTable":
@@ -213,6 +225,16 @@ export class Writes {
     }
     if (removed > 0) this.#raiseFloor(channel, freed);
     return { removed, freed };
+  }
+
+  #eraseRecords(channel: StoredChannel, offsets: readonly Offset[]): void {
+    this.channels.touch(channel);
+    for (const offset of offsets) {
+      const row = this.#selectRecordSize.get(channel.name, offset);
+      if (row === undefined) continue;
+      this.#eraseRecord.run(ERASED_TOPIC, channel.name, offset);
+      channel.bytes -= storedSize(row as unknown as SizedRow) - ERASED_SIZE;
+    }
   }
 
   /** The floor is the lowest offset still held, or `next` when nothing is. */

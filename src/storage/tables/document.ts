@@ -1,4 +1,4 @@
-import { encodeBase64 } from "../../database/base64.ts";
+import { encodeBase64 } from "../database/base64.ts";
 
 /** JSON nested deeper is kept as text: what SQLite takes differs from version to version. */
 const DEEPEST = 256;

@@ -1,13 +1,13 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted, timeIndex, topicIndex } from "../../../config/ingest_names.ts";
-import type { IngestCondition, IngestedRow, IngestPlace } from "../../ingest.ts";
+import type { IngestedRow, IngestPlace } from "../../ingest.ts";
 import type { IngestPiece, IngestRead } from "../../database/ingest_messages.ts";
-import { arraysOf } from "./connection.ts";
+import { isInSchema } from "./index_list.ts";
+import { Where } from "./where.ts";
+import { arraysOf } from "../workers/connection.ts";
 
 /** So many rows of a column's index are looked at, and sorted, in one piece. */
 const MOST_INDEXED = 2_000;
-
-type Value = string | number | bigint;
 
 type Row = [
   id: number,
@@ -18,27 +18,6 @@ type Row = [
   isJson: 0 | 1,
 ];
 
-/** What stands after WHERE, with its values in order. */
-class Where {
-  readonly #texts: string[] = [];
-  readonly values: Value[] = [];
-
-  add(text: string, ...values: Value[]): this {
-    this.#texts.push(text);
-    this.values.push(...values);
-    return this;
-  }
-
-  conditions(conditions: readonly IngestCondition[]): this {
-    for (const { column, is, value } of conditions) this.add(`${quoted(column)} ${is} ?`, value);
-    return this;
-  }
-
-  toString(): string {
-    return this.#texts.length === 0 ? "" : `WHERE ${this.#texts.join(" AND ")}`;
-  }
-}
-
 /**
  * Reads one piece of what a query asks for. Where the index of a column leaves few rows, it leads, and the
  * piece is the whole; otherwise the rows are gone through by time, `scan` of them. Either way the piece
@@ -46,9 +25,14 @@ class Where {
  */
 export function readIngested(database: DatabaseSync, read: IngestRead): IngestPiece {
   const { table, conditions } = read;
-  for (const [column, index] of read.indexes) {
-    const own = conditions.filter((condition) => condition.column === column);
-    if (own.length === 0) continue;
+  for (const [columns, index] of read.indexes) {
+    const own = [];
+    for (const column of columns.split(",")) {
+      const on = conditions.filter((condition) => condition.column === column);
+      own.push(...on);
+      if (!on.some(({ is }) => is === "=")) break;
+    }
+    if (own.length === 0 || !isInSchema(database, index)) continue;
     const where = new Where().conditions(own);
     const { n } = database.prepare(
       `SELECT count(*) AS n FROM (SELECT 1 FROM ${quoted(table)} INDEXED BY ${quoted(index)} ` +

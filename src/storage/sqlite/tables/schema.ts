@@ -1,14 +1,19 @@
 import type { DatabaseSync } from "node:sqlite";
-import {
-  columnIndex,
-  columnName,
-  documentView,
-  quoted,
-  timeIndex,
-  topicIndex,
-} from "../../../config/ingest_names.ts";
+import { documentView, quoted, timeIndex, topicIndex } from "../../../config/ingest_names.ts";
 import { sqliteCode } from "../../lock.ts";
-import type { ColumnType, IngestTable } from "../../ingest.ts";
+import {
+  columnsOf,
+  indexesOf,
+  type IngestTable,
+  type TableIndex,
+} from "../../../config/ingest_table.ts";
+import { definitionOf, isMadeHere } from "./column_sql.ts";
+import { dropScaffolds } from "./index_building.ts";
+import { indexOn, isInSchema, Mismatch, storedIndexes } from "./index_list.ts";
+import { createRollup } from "./rollup_rows.ts";
+
+/** A table with more rows gets a new index after the start, in pieces. */
+const INDEXED_AT_ONCE = 10_000;
 
 /**
  * Makes the ingest tables what the configuration says, in one transaction: creates what is missing, and
@@ -21,16 +26,12 @@ import type { ColumnType, IngestTable } from "../../ingest.ts";
 export function createIngestTables(database: DatabaseSync, tables: readonly IngestTable[]): void {
   database.prepare("BEGIN IMMEDIATE").run();
   try {
+    const wanted = tables.flatMap(indexesOf).map(({ name }) => name);
+    dropScaffolds(database, (index) => wanted.includes(index));
     for (const table of tables) {
-      try {
-        new TableMaker(database, table).make();
-      } catch (error) {
-        if (!isMismatch(error)) throw error;
-        throw new Error(
-          `table "${table.name}" is not what ingest makes of it: ${(error as Error).message}; ` +
-            "name another table in ingest.routes, or put this one out of the way",
-          { cause: error },
-        );
+      making(table.name, () => new TableMaker(database, table).make());
+      for (const rollup of table.rollups ?? []) {
+        making(rollup.name, () => createRollup(database, table, rollup));
       }
     }
     database.prepare("COMMIT").run();
@@ -40,10 +41,21 @@ export function createIngestTables(database: DatabaseSync, tables: readonly Inge
   }
 }
 
+function making(table: string, make: () => void): void {
+  try {
+    make();
+  } catch (error) {
+    if (!isMismatch(error)) throw error;
+    throw new Error(
+      `table "${table}" is not what ingest makes of it: ${(error as Error).message}; ` +
+        "name another table in ingest.routes, or put this one out of the way",
+      { cause: error },
+    );
+  }
+}
+
 /** Statements that SQLite calls wrong, and what is found wrong here: the schema, not the file. */
 const SQLITE_ERROR = 1;
-
-class Mismatch extends Error {}
 
 function isMismatch(error: unknown): boolean {
   return error instanceof Mismatch || sqliteCode(error) === SQLITE_ERROR;
@@ -56,23 +68,12 @@ class TableMaker {
   readonly #name: string;
   /** Definition by column name. */
   readonly #columns: Map<string, string>;
-  /** Statement after CREATE INDEX, by index name; those of columns. */
-  readonly #indexes: ReadonlyMap<string, string>;
+  readonly #indexes: readonly TableIndex[];
 
   constructor(private readonly database: DatabaseSync, private readonly table: IngestTable) {
     this.#name = table.name;
-    this.#columns = new Map(
-      [...table.columns].map(([key, type]) => {
-        const column = columnName(key);
-        return [column, definitionOf(key, type)];
-      }),
-    );
-    this.#indexes = new Map(
-      table.index.map((key) => {
-        const index = columnIndex(table.name, key);
-        return [index, indexOn(table.name, index, columnName(key))];
-      }),
-    );
+    this.#columns = new Map(columnsOf(table).map((column) => [column.name, definitionOf(column)]));
+    this.#indexes = indexesOf(table);
   }
 
   make(): void {
@@ -93,7 +94,14 @@ class TableMaker {
     this.#dropIndexes();
     this.#dropColumns();
     for (const [column, definition] of this.#columns) this.#column(column, definition);
-    for (const [index, statement] of this.#indexes) this.#index(index, statement);
+    const isSmall =
+      database.prepare(`SELECT 1 FROM ${table} LIMIT 1 OFFSET ${INDEXED_AT_ONCE}`).get() ===
+        undefined;
+    for (const index of this.#indexes) {
+      if (isSmall || isInSchema(database, index.name)) {
+        this.#index(index.name, indexOn(name, index));
+      }
+    }
     this.#run(
       `CREATE VIEW IF NOT EXISTS ${quoted(documentView(name))} AS SELECT _id, ` +
         `json_set(doc,'$._topic',_topic,'$._received_at',_received_at) AS doc FROM ${table}`,
@@ -124,16 +132,16 @@ class TableMaker {
    * under somebody's view or index, and such a column stays as it is.
    */
   #keepWhatOthersUse(): void {
-    for (const [key, type] of this.table.columns) {
-      const earlier = definitionOf(key, type, false);
-      if (type === "TEXT" || !this.#tableSql().includes(earlier)) continue;
+    for (const column of columnsOf(this.table)) {
+      const earlier = definitionOf(column, false);
+      if (column.type === "TEXT" || !this.#tableSql().includes(earlier)) continue;
       this.#run("SAVEPOINT trial");
       try {
         this.#dropIndexes();
-        this.#run(`ALTER TABLE ${quoted(this.#name)} DROP COLUMN ${quoted(columnName(key))}`);
+        this.#run(`ALTER TABLE ${quoted(this.#name)} DROP COLUMN ${quoted(column.name)}`);
       } catch (error) {
         if (!isMismatch(error)) throw error;
-        this.#columns.set(columnName(key), earlier);
+        this.#columns.set(column.name, earlier);
       }
       this.#run("ROLLBACK TO trial");
       this.#run("RELEASE trial");
@@ -143,18 +151,18 @@ class TableMaker {
   /** Before the columns: one that an index needs cannot be dropped. */
   #dropIndexes(): void {
     const stale = this.#staleColumns();
-    const indexes = this.database.prepare(
-      "SELECT name, sql FROM sqlite_schema WHERE type = 'index' AND tbl_name = ? " +
-        "AND sql IS NOT NULL",
-    ).all(this.#name) as { name: string; sql: string }[];
-    for (const { name, sql } of indexes) {
-      const column = /\("([^"]+)"\)$/.exec(sql)?.[1];
-      if (column === undefined || sql !== `CREATE INDEX ${indexOn(this.#name, name, column)}`) {
-        continue;
+    const isStale = ({ columns }: TableIndex) => columns.some((column) => stale.has(column));
+    const begunInVain = this.#indexes.filter(isStale).map(({ name }) => name);
+    dropScaffolds(this.database, (index) => !begunInVain.includes(index));
+    const wanted = this.#indexes.map((index) => indexOn(this.#name, index));
+    const written = this.database.prepare("SELECT 1 FROM sqlite_schema WHERE sql = ?");
+    for (const index of storedIndexes(this.database, this.#name)) {
+      const statement = indexOn(this.#name, index);
+      if (!index.name.startsWith(`${this.#name}__`)) continue;
+      if (written.get(`CREATE INDEX ${statement}`) === undefined) continue;
+      if (isStale(index) || !wanted.includes(statement)) {
+        this.#run(`DROP INDEX ${quoted(index.name)}`);
       }
-      if (!name.startsWith(`${this.#name}__`)) continue;
-      if (this.#indexes.has(name) && !stale.has(column)) continue;
-      this.#run(`DROP INDEX ${quoted(name)}`);
     }
   }
 
@@ -172,12 +180,7 @@ class TableMaker {
       if (hidden !== VIRTUAL) continue;
       const wanted = this.#columns.get(column);
       if (wanted !== undefined && sql.includes(wanted)) continue;
-      const ours = ["TEXT", "REAL", "INTEGER"].some((type) =>
-        [EXTRACT, `CASE WHEN CAST(${EXTRACT}`].some((begin) =>
-          sql.includes(`${quoted(column)} ${type} GENERATED ALWAYS AS (${begin}`)
-        )
-      );
-      if (ours) stale.add(column);
+      if (isMadeHere(column, sql)) stale.add(column);
     }
     return stale;
   }
@@ -197,23 +200,4 @@ class TableMaker {
   #run(statement: string): void {
     this.database.prepare(statement).run();
   }
-}
-
-/** Keys are dotted identifiers, so they are a path as they stand. */
-const EXTRACT = "json_extract(doc,'$.";
-
-/**
- * A number column is NULL where the document has no number: SQL would count "29,53" as 29, and any text
- * would win `max()`. A text equals its cast only when the whole of it is a number.
- */
-function definitionOf(key: string, type: ColumnType, numbersOnly = type !== "TEXT"): string {
-  const value = `${EXTRACT}${key}')`;
-  const kept = numbersOnly
-    ? `CASE WHEN CAST(${value} AS NUMERIC) = ${value} THEN ${value} END`
-    : value;
-  return `${quoted(columnName(key))} ${type} GENERATED ALWAYS AS (${kept}) VIRTUAL`;
-}
-
-function indexOn(table: string, index: string, column: string): string {
-  return `${quoted(index)} ON ${quoted(table)}(${quoted(column)})`;
 }

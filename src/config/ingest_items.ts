@@ -1,0 +1,105 @@
+/**
+ * Reads `columns`, `levels` and `index` of an ingest route. A setting is a list of texts, so each item is
+ * kept as one line of YAML whose collections are JSON.
+ */
+import type { MapNode, Node } from "./document.ts";
+import { COLUMN_TYPES, type ColumnType, type DocumentPath } from "./ingest_table.ts";
+import { list, type RefuseItem } from "./reading.ts";
+import { yamlKey, yamlText } from "./yaml_text.ts";
+
+export interface WrittenColumn {
+  readonly type: ColumnType;
+  readonly from?: string;
+  readonly decimal?: string;
+}
+
+const NO_TYPE = `is not a column type; write ${list(COLUMN_TYPES)}`;
+
+const COLUMN_KEYS: ReadonlyMap<string, readonly [fits: (text: string) => boolean, says: string]> =
+  new Map([
+    ["type", [isType, NO_TYPE]],
+    ["from", [
+      (text: string) => pathOf(text) !== undefined,
+      `is no path into a payload; write keys with dots between, [0] for an item, and a key with a dot as ["a.b"]`,
+    ]],
+    ["decimal", [
+      (text: string) => /^(comma|point)$/.test(text),
+      "is no decimal mark; write comma or point",
+    ]],
+  ]);
+
+function isType(text: string): boolean {
+  return COLUMN_TYPES.some((type) => type === text);
+}
+
+/** Reads `a.b-c[0]["d.e"]`. A payload that is an array stands in its document under `payload`. */
+export function pathOf(text: string): DocumentPath | undefined {
+  if (/[\\\p{Cc}]/u.test(text)) return undefined;
+  const whole = /^\$[.[]/.test(text) ? text.slice(1) : text.startsWith("[") ? text : `.${text}`;
+  const steps = [...whole.matchAll(/\[(\d{1,6})\]|\["([^"]+)"\]|\."([^"]+)"|\.([^."[\]]+)/gy)];
+  if (steps.map(([step]) => step).join("") !== whole) return undefined;
+  const path = steps.map(([, item, ...keys]) => keys.find(Boolean) ?? Number(item));
+  return typeof path[0] === "number" ? ["payload", ...path] : path;
+}
+
+export function readColumns(node: Node, refuse: RefuseItem): string[] | undefined {
+  if (node.form !== "map") return undefined;
+  return node.entries.flatMap(({ key: name, value }) => {
+    if (value.form === "map") return [`${yamlKey(name)}: ${readColumn(name, value, refuse)}`];
+    if (value.form === "scalar" && isType(value.text)) return [`${yamlKey(name)}: ${value.text}`];
+    refuse(value, NO_TYPE, name);
+    return [];
+  });
+}
+
+function readColumn(name: string, node: MapNode, refuse: RefuseItem): string {
+  const keys = [...COLUMN_KEYS.keys()];
+  const column: Record<string, string> = {};
+  for (const { key, value } of node.entries) {
+    const [fits, says] = COLUMN_KEYS.get(key) ?? [];
+    if (value.form === "scalar" && fits?.(value.text)) column[key] = value.text;
+    else refuse(value, says ?? `is no key of a column; write ${list(keys)}`, `${name}.${key}`);
+  }
+  if (!node.entries.some(({ key }) => key === "type")) {
+    refuse(node, `has no type; write type with ${list(COLUMN_TYPES)}`, name);
+  } else if (column.decimal !== undefined && ["TEXT", "TIMESTAMP"].includes(column.type)) {
+    refuse(node, "goes with REAL or INTEGER only; remove it", `${name}.decimal`);
+  }
+  return JSON.stringify(column, keys);
+}
+
+export function readLevels(node: Node, refuse: RefuseItem): string[] | undefined {
+  if (node.form !== "map") return undefined;
+  return node.entries.flatMap(({ key: name, value }) => {
+    if (value.form === "scalar" && /^[1-9]\d{0,3}$/.test(value.text)) {
+      return [`${yamlKey(name)}: ${value.text}`];
+    }
+    refuse(value, "is no level of a topic; write its number, 1 for the first", name);
+    return [];
+  });
+}
+
+export function readIndexes(node: Node, refuse: RefuseItem): string[] | undefined {
+  if (node.form !== "list") return undefined;
+  return node.items.map((item) => {
+    const parts = item.form === "list" ? item.items : [item];
+    const keys = parts.flatMap((part) => part.form === "scalar" ? [part.text] : []);
+    if (keys.length === 0 || keys.length < parts.length) {
+      refuse(item, "is neither a column nor a list of columns; write value, or [device, ts]");
+    }
+    return keys.length === 1 ? yamlText(keys[0]) : JSON.stringify(keys);
+  });
+}
+
+/** Takes apart an item of `index`, or a side of a pair. */
+export function itemOf<T>(text: string): T | string {
+  return /^["[{]/.test(text) ? JSON.parse(text) : text;
+}
+
+/** Takes apart the items of `columns` or `levels`. */
+export function pairsOf<T>(texts: readonly string[]): [name: string, value: T | string][] {
+  return texts.map((text) => {
+    const [, name, value] = /^("(?:[^"\\]|\\.)*"|[^:]*): (.*)$/s.exec(text)!;
+    return [itemOf<string>(name), itemOf<T>(value)];
+  });
+}

@@ -1,0 +1,117 @@
+/** Divides time into buckets by the clocks and the calendar of a time zone. All moments are epoch ms. */
+
+const HOUR = 3_600_000;
+const DAY = 24 * HOUR;
+const UNIT_MS: Readonly<Record<string, number>> = {
+  s: 1000,
+  m: 60_000,
+  h: HOUR,
+  d: DAY,
+  w: 7 * DAY,
+};
+const UNIT_MONTHS: Readonly<Record<string, number>> = { mo: 1, y: 12 };
+const FIRST_MONDAY = 4 * DAY;
+const WIDTH = /^([1-9]\d{0,3})(s|m|h|d|w|mo|y)$/;
+
+/** The years 0 to 9999, outside of which a number is taken for no time. */
+export const EARLIEST = -62_167_219_200_000;
+export const LATEST = 253_402_300_800_000;
+
+export function widthFault(text: string): string | undefined {
+  return WIDTH.test(text)
+    ? undefined
+    : "is no width of a bucket; write 30s, 15m, 1h, 1d, 1w, 1mo, 1y or the like";
+}
+
+export function zoneFault(text: string): string | undefined {
+  try {
+    if (text !== "UTC") zoned(0, text);
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    return "is no time zone; write UTC, or a name such as Europe/Berlin";
+  }
+}
+
+function zoned(at: number, zone: string): Temporal.ZonedDateTime {
+  return new Temporal.ZonedDateTime(BigInt(Math.floor(at)) * 1_000_000n, zone);
+}
+
+/** Remembers the stretches between changes of the clocks: asking the zone costs more than a row does. */
+export class Zone {
+  readonly #known: { from: number; to: number; ms: number; text: string }[] = [];
+
+  constructor(readonly name: string) {}
+
+  offsetAt(at: number): { readonly ms: number; readonly text: string } {
+    for (const known of this.#known) if (known.from <= at && at < known.to) return known;
+    const moment = zoned(at, this.name);
+    const stretch = {
+      from: zoned(at + 1, this.name).getTimeZoneTransition("previous")?.epochMilliseconds ??
+        -Infinity,
+      to: moment.getTimeZoneTransition("next")?.epochMilliseconds ?? Infinity,
+      ms: moment.offsetNanoseconds / 1e6,
+      text: this.name === "UTC" ? "Z" : moment.offset,
+    };
+    if (this.#known.unshift(stretch) > 16) this.#known.pop();
+    return stretch;
+  }
+
+  /** In RFC 3339, as the zone's clocks showed it. */
+  text(at: number): string {
+    const { ms, text } = this.offsetAt(at);
+    return new Date(at + ms).toISOString().slice(0, -1) + text;
+  }
+}
+
+/** A day has 23 or 25 hours where the clocks change, and the hour that comes twice is two buckets. */
+export class Buckets {
+  readonly #ms: number;
+  readonly #months: number;
+  readonly #origin: number;
+  readonly #withinHours: boolean;
+  readonly #moments = new Map<number, number>();
+
+  constructor(width: string, private readonly zone: Zone) {
+    const [, count, unit] = WIDTH.exec(width)!;
+    this.#months = Number(count) * (UNIT_MONTHS[unit] ?? 0);
+    this.#ms = Number(count) * (UNIT_MS[unit] ?? UNIT_MONTHS[unit] * 30 * DAY);
+    this.#origin = unit === "w" ? FIRST_MONDAY : 0;
+    this.#withinHours = this.#ms <= HOUR;
+  }
+
+  /** About; days and months differ. */
+  get widthMs(): number {
+    return this.#ms;
+  }
+
+  start(at: number): number {
+    return this.#edge(at, 0);
+  }
+
+  end(at: number): number {
+    return this.#edge(at, 1);
+  }
+
+  #edge(at: number, further: number): number {
+    const offset = this.zone.offsetAt(at).ms;
+    const local = this.#localEdge(at + offset, further);
+    if (this.#withinHours) return local - offset;
+    let moment = this.#moments.get(local);
+    if (moment === undefined) {
+      moment =
+        zoned(local, "UTC").toPlainDateTime().toZonedDateTime(this.zone.name).epochMilliseconds;
+      this.#moments.set(local, moment);
+    }
+    return moment;
+  }
+
+  #localEdge(local: number, further: number): number {
+    if (this.#months === 0) {
+      return (Math.floor((local - this.#origin) / this.#ms) + further) * this.#ms + this.#origin;
+    }
+    const date = new Date(local);
+    const month = (date.getUTCFullYear() - 2000) * 12 + date.getUTCMonth();
+    return Date.UTC(2000, (Math.floor(month / this.#months) + further) * this.#months);
+  }
+}

@@ -1,0 +1,35 @@
+/** Lets another user's program, such as Grafana, read a database. */
+import { errorText } from "../../platform/log.ts";
+import { StorageFailure } from "../contract.ts";
+
+/** What is absent stays as the file has it. */
+export interface FileAccess {
+  readonly fileMode?: number;
+  readonly fileGroup?: string;
+}
+
+/** Called while the database is open: a reader needs the log and its index too. */
+export function grantAccess(filePath: string, { fileMode, fileGroup }: FileAccess): void {
+  try {
+    const group = fileGroup === undefined ? undefined : groupId(fileGroup);
+    for (const path of [filePath, `${filePath}-wal`, `${filePath}-shm`]) {
+      if (group !== undefined) Deno.chownSync(path, null, group);
+      if (fileMode !== undefined) Deno.chmodSync(path, fileMode);
+    }
+  } catch (error) {
+    throw new StorageFailure(
+      "failed",
+      `storage ${filePath}: file_group and file_mode cannot be set: ${errorText(error)}; ` +
+        "the broker's user has to own the file and be a member of the group",
+    );
+  }
+}
+
+function groupId(group: string): number {
+  if (/^\d{1,9}$/.test(group)) return Number(group);
+  const line = Deno.readTextFileSync("/etc/group").split("\n").find((line) =>
+    line.startsWith(`${group}:`)
+  );
+  if (line === undefined) throw new Error(`/etc/group has no group ${group}, so write its number`);
+  return Number(line.split(":")[2]);
+}

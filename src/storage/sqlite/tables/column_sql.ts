@@ -1,0 +1,83 @@
+/**
+ * The columns of an ingest table as SQL. Other programs evaluate these expressions with their own SQLite,
+ * so they use only functions that it has had for years, and none that a payload can make fail.
+ */
+import { quoted } from "../../../config/ingest_names.ts";
+import type { Column, ColumnType, DocumentPath } from "../../../config/ingest_table.ts";
+import { EPOCH_UNITS } from "../../tables/column_values.ts";
+
+const EXTRACT = "json_extract(doc,'$.";
+const LEVELS = `json_extract('['||replace(json_quote(_topic),'/','","')||']',`;
+
+/** How the expressions made here begin, which tells them from an operator's. */
+const BEGINNINGS = [EXTRACT, `coalesce(${EXTRACT}`, LEVELS]
+  .flatMap((value) => [value, `CASE WHEN CAST(${value}`]);
+
+export function storedType(type: ColumnType): string {
+  return type === "TIMESTAMP" ? "INTEGER" : type;
+}
+
+/** @param checked false for the column as the first release made it, which let any value through */
+export function definitionOf(column: Column, checked = true): string {
+  const { name, type, source } = column;
+  const value = "level" in source ? `${LEVELS}'$[${source.level - 1}]')` : extraction(source.path);
+  const kept = checked ? fitting(column, value) : value;
+  return `${quoted(name)} ${storedType(type)} GENERATED ALWAYS AS (${kept}) VIRTUAL`;
+}
+
+export function isMadeHere(column: string, tableSql: string): boolean {
+  return ["TEXT", "REAL", "INTEGER"].some((type) =>
+    BEGINNINGS.some((begin) =>
+      tableSql.includes(`${quoted(column)} ${type} GENERATED ALWAYS AS (${begin}`)
+    )
+  );
+}
+
+/** SQLite before 3.45 finds a key only as it is spelled, and Python and PHP escape umlauts. */
+function extraction(path: DocumentPath): string {
+  const plain = path.map((step) => {
+    if (typeof step === "number") return `[${step}]`;
+    return /^\w+$/.test(step) ? `.${step}` : `."${step.replaceAll("'", "''")}"`;
+  }).join("");
+  const escaped = plain.replace(
+    /[\u0080-\uffff]/g,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+  const [first, second] = [plain, escaped].map((text) => `json_extract(doc,'$${text}')`);
+  return first === second ? first : `coalesce(${first},${second})`;
+}
+
+/** SQL would count "29,53" as 29, and any text would win `max()`: what does not fit is NULL. */
+function fitting({ type, source }: Column, value: string): string {
+  if (type === "TEXT") return value;
+  if (type === "TIMESTAMP") {
+    return `CASE ${whenNumber(value, epoch(value))} ${whenMoment(value)} END`;
+  }
+  const comma = "path" in source && source.decimalComma;
+  const spellings = comma ? [value, `replace(${value},',','.')`] : [value];
+  return `CASE ${spellings.map((each) => whenNumber(each, each)).join(" ")} END`;
+}
+
+/** A text equals its cast only when the whole of it is a number. */
+function whenNumber(value: string, then: string): string {
+  return `WHEN CAST(${value} AS NUMERIC) = ${value} THEN ${then}`;
+}
+
+function epoch(value: string): string {
+  const units = EPOCH_UNITS.map(([below, times, divisor]) =>
+    `WHEN ${value}+0 < ${below} THEN CAST(${value}*${times}.0/${divisor}+0.5 AS INTEGER)`
+  );
+  return `CASE WHEN ${value}+0 <= 1 THEN NULL ${units.join(" ")} END`;
+}
+
+/** The pattern comes first, because the date functions fail in a column on the word "now". */
+function whenMoment(value: string): string {
+  const text = `upper(${value})`;
+  const form = "0000-00-00[T ]00:00:00*".replaceAll("0", "[0-9]");
+  const clock = `substr(${text},1,19)`;
+  const zone = `ltrim(substr(${text},20),'.0123456789')`;
+  const exists = `datetime(${clock},'+0 days') = replace(${clock},'T',' ')`;
+  const ms = `CAST(CAST('0'||substr(${text},20,4) AS REAL)*1000+0.5 AS INTEGER)`;
+  return `WHEN ${text} GLOB '${form}' THEN CASE WHEN ${zone} GLOB '[Z+-]*' AND ${exists} ` +
+    `AND julianday(${text}) THEN strftime('%s',${clock}||${zone})*1000+${ms} END`;
+}

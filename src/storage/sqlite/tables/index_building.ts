@@ -1,0 +1,159 @@
+/**
+ * Builds an index in many short transactions, where CREATE INDEX would hold the write lock throughout.
+ *
+ * The indexed columns are copied, with their row ids, into a scaffold table that has the index. Triggers
+ * carry anybody's changes of copied rows over. An index entry is its columns and the row id, so the
+ * finished tree is that of the wanted index, and the schema is told that it belongs to the real table.
+ * All progress is in the file: a build goes on after a restart.
+ */
+import type { DatabaseSync } from "node:sqlite";
+import { quoted } from "../../../config/ingest_names.ts";
+import { indexesOf, type IngestTable, type TableIndex } from "../../../config/ingest_table.ts";
+import type { IndexProgress } from "../../ingest.ts";
+import { pragma } from "../workers/connection.ts";
+import { indexOn, isInSchema } from "./index_list.ts";
+
+const SCAFFOLD = "saguin_scaffold_";
+const EVENTS = ["INSERT", "UPDATE", "DELETE"] as const;
+
+const ROWS_A_STATEMENT = 500;
+const ROWS_CLEARED = 20_000;
+
+/** Publishes wait for one piece and its commit. */
+const PIECE_MS = 10;
+
+/** Does one piece in the caller's transaction. */
+export function buildIndexes(
+  database: DatabaseSync,
+  tables: readonly IngestTable[],
+): IndexProgress | undefined {
+  for (const table of tables) {
+    for (const index of indexesOf(table)) {
+      const done = new Scaffold(database, table.name, index).work();
+      if (done !== undefined) return { table: table.name, index: index.name, done };
+    }
+  }
+  return undefined;
+}
+
+/** Gives up the builds of all indexes but those that are still wanted as they were begun. */
+export function dropScaffolds(database: DatabaseSync, keep: (index: string) => boolean): void {
+  const names = database.prepare(
+    `SELECT name FROM sqlite_schema WHERE type = 'table' AND name GLOB '${SCAFFOLD}*'`,
+  ).all().map(({ name }) => name as string);
+  for (const name of names.filter((name) => !keep(name.slice(SCAFFOLD.length)))) {
+    dropTriggers(database, name);
+    database.prepare(`DROP TABLE ${quoted(name)}`).run();
+  }
+}
+
+function dropTriggers(database: DatabaseSync, scaffold: string): void {
+  for (const event of EVENTS) {
+    database.prepare(`DROP TRIGGER IF EXISTS ${quoted(`${scaffold} ${event}`)}`).run();
+  }
+}
+
+class Scaffold {
+  readonly #name: string;
+  readonly #tree: string;
+  /** The scaffold has every row up to this id. */
+  readonly #reached: string;
+
+  constructor(
+    private readonly database: DatabaseSync,
+    private readonly table: string,
+    private readonly index: TableIndex,
+  ) {
+    this.#name = SCAFFOLD + index.name;
+    this.#tree = `${this.#name} tree`;
+    this.#reached = `coalesce((SELECT max(_id) FROM ${quoted(this.#name)}), -9e999)`;
+  }
+
+  /** How much is done after this piece; undefined when there was nothing to do. */
+  work(): number | undefined {
+    const has = (name: string) => isInSchema(this.database, name);
+    if (has(this.index.name)) return has(this.#name) ? this.#clear() : undefined;
+    // Without its triggers, as after the table was dropped and made again, a copy is worthless.
+    if (!EVENTS.every((event) => has(`${this.#name} ${event}`))) this.#erect();
+    const copy = this.database.prepare(
+      `${this.#copying(`_id > ${this.#reached}`)} ORDER BY _id LIMIT ${ROWS_A_STATEMENT}`,
+    );
+    const until = performance.now() + PIECE_MS;
+    do {
+      if (copy.run().changes < ROWS_A_STATEMENT) return this.#handOver();
+    } while (performance.now() < until);
+    const [low, high] = ["min", "max"].map((end) =>
+      `(SELECT ${end}(_id) FROM ${quoted(this.table)})`
+    );
+    return this.database.prepare(
+      `SELECT (${this.#reached} - ${low}) / (${high} - ${low} + 1.0) AS done`,
+    )
+      .get()!.done as number;
+  }
+
+  #copying(where: string): string {
+    const columns = this.index.columns.map(quoted);
+    return `INSERT INTO ${quoted(this.#name)} SELECT _id, ${columns} FROM ${
+      quoted(this.table)
+    } WHERE ${where}`;
+  }
+
+  #erect(): void {
+    const { columns } = this.index;
+    const name = quoted(this.#name);
+    dropScaffolds(this.database, (index) => index !== this.index.name);
+    this.#run(`CREATE TABLE ${name}(_id INTEGER PRIMARY KEY, ${columns.map(quoted)})`);
+    this.#run(`CREATE INDEX ${indexOn(this.#name, { name: this.#tree, columns })}`);
+    const forget = (row: string) => `DELETE FROM ${name} WHERE _id = ${row}._id;`;
+    const copy = `${forget("NEW")} ${this.#copying(`_id = NEW._id AND _id < ${this.#reached}`)};`;
+    const bodies = { INSERT: copy, UPDATE: `${forget("OLD")} ${copy}`, DELETE: forget("OLD") };
+    for (const event of EVENTS) {
+      this.#run(
+        `CREATE TRIGGER ${quoted(`${this.#name} ${event}`)} AFTER ${event} ON ${
+          quoted(this.table)
+        } ` +
+          `BEGIN ${bodies[event]} END`,
+      );
+    }
+  }
+
+  #handOver(): number {
+    const { table, index } = this;
+    // In this runtime, and not yet in its types.
+    const database = this.database as DatabaseSync & { enableDefensive(on: boolean): void };
+    // What a REPLACE removes for the sake of somebody's unique index fires no trigger.
+    if (database.prepare('SELECT 1 FROM pragma_index_list(?) WHERE "unique"').get(table)) {
+      this.#run(
+        `DELETE FROM ${quoted(this.#name)} WHERE _id NOT IN (SELECT _id FROM ${quoted(table)})`,
+      );
+    }
+    // This raises the schema's version too, so that every other connection reads the schema again.
+    dropTriggers(database, this.#name);
+    database.enableDefensive(false);
+    try {
+      pragma(database, "writable_schema=ON");
+      database.prepare("UPDATE sqlite_schema SET name = ?, tbl_name = ?, sql = ? WHERE name = ?")
+        .run(index.name, table, `CREATE INDEX ${indexOn(table, index)}`, this.#tree);
+    } finally {
+      pragma(database, "writable_schema=RESET");
+      database.enableDefensive(true);
+    }
+    // A change by ordinary means makes this connection prepare its statements again, with the index.
+    this.#run(`CREATE VIEW ${quoted(this.#tree)} AS SELECT 1`);
+    this.#run(`DROP VIEW ${quoted(this.#tree)}`);
+    return 1;
+  }
+
+  #clear(): number {
+    const name = quoted(this.#name);
+    const some = `SELECT _id FROM ${name} LIMIT ${ROWS_CLEARED}`;
+    if (this.#run(`DELETE FROM ${name} WHERE _id IN (${some})`) < ROWS_CLEARED) {
+      dropScaffolds(this.database, (index) => index !== this.index.name);
+    }
+    return 1;
+  }
+
+  #run(sql: string): number {
+    return Number(this.database.prepare(sql).run().changes);
+  }
+}

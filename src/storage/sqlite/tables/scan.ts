@@ -1,0 +1,247 @@
+/**
+ * Reads a scan in pieces. The runtime cannot interrupt a statement, so each one is given a stretch of an
+ * index with a known number of entries, and the cursor between pieces is plain data.
+ */
+import type { DatabaseSync, StatementSync } from "node:sqlite";
+import { quoted } from "../../../config/ingest_names.ts";
+import { matches } from "../../../topics/filter.ts";
+import { type IngestScan, LONGEST_CELL } from "../../ingest.ts";
+import { storedIndexes } from "./index_list.ts";
+import { planOf, type ScanPlan } from "./scan_plan.ts";
+import { type Value, Where } from "./where.ts";
+
+const MOST_STRIDE = 1_000;
+const PIECE_MS = 5;
+const PIECE_CHARACTERS = 128 * 1024;
+
+export interface ScanCursor {
+  readonly plan: ScanPlan;
+  /** The SQL of one row as a JSON array. */
+  readonly row: string;
+  /** Values of the leading columns; fewer than those on the way to a strand. */
+  strand: Value[];
+  /** The value of the next leading column that was finished last. */
+  finished?: Value;
+  /** Undefined before a strand is begun. */
+  place?: Place;
+  ended: boolean;
+}
+
+interface Place {
+  /** The value of `along` that was reached. */
+  at: Value;
+  /** How many entries with that very value were read; undefined when all were. */
+  equals: number | undefined;
+  stride: number;
+  found: boolean;
+}
+
+export interface ScanPiece {
+  /** A JSON array: one text crosses to the event loop several times faster than its rows would. */
+  readonly rows: string;
+  readonly cursor: ScanCursor;
+}
+
+const knowsFilters = new WeakSet<DatabaseSync>();
+
+export function readScan(
+  database: DatabaseSync,
+  scan: IngestScan,
+  from: ScanCursor | undefined,
+): ScanPiece {
+  if (!knowsFilters.has(database)) {
+    database.function(
+      "topic_matches",
+      {},
+      (filter, topic) => Number(matches(`${filter}`, `${topic}`)),
+    );
+    knowsFilters.add(database);
+  }
+  const cursor = from ?? firstCursor(database, scan);
+  return { rows: new Walk(database, scan, cursor).piece(), cursor };
+}
+
+function firstCursor(database: DatabaseSync, scan: IngestScan): ScanCursor {
+  const indexes = storedIndexes(database, scan.table);
+  const types = new Map(
+    database.prepare("SELECT name, type FROM pragma_table_xinfo(?)").all(scan.table)
+      .map(({ name, type }) => [name, type]),
+  );
+  const cells = scan.columns.map((column) => {
+    const name = quoted(column);
+    if (column === "_topic" || types.get(column) === "REAL") return name;
+    if (types.get(column) === "TEXT") return `substr(${name},1,${LONGEST_CELL})`;
+    const safe = Number.MAX_SAFE_INTEGER;
+    return `iif(${name} BETWEEN -${safe} AND ${safe}, ${name}, ${name}||'')`;
+  });
+  return {
+    plan: planOf(scan, indexes, (column) => types.get(column) === "TEXT"),
+    row: `json_array(${["_id", quoted(scan.time), ...cells]})`,
+    strand: [],
+    ended: false,
+  };
+}
+
+class Walk {
+  readonly #statements = new Map<string, StatementSync>();
+  readonly #source: string;
+  readonly #along: string;
+  readonly #chosen: Where;
+  #rows = "";
+
+  constructor(
+    private readonly database: DatabaseSync,
+    private readonly scan: IngestScan,
+    private readonly cursor: ScanCursor,
+  ) {
+    const { index, along } = cursor.plan;
+    this.#source = `${quoted(scan.table)} ${
+      index === undefined ? "NOT INDEXED" : `INDEXED BY ${quoted(index)}`
+    }`;
+    this.#along = quoted(along);
+    this.#chosen = chosen(scan, cursor.plan);
+  }
+
+  piece(): string {
+    const { cursor } = this;
+    const until = performance.now() + PIECE_MS;
+    do {
+      if (cursor.strand.length < cursor.plan.leading.length) this.#descend();
+      else {
+        const place = cursor.place ??= this.#begin();
+        if (place.equals === undefined) this.#readStretch(place);
+        else this.#readEquals(place, place.equals);
+      }
+    } while (!cursor.ended && this.#rows.length < PIECE_CHARACTERS && performance.now() < until);
+    return `[${this.#rows.slice(1)}]`;
+  }
+
+  #descend(): void {
+    const { cursor, scan: { filter } } = this;
+    const column = cursor.plan.leading[cursor.strand.length];
+    const value = this.#following(column, cursor.finished);
+    if (value === undefined) return this.#ascend();
+    const passed = column === "_topic" && filter !== undefined && !matches(filter, `${value}`);
+    cursor.finished = passed ? value : undefined;
+    if (!passed) cursor.strand.push(value);
+  }
+
+  #ascend(): void {
+    const { cursor } = this;
+    cursor.ended = cursor.strand.length === 0;
+    cursor.finished = cursor.strand.pop();
+    cursor.place = undefined;
+  }
+
+  #following(column: string, after: Value | undefined): Value | undefined {
+    const listed = this.scan.among.get(column);
+    if (listed !== undefined) {
+      const values = [...new Set<Value | undefined>(listed)];
+      return values[values.indexOf(after) + 1];
+    }
+    const name = quoted(column);
+    const where = this.#inStrand();
+    if (after === null) where.add(`${name} >= ?`, -Infinity);
+    else if (after !== undefined) where.add(`${name} > ?`, after);
+    return this.#value(name, where, "", 0);
+  }
+
+  #begin(): Place {
+    const { along, newestOnly } = this.cursor.plan;
+    const { time, from = -Infinity, to = Infinity } = this.scan;
+    if (newestOnly) return { at: to, equals: undefined, stride: 0, found: false };
+    return { at: along === time ? from : null, equals: 0, stride: MOST_STRIDE, found: false };
+  }
+
+  /** Reads the entries between the place and the value that stands `stride` entries further on. */
+  #readStretch(place: Place): void {
+    const { along, newestOnly } = this.cursor.plan;
+    const { time, from = -Infinity, to = Infinity } = this.scan;
+    const name = this.#along;
+    const beyond = () =>
+      this.#inStrand().add(
+        `${name} ${newestOnly ? "<" : place.at === null ? ">=" : ">"} ?`,
+        place.at ?? -Infinity,
+      );
+    const rest = beyond();
+    if (newestOnly) rest.add(`${name} >= ?`, from);
+    else if (along === time) rest.add(`${name} < ?`, to);
+    const end = this.#value(name, rest, newestOnly ? "DESC" : "", place.stride);
+    if (end === undefined) {
+      this.#take(place, rest);
+      return this.#ascend();
+    }
+    if (place.stride > 0) {
+      this.#take(place, beyond().add(`${name} ${newestOnly ? ">" : "<"} ?`, end));
+    }
+    place.at = end;
+    place.equals = 0;
+    place.stride = Math.min(MOST_STRIDE, place.stride * 4 + 4);
+  }
+
+  /** A device whose clock stands still has any number of entries with one value. */
+  #readEquals(place: Place, skip: number): void {
+    const where = this.#inStrand().add(`${this.#along} IS ?`, place.at);
+    const read = this.#take(place, where, skip);
+    place.equals = read < MOST_STRIDE ? undefined : skip + read;
+    if (place.equals === undefined && place.found && this.cursor.plan.newestOnly) this.#ascend();
+  }
+
+  /** Keeps the chosen rows of a stretch; how many entries it had. */
+  #take(place: Place, stretch: Where, skip = 0): number {
+    const { entries, rows } = this.#get(
+      "SELECT count(*) AS entries, group_concat(row) AS rows FROM (SELECT " +
+        `CASE WHEN ${this.#chosen.test} THEN ${this.cursor.row} END AS row ` +
+        `FROM ${this.#source} ${stretch} LIMIT ${MOST_STRIDE} OFFSET ?+0)`,
+      [...this.#chosen.values, ...stretch.values, skip],
+    )!;
+    if (rows !== null) {
+      this.#rows += `,${rows}`;
+      place.found = true;
+    }
+    return Number(entries);
+  }
+
+  #value(name: string, where: Where, order: string, skip: number): Value | undefined {
+    const sql =
+      `SELECT ${name} AS value FROM ${this.#source} ${where} ORDER BY 1 ${order} LIMIT 1 OFFSET ?+0`;
+    const values = [...where.values, skip];
+    const value = this.#get(sql, values)?.value;
+    // JSON can spell half a surrogate pair, which does not come back from JavaScript as it went.
+    if (typeof value !== "string" || !value.includes("\ufffd") || name === '"_topic"') return value;
+    return this.#get(`SELECT CAST(value AS BLOB) AS value FROM (${sql})`, values)!.value;
+  }
+
+  #inStrand(): Where {
+    const { plan, strand } = this.cursor;
+    const where = new Where();
+    strand.forEach((value, i) => where.add(`${quoted(plan.leading[i])} IS ?`, value));
+    return where;
+  }
+
+  #get(sql: string, values: readonly Value[]): Record<string, Value> | undefined {
+    let statement = this.#statements.get(sql);
+    if (statement === undefined) {
+      this.#statements.set(sql, statement = this.database.prepare(sql));
+      statement.setReadBigInts(true);
+    }
+    return statement.get(...values) as Record<string, Value> | undefined;
+  }
+}
+
+/** What a row has to meet beyond lying in its strand. */
+function chosen(scan: IngestScan, { leading }: ScanPlan): Where {
+  const { time, from = -Infinity, to = Infinity, filter, present } = scan;
+  const where = new Where().add(`${quoted(time)} >= ? AND ${quoted(time)} < ?`, from, to)
+    .conditions(scan.conditions);
+  for (const [column, values] of scan.among) {
+    if (leading.includes(column)) continue;
+    const orNull = values.includes(null) ? ` OR ${quoted(column)} IS NULL` : "";
+    where.add(`(${quoted(column)} IN (${values.map(() => "?")})${orNull})`, ...values);
+  }
+  if (present !== undefined) where.add(`${quoted(present)} IS NOT NULL`);
+  if (filter !== undefined && !leading.includes("_topic")) {
+    where.add("topic_matches(?, _topic)", filter);
+  }
+  return where;
+}

@@ -1,0 +1,30 @@
+import { quoted } from "../../../config/ingest_names.ts";
+import type { IngestCondition } from "../../ingest.ts";
+
+/** Bytes stand for the text that they spell. */
+export type Value = string | number | bigint | Uint8Array | null;
+
+/** What stands after WHERE, with its values in order. */
+export class Where {
+  readonly #texts: string[] = [];
+  readonly values: Value[] = [];
+
+  add(text: string, ...values: Value[]): this {
+    this.#texts.push(values[0] instanceof Uint8Array ? text.replace("?", "CAST(? AS TEXT)") : text);
+    this.values.push(...values);
+    return this;
+  }
+
+  conditions(conditions: readonly IngestCondition[]): this {
+    for (const { column, is, value } of conditions) this.add(`${quoted(column)} ${is} ?`, value);
+    return this;
+  }
+
+  get test(): string {
+    return this.#texts.join(" AND ");
+  }
+
+  toString(): string {
+    return this.#texts.length === 0 ? "" : `WHERE ${this.test}`;
+  }
+}
