@@ -66,7 +66,7 @@ const ROWS: Record<Scope, readonly (readonly [names: string, advice?: string, un
         "has no counterpart; limits.max_connections and limits.max_session_expiry bound clients",
       ],
       [
-        "enable_control_api",
+        "enable_control_api admin_listeners_only",
         "has no counterpart; broker.operations has routes and a page",
         "false",
       ],
@@ -125,6 +125,10 @@ const ROWS: Record<Scope, readonly (readonly [names: string, advice?: string, un
       ["keepalive_interval restart_timeout bridge_protocol_version local_clientid notification_topic"],
       ["bridge_cafile bridge_capath bridge_certfile bridge_keyfile bridge_tls_use_os_certs"],
       ["bridge_receive_maximum bridge_session_expiry_interval bridge_psk"],
+      [
+        "bridge_fatal_sub_errors",
+        "cannot be chosen; watch the log for filters that the peer refuses",
+      ],
       ["bridge_identity", PSK],
       [
         "local_username local_password",
@@ -200,6 +204,7 @@ export const KEYS: ReadonlyMap<string, MosquittoKey> = new Map(
 const OTHER_SPELLINGS: ReadonlyMap<string, string> = new Map([
   ["addresses", "address"],
   ["auth_plugin", "plugin"],
+  ["maximum_qos", "max_qos"],
   ["clientid", "remote_clientid"],
   ["username", "remote_username"],
   ["password", "remote_password"],

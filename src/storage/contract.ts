@@ -39,14 +39,14 @@ export interface BelowFloor {
 }
 
 /** A stretch of records in ascending offset order, with the floor of the same snapshot. */
-export interface Window {
+export interface RecordPage {
   readonly belowFloor: false;
   readonly floor: Offset;
   readonly records: readonly StoredRecord[];
 }
 
 /** The records that some filters take of a stretch. */
-export interface Selection extends Window {
+export interface Selection extends RecordPage {
   /** Where the stretch ends, and the next read begins. */
   readonly next: Offset;
 }
@@ -185,7 +185,7 @@ export interface AppendStore extends RecordStore {
    * Up to `max` records and about `maxBytes` (always one if there is one) from `offset` on, inclusive.
    * At `next()` the window is empty.
    */
-  readFrom(offset: Offset, max: number, maxBytes: number): Promise<Window | BelowFloor>;
+  readFrom(offset: Offset, max: number, maxBytes: number): Promise<RecordPage | BelowFloor>;
   /**
    * As `readFrom`, of the records that one of `filters` matches (at most `MOST_FILTERS`). The others are
    * stepped over by an index. The work of one call is bounded: it may find nothing before the end.

@@ -1,5 +1,6 @@
 /** What a reload ends when it takes a right away, and whose a client id is. */
 import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
 import { AmqpClient } from "../amqp/support/client.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { BrokerProcess, configurationText, temporaryPlace } from "../support/broker_process.ts";
@@ -195,6 +196,23 @@ for (const provider of ["sqlite", "memory"] as const) {
     assert.equal(await present("bob", "ann"), false, "the id is free, the messages are not");
   });
 }
+
+Deno.test("R4 a session stored without a login is its Will's user's, or else the first comer's", async () => {
+  await using guarded = await Guarded.start({ users: ["ann", "bob"] }, { provider: "sqlite" });
+  using _armed = await guarded.client("ann", { clientId: "armed", ...KEPT, ...will(500) });
+  using _plain = await guarded.client("ann", { clientId: "plain", ...KEPT });
+  await guarded.broker.stop();
+  {
+    using database = new DatabaseSync(guarded.broker.database);
+    database.exec("UPDATE sessions SET login = NULL");
+  }
+  await guarded.broker.startAgain();
+  await guarded.refused(0x85, "bob", { clientId: "armed" });
+  const { client, connack } = await guarded.offer("bob", { clientId: "plain", ...KEPT });
+  client.close();
+  assert.equal(connack.sessionPresent, true);
+  await guarded.refused(0x85, "ann", { clientId: "plain" });
+});
 
 Deno.test("R5 clients are served while a large ACL file is read, and its mistakes keep their lines", async () => {
   const many = (line: (i: number) => string) => Array.from({ length: 5_000 }, (_, i) => line(i));

@@ -5,11 +5,11 @@ import {
   type BelowFloor,
   BROADCAST_LOG,
   type Position,
+  type RecordPage,
   type Removed,
   type Selection,
   StorageFailure,
   type Urgency,
-  type Window,
 } from "../contract.ts";
 import { FirstFew } from "../first_few.ts";
 import { SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
@@ -88,7 +88,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     this.#bytes += bytes;
   }
 
-  readFrom(offset: Offset, max: number, maxBytes: number): Promise<Window | BelowFloor> {
+  readFrom(offset: Offset, max: number, maxBytes: number): Promise<RecordPage | BelowFloor> {
     const floor = this.floorOffset;
     if (offset < floor) return Promise.resolve({ belowFloor: true, floor });
     const records: StoredRecord[] = [];

@@ -3,10 +3,10 @@ import {
   type AppendStore,
   type BelowFloor,
   type Position,
+  type RecordPage,
   type Removed,
   type Selection,
   type Urgency,
-  type Window,
 } from "../../contract.ts";
 import type { Wanted } from "../../index/selector.ts";
 import type { Offset } from "../../record.ts";
@@ -28,7 +28,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
 
   readonly #matching = new MatchingReads((reads) => this.#readTogether(reads));
 
-  async readFrom(offset: Offset, max: number, maxBytes: number): Promise<Window | BelowFloor> {
+  async readFrom(offset: Offset, max: number, maxBytes: number): Promise<RecordPage | BelowFloor> {
     const { state } = this;
     // Refused from what is committed: a consumer at the end costs no read.
     if (offset < state.floor) return { belowFloor: true, floor: state.floor };
