@@ -200,7 +200,7 @@ export function encodeTable(fields: FieldTable): Uint8Array {
 }
 
 /** Room of a first piece; doubled as it fills. */
-const FIRST_BYTES = 64;
+const FIRST_BYTES = 512;
 
 class TableWriter {
   #bytes = new Uint8Array(FIRST_BYTES);

@@ -43,10 +43,21 @@ export function bytesText(bytes: Uint8Array, start: number, end: number): string
   return latin1Slice.call(bytes, start, end);
 }
 
+/** Up to this size the runtime keeps the bytes of an array within the array. */
+const SMALL_ARRAY_BYTES = 64;
+
 const encoder = new TextEncoder();
 
 export function encodeText(text: string): Uint8Array {
-  return encoder.encode(text);
+  // The encoder gives each text a buffer of its own, which for a name costs more than the name.
+  if (text.length > SMALL_ARRAY_BYTES) return encoder.encode(text);
+  const bytes = new Uint8Array(text.length);
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (code >= 0x80) return encoder.encode(text);
+    bytes[i] = code;
+  }
+  return bytes;
 }
 
 /** Writes `text` at `at` and answers how many bytes it took; the caller made room for 3 a unit. */

@@ -19,6 +19,9 @@ const SQL = {
   insertCopy: `INSERT INTO amqp_msg
     (queue_id, seq, exchange, rkey, props, body, priority, ttl_ms, enqueued_at)
     SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9 WHERE EXISTS (SELECT 1 FROM amqp_queue WHERE id = ?1)`,
+  // Most messages have neither a priority nor a time, and binding those would slow every one.
+  insertPlainCopy: `INSERT INTO amqp_msg (queue_id, seq, exchange, rkey, props, body)
+    SELECT ?1, ?2, ?3, ?4, ?5, ?6 WHERE EXISTS (SELECT 1 FROM amqp_queue WHERE id = ?1)`,
   deleteCopy: "DELETE FROM amqp_msg WHERE queue_id = ? AND seq = ?",
   countDeliveries: "UPDATE amqp_msg SET deliveries = ? WHERE queue_id = ? AND seq = ?",
   countDropped: "UPDATE amqp_queue SET dropped = dropped + 1 WHERE id = ?",
@@ -75,17 +78,13 @@ export class AmqpRows {
   }
 
   #insert(copy: AmqpCopy): void {
-    this.#sql.insertCopy.run(
-      copy.queue,
-      copy.seq,
-      copy.exchange,
-      copy.routingKey,
-      copy.content.subarray(0, copy.propertyBytes),
-      copy.content.subarray(copy.propertyBytes),
-      copy.priority,
-      copy.ttlMs ?? null,
-      copy.enqueuedAt,
-    );
+    const { queue, seq, exchange, routingKey: key, priority, ttlMs = null, enqueuedAt } = copy;
+    const props = copy.content.subarray(0, copy.propertyBytes);
+    const body = copy.content.subarray(copy.propertyBytes);
+    const { insertCopy, insertPlainCopy } = this.#sql;
+    if (priority === 0 && ttlMs === null) {
+      insertPlainCopy.run(queue, seq, exchange, key, props, body);
+    } else insertCopy.run(queue, seq, exchange, key, props, body, priority, ttlMs, enqueuedAt);
   }
 
   run(write: AmqpWrite): unknown {
