@@ -189,6 +189,22 @@ async function amqpTraffic(port: number): Promise<AmqpClient> {
     if (received.name === "ack" && received.delivery === 6) break;
   }
   using refused = await AmqpClient.connected(port);
+  const shut = {
+    "x-max-length": 0,
+    "x-overflow": "reject-publish-dlx",
+    "x-dead-letter-exchange": "none",
+  };
+  await refused.declare(`${MARK}-shut`, { exclusive: true, args: shut });
+  await refused.send(
+    amqp.publish(1, "", `${MARK}-shut`, PAYLOAD),
+    amqp.publish(1, "amq.topic", MARK, PAYLOAD, { properties: { headers: { deep: {} } } }),
+  );
+  const keeps = { "x-queue-type": "quorum", "x-dead-letter-strategy": "at-least-once" };
+  await refused.declare("stuck", {
+    durable: true,
+    args: { ...keeps, "x-dead-letter-exchange": "none" },
+  });
+  await refused.send(amqp.publish(1, "", "stuck", PAYLOAD, { properties: { expiration: "0" } }));
   await refused.send(amqp.queueDeclare(1, `${MARK}-nowhere`, { passive: true }));
   await refused.expectChannelClose(404);
   return client;
