@@ -34,14 +34,14 @@ const { values: options } = parseArgs({
   options: { only: { type: "string" }, provider: { type: "string" }, smoke: { type: "boolean" } },
 });
 
-/** The least of some rounds. */
+/** The least of some rounds. The very first of a row runs code that is not compiled yet. */
 async function least(
   measure: Measure,
   broker: BrokerProcess,
   size: number,
   allowed: number,
 ): Promise<number> {
-  const rounds = options.smoke || measure === stopAndStart ? 1 : 3;
+  const rounds = measure === stopAndStart ? 1 : !options.smoke ? 3 : allowed === Infinity ? 2 : 1;
   let best = Infinity;
   for (let round = 0; round < rounds || best > allowed && round < MOST_ROUNDS; round++) {
     if (round >= rounds) await sleep(REST_MS);

@@ -81,7 +81,7 @@ export const connections: Scene = {
 export const filters: Scene = {
   name: "filters",
   sizes: [100, 1_000, 10_000],
-  shortSizes: [100, 5_000],
+  shortSizes: [100, 10_000],
   providers: ["sqlite", "memory"],
   parts: () => ({ channels: "line: {type: latest}" }),
   async grow({ port }, from, to) {

@@ -120,6 +120,7 @@ export class PublishRows {
     this.channels.touch(channel);
     const offset = channel.next++;
     channel.bytes += row.size;
+    if (channel.segmented) channel.forming.add(offset, row.topic, row.timestamp);
     this.#pending.push(
       channel.name,
       offset,

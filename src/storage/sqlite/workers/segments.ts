@@ -26,6 +26,35 @@ const SQL = {
 };
 
 /**
+ * The segments of a channel as the writer adds their records, which spares reading those back. One whose
+ * beginning was not seen, or that a rollback has touched, is not here.
+ */
+export class FormingSegments {
+  #forming: { readonly segment: Segment; newest: Nanoseconds }[] = [];
+
+  add(offset: Offset, topic: string, time: Nanoseconds): void {
+    if (offset % SEGMENT_RECORDS === 0) {
+      this.#forming = [...this.#forming.slice(-1), {
+        segment: new Segment(segmentOf(offset)),
+        newest: 0n,
+      }];
+    }
+    const last = this.#forming.at(-1);
+    if (last === undefined) return;
+    last.segment.add(offset, topic);
+    if (time > last.newest) last.newest = time;
+  }
+
+  get(number: number): { readonly segment: Segment; readonly newest: Nanoseconds } | undefined {
+    return this.#forming.find(({ segment }) => segmentOf(segment.first) === number);
+  }
+
+  forget(): void {
+    this.#forming = [];
+  }
+}
+
+/**
  * The index of the append channels of a file, by topic and by time. A segment is written once, when its
  * last record is: an index of SQLite's would write a page for each topic of each commit. Those of a channel
  * are stored without gaps from its floor on, and what lies above them is read from the records.
@@ -41,11 +70,19 @@ export class Segments {
   }
 
   /** Stores up to `most` segments that are complete, in the caller's transaction. @return how many are left */
-  seal(channel: string, floor: Offset, next: Offset, most: number): number {
+  seal(
+    channel: string,
+    floor: Offset,
+    next: Offset,
+    most: number,
+    forming?: FormingSegments,
+  ): number {
     let number = Math.max(segmentOf(floor), this.#unsealed(channel));
     for (; number < segmentOf(next) && most > 0; number++, most--) {
-      const segment = new Segment(number);
-      const newest = this.#fill(channel, segment, segment.first + SEGMENT_RECORDS);
+      const formed = forming?.get(number);
+      const segment = formed?.segment ?? new Segment(number);
+      const newest = formed?.newest ??
+        this.#fill(channel, segment, segment.first + SEGMENT_RECORDS);
       this.#sql.insert.run(channel, number, newest, segment.encode());
     }
     return segmentOf(next) - number;

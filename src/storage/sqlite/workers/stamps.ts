@@ -46,7 +46,8 @@ export class Stamps {
 
   /** @return the offset at which the channel goes on; undefined at its end */
   ofRecords(store: number, step: ClockStep, lowest: Offset): Offset | undefined {
-    const { name, floor, next } = this.channels.at(store);
+    const { name, floor, next, forming } = this.channels.at(store);
+    forming.forget();
     const from = Math.max(lowest, floor);
     const first = segmentOf(from) * SEGMENT_RECORDS;
     const end = first + SEGMENT_RECORDS;

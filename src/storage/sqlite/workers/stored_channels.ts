@@ -2,7 +2,7 @@ import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { BROADCAST_LOG, type StoreKind, type StoreSpec } from "../../contract.ts";
 import { segmentOf } from "../../index/segment.ts";
 import { FIRST_OFFSET, type Offset } from "../../record.ts";
-import { Segments } from "./segments.ts";
+import { FormingSegments, Segments } from "./segments.ts";
 import { SUMMARY_SQL, ValueRanges } from "./value_ranges.ts";
 
 /**
@@ -18,6 +18,7 @@ export class StoredChannel {
   depth = 0;
   committed: { next: Offset; floor: Offset; bytes: number; depth: number };
   changed = false;
+  readonly forming = new FormingSegments();
   /** Of a latest store. */
   ranges: ValueRanges | undefined;
 
@@ -115,11 +116,11 @@ export class StoredChannels {
     }
   }
 
-  #writeSegments({ name, next, floor, committed }: StoredChannel): void {
+  #writeSegments({ name, next, floor, committed, forming }: StoredChannel): void {
     if (segmentOf(floor) > segmentOf(committed.floor)) this.segments.dropBelow(name, floor);
     const completed = segmentOf(next) - segmentOf(committed.next);
     // One more catches up with what a full file had no room for at the start.
-    if (completed > 0) this.segments.seal(name, floor, next, completed + 1);
+    if (completed > 0) this.segments.seal(name, floor, next, completed + 1, forming);
   }
 
   /** Called between transactions: a summary must not miss a row that a rollback brings back. */
@@ -150,6 +151,7 @@ export class StoredChannels {
   revert(): void {
     for (const channel of this.#changed) {
       const { committed } = channel;
+      channel.forming.forget();
       channel.next = committed.next;
       channel.floor = committed.floor;
       channel.bytes = committed.bytes;
