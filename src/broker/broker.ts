@@ -330,6 +330,10 @@ export class Broker {
     return this.#providers;
   }
 
+  get retained(): LatestStore {
+    return this.#retained;
+  }
+
   get willsWaiting(): number {
     return this.#wills.waiting;
   }

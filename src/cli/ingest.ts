@@ -5,7 +5,6 @@ import { Ingest } from "../ingest/ingest.ts";
 import type { Family } from "../operations/metrics/exposition.ts";
 import type { Scrape } from "../operations/metrics/family.ts";
 import type { Provider } from "../storage/contract.ts";
-import type { IngestStore } from "../storage/ingest.ts";
 
 export class IngestService {
   #ingest: Ingest | undefined;
@@ -13,10 +12,10 @@ export class IngestService {
   constructor(private readonly configuration: IngestConfiguration) {}
 
   /** Before the broker restores anything, since that may publish a Will. The providers are open. */
-  join(broker: Broker, providers: ReadonlyMap<string, Provider>): void {
+  async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const { storage, routes } = this.configuration;
     this.#ingest = new Ingest(this.configuration, providers.get(storage)!, broker.context);
-    this.#ingest.join(broker.publisher);
+    await this.#ingest.join(broker.publisher);
     for (const { filter, table } of routes) {
       broker.context.log.info("publishes become rows of a table", { filter, table, storage });
     }
@@ -32,8 +31,8 @@ export class IngestService {
   }
 
   /** The tables, once it has joined. */
-  get store(): IngestStore {
-    return this.#ingest!.store;
+  get tables(): Ingest {
+    return this.#ingest!;
   }
 
   /** Metrics, there only where ingest is configured. */
@@ -46,6 +45,16 @@ export class IngestService {
       help: "Rows that publishes became, by table.",
       samples: (_scrape, add) => {
         for (const { name, rows } of tables) add(rows, name);
+      },
+    }, {
+      name: "saguin_ingest_misfits_total",
+      type: "counter",
+      labels: ["table", "column"],
+      help: "Values that did not fit their column; under doc, payloads that could not be decoded.",
+      samples: (_scrape, add) => {
+        for (const { name, misfits } of tables) {
+          for (const [column, count] of misfits) add(count, name, column);
+        }
       },
     }];
   }

@@ -123,7 +123,7 @@ export async function startBroker(
       identities.access,
       async (made) => {
         await bridges?.join(made);
-        ingest?.join(made, providers);
+        await ingest?.join(made, providers);
         await amqp?.join(made, providers);
       },
     );
@@ -148,7 +148,7 @@ export async function startBroker(
       timers,
       extensions: [amqp, ingest, bridges].flatMap((service) => service?.families ?? []),
       bridges: bridges && (() => bridges.reports()),
-      ingest: ingest?.store,
+      ingest: ingest?.tables,
       amqp: amqp && (() => amqp.overview()),
       api: amqp?.api,
     });

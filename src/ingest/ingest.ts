@@ -6,66 +6,85 @@ import type { Provider } from "../storage/contract.ts";
 import type { IngestRow, IngestStore } from "../storage/ingest.ts";
 import { type Message, recordSize } from "../storage/record.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
+import { errorText } from "../platform/log.ts";
+import { binaryDocument } from "../storage/tables/document.ts";
+import { type Decoder, Decoders } from "./payloads/decoders.ts";
+import { Questions } from "./questions.ts";
 import { IngestRetention } from "./retention.ts";
+import { TableCounts } from "./table_counts.ts";
+import { Upkeep } from "./upkeep.ts";
 
-/** One table and what is known of it since the start. */
-export interface CountedTable {
-  readonly name: string;
-  /** Rows of publishes that were accepted. */
-  rows: number;
+interface Route {
+  /** Its place in the configuration. */
+  readonly order: number;
+  readonly table: number;
+  readonly decode: Decoder | undefined;
 }
 
-/**
- * Publishes as rows of tables: one more destination of the publish pipeline. It reads no
- * payload and decides nothing about a publish; what a row holds is the storage writer's business.
- */
+const encoder = new TextEncoder();
+
+/** Publishes as rows of tables: one more destination of the publish pipeline, which refuses none. */
 export class Ingest implements Copying {
-  readonly tables: readonly CountedTable[];
+  readonly tables: readonly TableCounts[];
   readonly store: IngestStore;
+  readonly upkeep: Upkeep;
+  readonly questions: Questions;
   readonly #retention: IngestRetention;
-  readonly #includeAmqp: boolean;
-  /** Places in `tables`, by filter. */
-  readonly #routes = new SubscriptionTree<number, number>();
+  readonly #routes = new SubscriptionTree<Route, number>();
 
   constructor(
-    configuration: IngestConfiguration,
+    private readonly configuration: IngestConfiguration,
     private readonly provider: Provider,
     context: Context,
   ) {
-    const { tables, routes, includeAmqp } = configuration;
+    const { tables } = configuration;
     this.store = provider.ingest();
-    this.tables = tables.map(({ name }) => ({ name, rows: 0 }));
-    this.#includeAmqp = includeAmqp;
-    for (const { filter, table } of routes) {
-      const place = tables.findIndex(({ name }) => name === table);
-      this.#routes.add(filter, place, place);
-    }
-    this.#retention = new IngestRetention(tables, this.store, context);
+    this.tables = tables.map((table) => new TableCounts(table, context.log));
+    this.upkeep = new Upkeep(configuration, this.store, context);
+    this.questions = new Questions(this.store, this.upkeep.rollups, context.clock);
+    this.#retention = new IngestRetention(
+      tables,
+      this.store,
+      context,
+      (table) => this.upkeep.rollUp(table),
+    );
   }
 
   /** Takes part in what is published from now on. */
-  join(publisher: Publisher): void {
+  async join(publisher: Publisher): Promise<void> {
+    const decoders = new Decoders(this.store);
+    for (const [order, route] of this.configuration.routes.entries()) {
+      const table = this.tables.findIndex(({ name }) => name === route.table);
+      this.#routes.add(route.filter, order, {
+        order,
+        table,
+        decode: await decoders.of(route.payload, table),
+      });
+    }
     publisher.copying.push(this);
   }
 
-  /** Removes what is too old already, and goes on doing so. */
+  /** Begins the work that runs beside the publishes. */
   start(): void {
+    this.upkeep.start();
     this.#retention.start();
   }
 
   stop(): void {
+    this.upkeep.stop();
     this.#retention.stop();
   }
 
-  /** A row a table, however many routes lead there; none of a retained value's removal. */
+  /** A row a table, by the first route that leads there; none of a retained value's removal. */
   copies(message: Message, origin: Origin): Copies | undefined {
-    if (origin === "amqp" && !this.#includeAmqp) return undefined;
+    if (origin === "amqp" && !this.configuration.includeAmqp) return undefined;
     if (message.retain && message.payload.byteLength === 0) return undefined;
-    let copies: IngestedCopies | undefined;
-    this.#routes.match(message.topic, (table) => {
-      copies ??= new IngestedCopies(this.provider, this.store, message, this.tables);
-      copies.enter(table);
-    });
+    let routes: Route[] | undefined;
+    this.#routes.match(message.topic, (route) => void (routes ??= []).push(route));
+    if (routes === undefined) return undefined;
+    if (routes.length > 1) routes.sort((a, b) => a.order - b.order);
+    const copies = new IngestedCopies(this.provider, this.store, message, this.tables);
+    for (const route of routes) copies.enter(route);
     return copies;
   }
 }
@@ -79,18 +98,31 @@ class IngestedCopies implements Copies {
     readonly provider: Provider,
     private readonly store: IngestStore,
     private readonly message: Message,
-    private readonly tables: readonly CountedTable[],
+    private readonly tables: readonly TableCounts[],
   ) {}
 
-  enter(table: number): void {
-    const { store, message } = this;
+  enter({ table, decode }: Route): void {
+    const { store } = this;
     if (this.rows.some((row) => row.table === table)) return;
+    const message = decode === undefined
+      ? this.message
+      : { ...this.message, payload: encoder.encode(this.#decoded(table, decode)) };
     this.rows.push({ kind: "ingest", store, table, message, offset: 0 });
     this.bytes += recordSize(message);
   }
 
+  #decoded(table: number, decode: Decoder): string {
+    const { payload, topic } = this.message;
+    try {
+      return decode(payload, topic);
+    } catch (error) {
+      this.tables[table].misfit("doc", topic, errorText(error));
+      return binaryDocument(payload);
+    }
+  }
+
   accepted(): void {
-    for (const { table } of this.rows) this.tables[table].rows++;
+    for (const { table, message } of this.rows) this.tables[table].accepted(message);
   }
 
   /** Rows that a provider of their own has stored stay: the publisher may try again. */

@@ -27,6 +27,8 @@ export class IngestRetention {
     tables: readonly Pick<IngestTableConfiguration, "name" | "retentionPeriodMs">[],
     private readonly store: IngestStore,
     private readonly context: Context,
+    /** Awaited first, so that no row goes before it is in the figures of its rollups. */
+    private readonly rollUp: (table: number) => Promise<unknown>,
   ) {
     this.#swept = tables.flatMap(({ name, retentionPeriodMs: periodMs }, table) =>
       periodMs === undefined ? [] : [{ name, table, periodMs }]
@@ -38,7 +40,7 @@ export class IngestRetention {
 
   /** The first sweep runs beside what is published: after a shorter period it may take minutes. */
   start(): void {
-    if (this.#swept.length > 0) this.#begin();
+    if (this.#swept.length > 0) void this.#begin();
   }
 
   stop(): void {
@@ -51,8 +53,9 @@ export class IngestRetention {
     this.#timer = this.context.timers.after(this.#everyMs, () => this.#begin());
   }
 
-  #begin(): void {
-    void withoutStep(this.context.clock, () => this.#sweep()).finally(() => this.#arm());
+  async #begin(): Promise<void> {
+    for (const { table } of this.#swept) await this.rollUp(table);
+    await withoutStep(this.context.clock, () => this.#sweep()).finally(() => this.#arm());
   }
 
   async #sweep(): Promise<void> {

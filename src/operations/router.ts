@@ -17,6 +17,8 @@ export interface Route {
   readonly open?: true;
   /** Its path is one level and a `/`, and stands for every path below. */
   readonly deep?: true;
+  /** Its path ends in `/`, and stands for the paths with two levels more as well. */
+  readonly nested?: true;
 }
 
 /** Routes by path; one that ends in `/` stands for the paths with one level more. */
@@ -71,6 +73,9 @@ export class Router {
     if (above?.deep) return { route: above, rest: path.slice(top.length) };
     const slash = path.lastIndexOf("/") + 1;
     if (slash < 2 || slash === path.length) return undefined;
+    const before = path.lastIndexOf("/", slash - 2) + 1;
+    const outer = this.routes.get(path.slice(0, before));
+    if (outer?.nested) return { route: outer, rest: path.slice(before) };
     const parent = this.routes.get(path.slice(0, slash));
     return parent === undefined ? undefined : { route: parent, rest: path.slice(slash) };
   }

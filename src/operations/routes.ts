@@ -3,7 +3,7 @@ import type { Credentials } from "../auth/credentials.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
-import type { IngestStore } from "../storage/ingest.ts";
+import type { Ingest } from "../ingest/ingest.ts";
 import { Actions } from "./actions.ts";
 import { type ApiRoute, apiRoute } from "./api.ts";
 import { health } from "./health.ts";
@@ -17,7 +17,7 @@ import { Surveyor } from "./survey.ts";
 import { acl } from "./v1/acl.ts";
 import { ConfigRoute } from "./v1/config.ts";
 import { consumers } from "./v1/consumers.ts";
-import { IngestRoute } from "./v1/ingest.ts";
+import { TableRoutes } from "./tables/routes.ts";
 import { Overview } from "./v1/overview.ts";
 import { positionLost } from "./v1/position_lost.ts";
 import { queue } from "./v1/queues.ts";
@@ -46,7 +46,7 @@ export interface RouteParts {
   /** One row for each bridge; undefined where there is none. */
   readonly bridges?: () => readonly object[];
   /** The ingest tables; undefined where there are none. */
-  readonly ingest?: IngestStore;
+  readonly ingest?: Ingest;
 }
 
 /** @param minScrapeIntervalMs `broker.operations.min_scrape_interval` */
@@ -70,9 +70,9 @@ export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes
     bridges: parts.bridges,
   });
   const config = new ConfigRoute(parts.settings);
-  const ingest = new IngestRoute(parts.ingest);
   const page = pageResponse();
   const actions = new Actions(configuration.operations?.actions === true, broker.context.log);
+  const { tables, data } = new TableRoutes(broker, parts.ingest, actions);
   return new Map<string, Route>([
     ["/", { methods: ["GET", "HEAD"], answer: () => page }],
     ["/health", {
@@ -87,7 +87,8 @@ export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes
     listing("config", ({ query }) => config.answer(query)),
     listing("consumers", () => consumers(broker.channels)),
     listing("groups", () => jsonResponse(200, groups(broker))),
-    listing("ingest/", ({ query }, rest) => ingest.answer(named(rest), query)),
+    ["/v1/operations/data", data],
+    ["/v1/operations/ingest/", tables],
     listing("overview", () => overview.answer()),
     listing("position-lost", () => positionLost(counters.positionLosses)),
     listing("queues/", (_request, rest) => {

@@ -11,6 +11,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 };
 const UNIT_MONTHS: Readonly<Record<string, number>> = { mo: 1, y: 12 };
 const FIRST_MONDAY = 4 * DAY;
+const MOST_EDGES_KEPT = 10_000;
 const WIDTH = /^([1-9]\d{0,3})(s|m|h|d|w|mo|y)$/;
 
 /** The years 0 to 9999, outside of which a number is taken for no time. */
@@ -57,6 +58,11 @@ export class Zone {
     return stretch;
   }
 
+  /** When the zone's clocks first showed what those of UTC show at `local`. */
+  momentOf(local: number): number {
+    return zoned(local, "UTC").toPlainDateTime().toZonedDateTime(this.name).epochMilliseconds;
+  }
+
   /** In RFC 3339, as the zone's clocks showed it. */
   text(at: number): string {
     const { ms, text } = this.offsetAt(at);
@@ -99,8 +105,8 @@ export class Buckets {
     if (this.#withinHours) return local - offset;
     let moment = this.#moments.get(local);
     if (moment === undefined) {
-      moment =
-        zoned(local, "UTC").toPlainDateTime().toZonedDateTime(this.zone.name).epochMilliseconds;
+      moment = this.zone.momentOf(local);
+      if (this.#moments.size >= MOST_EDGES_KEPT) this.#moments.clear();
       this.#moments.set(local, moment);
     }
     return moment;

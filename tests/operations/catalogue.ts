@@ -106,6 +106,7 @@ export const AMQP_CATALOGUE: readonly Metric[] = [
 /** What follows where ingest is configured. */
 export const INGEST_CATALOGUE: readonly Metric[] = [
   ["saguin_ingest_rows_total", "counter", "table"],
+  ["saguin_ingest_misfits_total", "counter", "table", "column"],
 ];
 
 /** Families that print nothing until their event has happened. */

@@ -74,7 +74,7 @@ export class OperationsHouse implements AsyncDisposable {
       startedAt: time.monotonic(),
       timers: this.clockwork,
       extensions: house.ingest?.families,
-      ingest: house.ingest?.store,
+      ingest: house.ingest?.tables,
     }, SCRAPE_MS);
     const router = new Router(routes, new PasswordChecker(), log);
     this.#door.serve((request, peer) =>

@@ -220,7 +220,7 @@ Deno.test("N12 a document that another program broke leaves as text", async () =
   assert.equal(body.rows[0].doc, "{broken");
 });
 
-Deno.test("N12 a long answer is cut and goes on; requests beyond a queue of eight are sent away", async () => {
+Deno.test("N12 a long answer is cut and goes on; twenty requests at once are all answered", async () => {
   await using house = await OperationsHouse.open({
     ingest: INGEST,
     limits: "max_message_size: 2MiB\nsession_queue_bytes: 4MiB",
@@ -235,10 +235,5 @@ Deno.test("N12 a long answer is cut and goes on; requests beyond a queue of eigh
     Array.from({ length: 20 }, () => house.get("/v1/operations/ingest/bare")),
   );
   const statuses = answers.map(({ status }) => status);
-  assert.ok(statuses.filter((status) => status === 200).length >= 8, String(statuses));
-  assert.ok(statuses.includes(503), String(statuses));
-  const refused = answers.find(({ status }) => status === 503)!;
-  assert.equal(refused.headers.get("retry-after"), "1");
-  assert.match(refused.body, /too many queries wait/);
-  assert.equal((await house.get("/v1/operations/ingest/bare")).status, 200);
+  assert.deepEqual(statuses, new Array(20).fill(200));
 });

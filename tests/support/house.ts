@@ -120,7 +120,7 @@ export class House implements AsyncDisposable {
       providers,
       undefined,
       async (broker) => {
-        this.ingest?.join(broker, providers);
+        await this.ingest?.join(broker, providers);
         const { amqp } = configuration;
         if (amqp === undefined) return;
         this.amqp = await Amqp.open(amqp, context, providers.get(amqp.storage)!, broker);

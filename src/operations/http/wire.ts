@@ -5,6 +5,7 @@ import type { HttpRequest, HttpResponse } from "./message.ts";
 const REASONS: ReadonlyMap<number, string> = new Map([
   [200, "OK"],
   [201, "Created"],
+  [202, "Accepted"],
   [204, "No Content"],
   [400, "Bad Request"],
   [401, "Unauthorized"],

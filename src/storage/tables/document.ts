@@ -8,6 +8,8 @@ const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** What a payload is in an ingest table. */
 export interface Document {
   readonly doc: string;
+  /** The same as a value; undefined for bytes. */
+  readonly parsed?: unknown;
   /** Set where `doc` is JSON by the runtime's opinion: if SQLite has another, it is a text like any other. */
   readonly text?: string;
 }
@@ -21,24 +23,30 @@ export function documentOf(payload: Uint8Array): Document {
   try {
     text = DECODER.decode(payload);
   } catch {
-    return { doc: `{"payload_b64":"${encodeBase64(payload)}"}` };
+    return { doc: binaryDocument(payload) };
   }
   const json = text.startsWith("\u{feff}") ? text.slice(1) : text;
-  if (!isJson(json)) return { doc: textDocument(text) };
-  return { doc: /^[ \t\n\r]*\{/.test(json) ? json : `{"payload":${json}}`, text };
+  const parsed = parse(json);
+  if (parsed === undefined) return { doc: textDocument(text), parsed: { payload: text } };
+  if (/^[ \t\n\r]*\{/.test(json)) return { doc: json, parsed, text };
+  return { doc: `{"payload":${json}}`, parsed: { payload: parsed }, text };
+}
+
+export function binaryDocument(payload: Uint8Array): string {
+  return `{"payload_b64":"${encodeBase64(payload)}"}`;
 }
 
 export function textDocument(text: string): string {
   return JSON.stringify({ payload: text });
 }
 
-function isJson(text: string): boolean {
-  if (!isShallow(text)) return false;
+/** Undefined for what is no JSON. */
+function parse(text: string): unknown {
+  if (!isShallow(text)) return undefined;
   try {
-    JSON.parse(text);
-    return true;
+    return JSON.parse(text);
   } catch {
-    return false;
+    return undefined;
   }
 }
 

@@ -57,6 +57,9 @@ export function readScan(
     );
     knowsFilters.add(database);
   }
+  if (scan.filter !== undefined && !/[+#]/.test(scan.filter) && !scan.among.has("_topic")) {
+    scan = { ...scan, filter: undefined, among: new Map(scan.among).set("_topic", [scan.filter]) };
+  }
   const cursor = from ?? firstCursor(database, scan);
   return { rows: new Walk(database, scan, cursor).piece(), cursor };
 }

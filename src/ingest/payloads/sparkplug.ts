@@ -1,0 +1,173 @@
+/** Sparkplug B as documents. Data messages leave out the names and types that their birth message gave. */
+import type { IngestStore } from "../../storage/ingest.ts";
+import { jsonText } from "./json_text.ts";
+import { decodePayload, type Metric, type Valued } from "./sparkplug_schema.ts";
+
+/** What is remembered of births, about; beyond it those that were heard of longest ago are forgotten. */
+const REMEMBERED_BYTES = 64 * 1024 * 1024;
+const BYTES_OF_AN_ENTRY = 150;
+
+/** Bits of the signed data types, which travel as unsigned numbers. */
+const SIGNED_BITS = new Map([[1, 8], [2, 16], [3, 32], [4, 64]]);
+
+/** The data types from 22 on, which are packed little-endian. */
+const NUMBER_ARRAYS = [
+  Int8Array,
+  Int16Array,
+  Int32Array,
+  BigInt64Array,
+  Uint8Array,
+  Uint16Array,
+  Uint32Array,
+  BigUint64Array,
+  Float32Array,
+  Float64Array,
+];
+const [FIRST_ARRAY, BOOLEAN_ARRAY, STRING_ARRAY, TIME_ARRAY] = [22, 32, 33, 34];
+
+type Declared = Pick<Metric, "name" | "alias" | "datatype">;
+
+interface Birth {
+  readonly names: Map<string | undefined, string>;
+  readonly types: Map<string | undefined, number | undefined>;
+  bytes: number;
+}
+
+export class Sparkplug {
+  readonly #births = new Map<string, Birth>();
+  #bytes = 0;
+
+  /** Reads the newest births of a table: nodes behind a bridge are not born again when this broker starts. */
+  async recall(store: IngestStore, table: number): Promise<void> {
+    const scan = store.scan({
+      table: store.tables[table].name,
+      time: "_received_at",
+      columns: ["_topic"],
+      newestBy: ["_topic"],
+      among: new Map(),
+      conditions: [],
+    });
+    const topics = new Set<string>();
+    for await (const rows of scan) for (const row of rows) topics.add(row[2] as string);
+    for (const topic of topics) {
+      const { sender, isBirth } = partsOf(topic);
+      if (!isBirth) continue;
+      const { rows: [row] } = await store.query({ table, topic, conditions: [], limit: 1 });
+      const details = row?.isJson ? JSON.parse(row.doc)?.details : undefined;
+      if (Array.isArray(details)) this.#remember(sender, details.filter(Boolean));
+    }
+  }
+
+  /** @throws Error where the payload is no Sparkplug B */
+  asJson(payload: Uint8Array, topic: string): string {
+    // A host application's state is JSON already.
+    if (/(^|\/)spBv1\.0\/STATE\/[^/]+$/.test(topic)) return new TextDecoder().decode(payload);
+    const { timestamp, seq, uuid, body, metrics } = decodePayload(payload);
+    if (metrics.length === 0 && (timestamp ?? seq) === undefined) {
+      throw new Error("it has no field of Sparkplug");
+    }
+    const { sender, isBirth } = partsOf(topic);
+    if (isBirth) this.#remember(sender, metrics);
+    const birth = this.#births.get(sender);
+    const details = metrics.map((metric) => detailsOf(metric, birth));
+    return jsonText({
+      timestamp: timestamp && BigInt(timestamp),
+      seq: seq && BigInt(seq),
+      uuid,
+      body,
+      metrics: new Map(
+        details.map((
+          { name, alias, value },
+        ) => [name ?? birth?.names.get(alias) ?? `alias ${alias}`, value]),
+      ),
+      details,
+    });
+  }
+
+  #remember(sender: string, metrics: readonly Declared[]): void {
+    const birth: Birth = {
+      names: new Map(),
+      types: new Map(),
+      bytes: sender.length + 3 * BYTES_OF_AN_ENTRY,
+    };
+    for (const { name, alias, datatype } of metrics) {
+      if (typeof name !== "string") continue;
+      if (alias !== undefined) birth.names.set(alias, name);
+      birth.types.set(name, datatype);
+      birth.bytes += name.length + BYTES_OF_AN_ENTRY;
+    }
+    this.#forget(sender);
+    this.#births.set(sender, birth);
+    this.#bytes += birth.bytes;
+    while (this.#bytes > REMEMBERED_BYTES) this.#forget(this.#births.keys().next().value!);
+  }
+
+  #forget(sender: string): void {
+    this.#bytes -= this.#births.get(sender)?.bytes ?? 0;
+    this.#births.delete(sender);
+  }
+}
+
+function partsOf(topic: string): { sender: string; isBirth: boolean } {
+  const kind = /\/[ND](BIRTH|DATA|DEATH|CMD)\//;
+  return { sender: topic.replace(kind, "/"), isBirth: kind.exec(topic)?.[1] === "BIRTH" };
+}
+
+/** A metric as it was sent, with its value read. */
+function detailsOf(metric: Metric, birth: Birth | undefined) {
+  const { alias, timestamp, historical, properties } = metric;
+  const name = metric.name || undefined;
+  const datatype = metric.datatype || birth?.types.get(name ?? birth.names.get(alias));
+  return {
+    name,
+    alias,
+    timestamp: timestamp && BigInt(timestamp),
+    datatype,
+    historical: historical || undefined,
+    properties: properties &&
+      new Map(properties.values.map((value, i) => [properties.keys[i], valueOf(value)])),
+    value: valueOf(metric, datatype),
+  };
+}
+
+function valueOf(valued: Valued, datatype = valued.datatype ?? 0): unknown {
+  const { isNull, single, bytes, dataset, template } = valued;
+  if (isNull) return null;
+  const whole = valued.int ?? valued.long;
+  if (whole !== undefined) {
+    const bits = SIGNED_BITS.get(datatype);
+    return bits === undefined ? BigInt(whole) : BigInt.asIntN(bits, BigInt(whole));
+  }
+  if (single !== undefined) return shortest(single);
+  if (bytes !== undefined) return unpacked(new Uint8Array(bytes), datatype);
+  if (template !== undefined) {
+    return new Map(template.metrics.map((each) => [each.name, valueOf(each)]));
+  }
+  if (dataset === undefined) return valued.real ?? valued.flag ?? valued.text ?? null;
+  const { columns, types, rows } = dataset;
+  return {
+    columns,
+    rows: rows.map(({ elements }) => elements.map((each, i) => valueOf(each, types[i]))),
+  };
+}
+
+/** 21.3 for the float that a double would show as 21.299999237060547. */
+function shortest(single: number): number {
+  for (let digits = 6; digits < 10; digits++) {
+    const short = Number(single.toPrecision(digits));
+    if (Math.fround(short) === single) return short;
+  }
+  return single;
+}
+
+function unpacked(bytes: Uint8Array<ArrayBuffer>, datatype: number): unknown {
+  if (datatype === STRING_ARRAY) return new TextDecoder().decode(bytes).split("\0").slice(0, -1);
+  if (datatype === BOOLEAN_ARRAY) {
+    const length = Math.min(new DataView(bytes.buffer).getUint32(0, true), (bytes.length - 4) * 8);
+    return Array.from({ length }, (_, i) => (bytes[4 + (i >> 3)] & 0x80 >> (i & 7)) !== 0);
+  }
+  const Numbers = datatype === TIME_ARRAY ? BigInt64Array : NUMBER_ARRAYS[datatype - FIRST_ARRAY];
+  if (Numbers === undefined) return bytes;
+  const numbers = new Numbers(bytes.buffer);
+  return numbers instanceof Float32Array ? [...numbers].map(shortest) : [...numbers];
+}

@@ -1,0 +1,64 @@
+/** The messages of a Sparkplug B payload, with the field numbers of Eclipse Sparkplug 3.0, chapter 6. */
+import protobuf from "protobufjs";
+
+/** Three messages hold a value in one of the same six fields, under other numbers. */
+function scalars(first: number): string {
+  return ["uint32 int", "uint64 long", "float single", "double real", "bool flag", "string text"]
+    .map((field, i) => `optional ${field} = ${first + i};`).join(" ");
+}
+
+const PAYLOAD = protobuf.parse(`
+  syntax = "proto2";
+  message Payload {
+    optional uint64 timestamp = 1; repeated Metric metrics = 2; optional uint64 seq = 3;
+    optional string uuid = 4; optional bytes body = 5;
+  }
+  message Metric {
+    optional string name = 1; optional uint64 alias = 2; optional uint64 timestamp = 3;
+    optional uint32 datatype = 4; optional bool historical = 5; optional bool isNull = 7;
+    optional Properties properties = 9; ${scalars(10)}
+    optional bytes bytes = 16; optional DataSet dataset = 17; optional Template template = 18;
+  }
+  message Properties { repeated string keys = 1; repeated Property values = 2; }
+  message Property { optional uint32 datatype = 1; optional bool isNull = 2; ${scalars(3)} }
+  message Template { repeated Metric metrics = 2; }
+  message DataSet { repeated string columns = 2; repeated uint32 types = 3; repeated Row rows = 4; }
+  message Row { repeated Element elements = 1; }
+  message Element { ${scalars(1)} }
+`).root.lookupType("Payload");
+
+/** Numbers of 64 bits are their digits. */
+export interface Valued {
+  readonly datatype?: number;
+  readonly isNull?: boolean;
+  readonly int?: number;
+  readonly long?: string;
+  readonly single?: number;
+  readonly real?: number;
+  readonly flag?: boolean;
+  readonly text?: string;
+  readonly bytes?: Uint8Array;
+  readonly dataset?: { columns: string[]; types: number[]; rows: { elements: Valued[] }[] };
+  readonly template?: { metrics: Metric[] };
+}
+
+export interface Metric extends Valued {
+  readonly name?: string;
+  readonly alias?: string;
+  readonly timestamp?: string;
+  readonly historical?: boolean;
+  readonly properties?: { keys: string[]; values: Valued[] };
+}
+
+export interface Payload {
+  readonly timestamp?: string;
+  readonly metrics: Metric[];
+  readonly seq?: string;
+  readonly uuid?: string;
+  readonly body?: Uint8Array;
+}
+
+/** @throws Error where the bytes are no such message */
+export function decodePayload(bytes: Uint8Array): Payload {
+  return PAYLOAD.toObject(PAYLOAD.decode(bytes), { longs: String, arrays: true }) as Payload;
+}

@@ -1,0 +1,198 @@
+import { columnsOf, type IngestTable, type Rollup } from "../config/ingest_table.ts";
+import { Buckets, EARLIEST, LATEST, Zone } from "../platform/buckets.ts";
+import { Serial } from "../platform/serial.ts";
+import type { Cell, IngestStore, RollupRow, RollupState, RowChoice } from "../storage/ingest.ts";
+import { BUCKET } from "../storage/tables/figures.ts";
+import { covers } from "../topics/filter.ts";
+import { EVERY_ROW, idsOf, removeAll, ROWS_A_WRITE } from "./removal.ts";
+import { Tally } from "./tally.ts";
+
+/**
+ * One rollup at work. Rows are added to its figures in the order of their ids, and the id reached is
+ * stored with them, so each row counts once, however late it is and wherever a crash falls. The calls that
+ * write are made one at a time.
+ */
+export class KeptRollup {
+  readonly buckets: Buckets;
+  /** It began empty, and has not reached the end of its table yet. */
+  filling = false;
+  #state: RollupState | undefined;
+  readonly #writes = new Serial();
+  readonly #readers = new Set<Promise<unknown>>();
+
+  /** @param filters those of the table's routes */
+  constructor(
+    readonly rollup: Rollup,
+    private readonly table: IngestTable,
+    private readonly filters: readonly string[],
+    private readonly store: IngestStore,
+  ) {
+    this.buckets = new Buckets(rollup.every, new Zone(rollup.timeZone));
+  }
+
+  get isRead(): boolean {
+    return this.#readers.size > 0;
+  }
+
+  /** The figures and their state stand still while `read` runs. Readers do not wait for each other. */
+  async reading<T>(read: (state: RollupState) => Promise<T>): Promise<T> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    await this.#writes.run(() => void this.#readers.add(promise));
+    try {
+      return await read(await this.#known());
+    } finally {
+      this.#readers.delete(promise);
+      resolve();
+    }
+  }
+
+  /** The same choice among the rollup's own rows; undefined where its groups do not tell. */
+  translate(choice: RowChoice): RowChoice | undefined {
+    const { by } = this.rollup;
+    const { filter, conditions } = choice;
+    const named = [...choice.among.keys(), ...conditions.map(({ column }) => column)];
+    if (!named.every((column) => by.includes(column))) return undefined;
+    if (filter === undefined || by.includes("_topic")) return choice;
+    const levels = filter.split("/");
+    const among = new Map(choice.among);
+    for (const { name, source } of columnsOf(this.table)) {
+      if (!("level" in source) || !by.includes(name) || among.has(name)) continue;
+      const level = levels[source.level - 1] ?? "#";
+      if (level === "+" || level === "#") continue;
+      among.set(name, [level]);
+      levels[source.level - 1] = "+";
+    }
+    return this.filters.every((route) => covers(levels.join("/"), route))
+      ? { among, conditions }
+      : undefined;
+  }
+
+  /** Adds the rows that came since the last call. */
+  async catchUp(progress: (rows: number) => void): Promise<void> {
+    const { time, by, values } = this.rollup;
+    const { upTo, since } = await this.#known();
+    const columns = [time, ...by, ...values];
+    const scan = this.store.scan({
+      ...EVERY_ROW,
+      table: this.table.name,
+      time: "_id",
+      from: upTo + 1,
+      columns,
+    });
+    let [tally, reached, read] = [new Tally(), upTo, 0];
+    const write = async () => {
+      await this.#change([...tally.rows()], false, { upTo: reached, since });
+      tally = new Tally();
+    };
+    for await (const rows of scan) {
+      if (upTo === 0) this.filling = true;
+      for (const [id, , at, ...cells] of rows) {
+        reached = id;
+        if (typeof at !== "number" || at < (since ?? EARLIEST) || at >= LATEST) continue;
+        this.#add(tally, id, at, cells);
+        if (tally.size >= 4 * ROWS_A_WRITE) await write();
+      }
+      progress(read += rows.length);
+    }
+    if (read > 0) await write();
+    this.filling = false;
+  }
+
+  /** Deletes the buckets that ended longer ago than the retention period. */
+  async trim(now: number): Promise<number> {
+    const { retentionPeriodMs, name: table } = this.rollup;
+    if (retentionPeriodMs === undefined) return 0;
+    const { upTo, since = EARLIEST } = await this.#known();
+    const to = this.buckets.start(now - retentionPeriodMs);
+    // A bound in the future was left by a wrong clock, and would keep all of today's rows out.
+    if (to > since || since > now) await this.#change([], false, { upTo, since: to });
+    return removeAll(
+      this.store,
+      table,
+      await idsOf(this.store, { ...EVERY_ROW, table, time: BUCKET, to }),
+    );
+  }
+
+  /** Takes rows out of the figures before they are deleted. @return rows of figures that went or changed */
+  async forget(choice: RowChoice): Promise<number> {
+    const { name: table, by } = this.rollup;
+    const own = this.translate(choice);
+    if (own !== undefined) {
+      return removeAll(this.store, table, await idsOf(this.store, { ...own, table, time: BUCKET }));
+    }
+    const going = new Set<number>();
+    const touched = await this.#tally(choice, EARLIEST, LATEST, (id) => going.add(id).size > 0);
+    let changed = 0;
+    for (const [group, buckets] of touched.groups.sorted()) {
+      const ofGroup = {
+        among: new Map(by.map((column, i) => [column, [group[i]]])),
+        conditions: [],
+      };
+      const starts = Float64Array.from(buckets.keys()).sort();
+      const [from, to] = [starts[0], this.buckets.end(starts.at(-1)!)];
+      const staying = (await this.#tally(ofGroup, from, to, (id) => !going.has(id))).groups.of(
+        group,
+      );
+      const columns = this.rollup.values.map((value) => `${value}_count`);
+      const emptied: number[] = [];
+      const rows: RollupRow[] = [];
+      for await (
+        const stored of this.store.scan({ ...ofGroup, table, time: BUCKET, from, to, columns })
+      ) {
+        for (const [id, bucket, ...counts] of stored) {
+          const [gone, figures] = [buckets.get(bucket), staying.get(bucket)];
+          // A bucket that retention has taken rows of cannot be computed again.
+          const whole = counts.every((n, i) =>
+            n === (gone?.[i]?.count ?? 0) + (figures?.[i]?.count ?? 0)
+          );
+          if (gone === undefined || !whole) continue;
+          if (figures === undefined) emptied.push(id);
+          else rows.push({ group, bucket, figures });
+        }
+      }
+      changed += rows.length + await removeAll(this.store, table, emptied);
+      while (rows.length > 0) {
+        await this.#change(rows.splice(0, ROWS_A_WRITE), true, await this.#known());
+      }
+    }
+    return changed;
+  }
+
+  /** Figures of those of the rows that were added already. */
+  async #tally(
+    choice: RowChoice,
+    from: number,
+    to: number,
+    takes: (id: number) => boolean,
+  ): Promise<Tally> {
+    const { time, by, values } = this.rollup;
+    const { upTo } = await this.#known();
+    const tally = new Tally();
+    const scan = { ...choice, table: this.table.name, time, from, to, columns: [...by, ...values] };
+    for await (const rows of this.store.scan(scan)) {
+      for (const [id, at, ...cells] of rows) {
+        if (id <= upTo && takes(id)) this.#add(tally, id, at, cells);
+      }
+    }
+    return tally;
+  }
+
+  #add(tally: Tally, id: number, at: number, cells: Cell[]): void {
+    const values = cells.splice(this.rollup.by.length);
+    tally.addRow(cells, this.buckets.start(at), id, at, values);
+  }
+
+  async #known(): Promise<RollupState> {
+    return this.#state ??= await this.store.rollupState(this.rollup.name);
+  }
+
+  #change(rows: readonly RollupRow[], replace: boolean, state: RollupState): Promise<void> {
+    return this.#writes.run(async () => {
+      await Promise.all(this.#readers);
+      // After a failure only the database knows whether it has committed.
+      this.#state = undefined;
+      await this.store.changeRollup({ rollup: this.rollup.name, rows, replace, state });
+      this.#state = state;
+    });
+  }
+}

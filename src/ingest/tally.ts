@@ -1,0 +1,94 @@
+import type { Cell, RollupRow } from "../storage/ingest.ts";
+import { type Figures, figuresOf, merged } from "../storage/tables/figures.ts";
+
+/** Keeps one thing for each group of cells. Rows of one group mostly come in a run. */
+export class Groups<T> {
+  readonly #all = new Map<string, readonly [group: readonly Cell[], kept: T]>();
+  #last: readonly [group: readonly Cell[], kept: T] | undefined;
+
+  constructor(private readonly make: (group: readonly Cell[]) => T) {}
+
+  of(group: readonly Cell[]): T {
+    if (this.#last?.[0].every((cell, i) => cell === group[i])) return this.#last[1];
+    const key = JSON.stringify(group);
+    this.#last = this.#all.get(key);
+    if (this.#last === undefined) this.#all.set(key, this.#last = [group, this.make(group)]);
+    return this.#last[1];
+  }
+
+  /** In the order of SQL: NULL, numbers, texts. */
+  sorted(): (readonly [group: readonly Cell[], kept: T])[] {
+    const rank = (cell: Cell) => cell === null ? 0 : typeof cell === "number" ? 1 : 2;
+    return [...this.#all.values()].sort(([a], [b]) => {
+      const i = a.findIndex((cell, i) => cell !== b[i]);
+      return rank(a[i]) - rank(b[i]) || (a[i]! < b[i]! ? -1 : 1);
+    });
+  }
+}
+
+/** The ids decide between rows of one moment, which a scan brings in any order. */
+type Kept = Figures & { firstId?: number; lastId?: number };
+
+/** Figures by group and bucket. */
+export class Tally {
+  /** Buckets of all groups. */
+  size = 0;
+  readonly groups = new Groups(() => new Map<number, (Kept | undefined)[]>());
+
+  /** @param grows hears of each new bucket, and may throw */
+  constructor(private readonly grows?: (group: readonly Cell[]) => void) {}
+
+  addRow(
+    group: readonly Cell[],
+    bucket: number,
+    id: number,
+    at: number,
+    values: readonly Cell[],
+  ): void {
+    let all: (Kept | undefined)[] | undefined;
+    for (let i = 0; i < values.length; i++) {
+      const number = Number(values[i] ?? NaN);
+      if (!Number.isFinite(number)) continue;
+      all ??= this.#at(group, bucket, values.length);
+      const one = figuresOf(number, at);
+      const kept = all[i];
+      if (kept === undefined) {
+        all[i] = Object.assign(one, { firstId: id, lastId: id });
+        continue;
+      }
+      if ((at - kept.first_at || id - (kept.firstId ?? 0)) < 0) {
+        kept.first = number;
+        kept.firstId = id;
+      }
+      if ((at - kept.last_at || id - (kept.lastId ?? 0)) > 0) kept.lastId = id;
+      else one.last = kept.last;
+      merged(kept, one);
+    }
+  }
+
+  addFigures({ group, bucket, figures }: RollupRow): void {
+    if (!figures.some(Boolean)) return;
+    const all = this.#at(group, bucket, figures.length);
+    figures.forEach((each, i) => all[i] = merged(all[i], each));
+  }
+
+  /** Group after group, each in the order of time. */
+  *rows(): Generator<RollupRow> {
+    for (const [group, buckets] of this.groups.sorted()) {
+      for (const bucket of Float64Array.from(buckets.keys()).sort()) {
+        yield { group, bucket, figures: buckets.get(bucket)! };
+      }
+    }
+  }
+
+  #at(group: readonly Cell[], bucket: number, values: number): (Kept | undefined)[] {
+    const buckets = this.groups.of(group);
+    let all = buckets.get(bucket);
+    if (all === undefined) {
+      this.grows?.(group);
+      this.size++;
+      buckets.set(bucket, all = new Array(values).fill(undefined));
+    }
+    return all;
+  }
+}

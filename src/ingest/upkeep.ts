@@ -1,0 +1,154 @@
+/** The work on ingest tables that runs beside the publishes: new indexes, rollups, deletions. */
+import type { Context } from "../broker/context.ts";
+import type { IngestConfiguration } from "../config/configuration.ts";
+import { indexesOf } from "../config/ingest_table.ts";
+import { toMilliseconds } from "../platform/clock.ts";
+import { errorText } from "../platform/log.ts";
+import { Serial } from "../platform/serial.ts";
+import type { Timer } from "../platform/timers.ts";
+import type { IngestStore, RowChoice } from "../storage/ingest.ts";
+import { idsOf, removeAll } from "./removal.ts";
+import { KeptRollup } from "./rollup.ts";
+
+const ROLLUP_EVERY_MS = 2_000;
+
+/** New questions wait behind a write that waits for a slow one, so a rollup lets some turns pass for them. */
+const MOST_TURNS_PASSED = 15;
+
+const RETRY_MS = 30_000;
+const PROGRESS_EVERY_MS = 5_000;
+
+export class Upkeep {
+  /** By the place of their table. */
+  readonly rollups: readonly (readonly KeptRollup[])[];
+  readonly #turns: readonly Serial[];
+  readonly #timers = new Set<Timer>();
+  #stopped = false;
+
+  constructor(
+    { tables, routes }: IngestConfiguration,
+    private readonly store: IngestStore,
+    private readonly context: Context,
+  ) {
+    this.#turns = tables.map(() => new Serial());
+    this.rollups = tables.map((table) => {
+      const filters = routes.filter((route) => route.table === table.name).map(({ filter }) =>
+        filter
+      );
+      return (table.rollups ?? []).map((rollup) => new KeptRollup(rollup, table, filters, store));
+    });
+  }
+
+  start(): void {
+    if (this.store.tables.some((table) => indexesOf(table).length > 0)) void this.#buildIndexes();
+    this.rollups.forEach((kept, table) => kept.length > 0 && this.#keepRollups(table, 0));
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    for (const timer of this.#timers) timer.cancel();
+  }
+
+  /** Brings the rollups of a table up to date. A failure is logged, and answered with false. */
+  rollUp(table: number): Promise<boolean> {
+    return this.#attempt(
+      `rollups of ${this.store.tables[table].name}`,
+      () => this.#turns[table].run(() => this.#rollUp(table)),
+    );
+  }
+
+  /** Deletes rows in small transactions. The figures come first, since they are found by the rows. */
+  erase(table: number, choice: RowChoice): Promise<{ rows: number; figures: number }> {
+    const { name } = this.store.tables[table];
+    return this.#turns[table].run(async () => {
+      let figures = 0;
+      for (const kept of this.rollups[table]) figures += await kept.forget(choice);
+      const ids = await idsOf(this.store, { ...choice, table: name, time: "_received_at" });
+      return { rows: await removeAll(this.store, name, ids), figures };
+    });
+  }
+
+  async #keepRollups(table: number, passed: number): Promise<void> {
+    const passes = passed < MOST_TURNS_PASSED && this.rollups[table].some(({ isRead }) => isRead);
+    const well = passes || await this.rollUp(table);
+    this.#after(
+      well ? ROLLUP_EVERY_MS : RETRY_MS,
+      () => this.#keepRollups(table, passes ? passed + 1 : 0),
+    );
+  }
+
+  async #rollUp(table: number): Promise<void> {
+    const { clock, log } = this.context;
+    for (const kept of this.rollups[table]) {
+      const { name } = kept.rollup;
+      const removed = await kept.trim(toMilliseconds(clock.wall()));
+      if (removed > 0) log.info("retention removed rows", { table: name, removed });
+      const isDue = this.#everyWhile();
+      let said = false;
+      await kept.catchUp((rows) => {
+        if (!isDue()) return;
+        said = true;
+        log.info("filling a rollup", { table: name, rows });
+      });
+      if (said) log.info("a rollup is filled", { table: name });
+    }
+  }
+
+  async #buildIndexes(): Promise<void> {
+    const { log } = this.context;
+    const well = await this.#attempt("indexes", async () => {
+      const isDue = this.#everyWhile();
+      let [begun, built] = ["", ""];
+      while (!this.#stopped) {
+        const progress = await this.store.buildIndexes();
+        if (progress === undefined) return;
+        const { table, index, done } = progress;
+        if (index === built) continue;
+        if (done === 1) log.info("an index is built", { table, index: built = index });
+        else if (index !== begun || isDue()) {
+          log.info("building an index", {
+            table,
+            index: begun = index,
+            percent: Math.floor(done * 100),
+          });
+        }
+      }
+    });
+    if (!well) this.#after(RETRY_MS, () => this.#buildIndexes());
+  }
+
+  async #attempt(work: string, run: () => Promise<void>): Promise<boolean> {
+    try {
+      await run();
+      return true;
+    } catch (error) {
+      // A provider that closes refuses what is under way.
+      if (!this.#stopped) {
+        this.context.log.error("work on an ingest table failed and is tried again", {
+          work,
+          error: errorText(error),
+        });
+      }
+      return false;
+    }
+  }
+
+  #everyWhile(): () => boolean {
+    const { clock } = this.context;
+    let last = clock.monotonic();
+    return () => {
+      if (clock.monotonic() - last < PROGRESS_EVERY_MS) return false;
+      last = clock.monotonic();
+      return true;
+    };
+  }
+
+  #after(ms: number, run: () => void): void {
+    if (this.#stopped) return;
+    const timer = this.context.timers.after(ms, () => {
+      this.#timers.delete(timer);
+      run();
+    });
+    this.#timers.add(timer);
+  }
+}

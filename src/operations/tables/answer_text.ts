@@ -1,0 +1,64 @@
+/** The answer to a question as JSON or CSV. */
+import { Buffer } from "node:buffer";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import type { ColumnType } from "../../config/ingest_table.ts";
+import type { Answer } from "../../ingest/question.ts";
+import { EARLIEST, LATEST, type Zone } from "../../platform/buckets.ts";
+import type { Cell } from "../../storage/ingest.ts";
+import type { HttpResponse } from "../http/message.ts";
+
+/** Written in one turn of the event loop. */
+const CHARACTERS_A_TURN = 64 * 1024;
+
+export interface Presentation {
+  readonly table: string;
+  readonly types: ReadonlyMap<string, ColumnType>;
+  readonly zone: Zone;
+  readonly csv: boolean;
+}
+
+export async function answerResponse(
+  answer: Answer,
+  { table, types, zone, csv }: Presentation,
+): Promise<HttpResponse> {
+  const columns = [answer.columns.includes("time") ? "_time" : "time", ...answer.columns];
+  const isTime = columns.map((column, i) => i === 0 || types.get(column) === "TIMESTAMP");
+  const keys = columns.map((column) => `${JSON.stringify(column)}:`);
+  const shown = (cell: Cell, i: number) =>
+    isTime[i] && typeof cell === "number" && cell >= EARLIEST && cell < LATEST
+      ? zone.text(cell)
+      : cell;
+  const parts: Uint8Array[] = [];
+  let text = csv
+    ? `${columns}\r\n`
+    : `${JSON.stringify({ table, source: answer.source }).slice(0, -1)},"rows":[`;
+  let returned = 0;
+  for (const row of answer.rows) {
+    const cells = row.map(shown);
+    if (csv) text += `${cells.map(csvCell)}\r\n`;
+    else {text += `${returned > 0 ? "," : ""}{${
+        cells.map((cell, i) => keys[i] + JSON.stringify(cell))
+      }}`;}
+    returned++;
+    if (text.length < CHARACTERS_A_TURN) continue;
+    parts.push(Buffer.from(text));
+    text = "";
+    await nextTurn();
+  }
+  parts.push(Buffer.from(csv ? text : `${text}],"returned":${returned}}`));
+  return {
+    status: 200,
+    contentType: csv ? "text/csv; charset=utf-8" : "application/json",
+    body: Buffer.concat(parts),
+  };
+}
+
+/**
+ * An apostrophe keeps a spreadsheet from taking text for a formula. One that divides at semicolons or tabs
+ * heeds no quotes in the middle of its line, so a cell may begin after each of those too.
+ */
+function csvCell(cell: Cell): string {
+  if (typeof cell !== "string") return String(cell ?? "");
+  const text = cell.replace(/(^|[;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])/g, "$1'");
+  return /[",;\t\r\n]|^$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}

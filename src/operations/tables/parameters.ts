@@ -1,0 +1,202 @@
+/** Reads what a request says of a table. Names are looked up in the configuration, and values stay values. */
+import {
+  columnsOf,
+  type ColumnType,
+  type IngestTable,
+  timeColumnOf,
+  typesOf,
+} from "../../config/ingest_table.ts";
+import { list } from "../../config/reading.ts";
+import { FIGURES, type Question } from "../../ingest/question.ts";
+import { EARLIEST, LATEST, widthFault, Zone, zoneFault } from "../../platform/buckets.ts";
+import { toMilliseconds } from "../../platform/clock.ts";
+import { readMoment } from "../../platform/moment.ts";
+import type { IngestCondition, RowChoice } from "../../storage/ingest.ts";
+import { filterFault } from "../../topics/filter.ts";
+
+/** Its message is the sentence that the request is answered with. */
+export class BadParameter extends Error {}
+
+export const MOST_CONDITIONS = 32;
+
+const COMPARISONS: ReadonlyMap<string, IngestCondition["is"]> = new Map([
+  ["eq", "="],
+  ["gte", ">="],
+  ["gt", ">"],
+  ["lte", "<="],
+  ["lt", "<"],
+]);
+
+const OF_LAST = ["by", "values", "time", "from", "to", "time_zone", "format"];
+const OF_SERIES = [...OF_LAST, "every", "figures"];
+
+const SPAN_MS: Readonly<Record<string, number>> = { s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
+
+/** @param now epoch ms */
+export function readQuestion(
+  kind: Question["kind"],
+  place: number,
+  table: IngestTable,
+  parameters: URLSearchParams,
+  now: number,
+): Question {
+  const types = typesOf(table);
+  const ofType = (...wanted: ColumnType[]) =>
+    [...types.keys()].filter((name) => wanted.includes(types.get(name)!));
+  const choice = readChoice(table, parameters, kind === "last" ? OF_LAST : OF_SERIES);
+  const every = single(parameters, "every", widthFault);
+  if (every === undefined && parameters.has("figures")) {
+    throw new BadParameter("figures are of buckets; write every=1h or the like");
+  }
+  const [time = timeColumnOf(table), more] =
+    names(parameters, "time", ofType("TIMESTAMP", "INTEGER")) ?? [];
+  if (more !== undefined) throw new BadParameter("time is one column");
+  const by = names(parameters, "by", [...types.keys()]) ?? (kind === "last" ? ["_topic"] : []);
+  const possible = (every === undefined ? [...types.keys()] : ofType("REAL", "INTEGER")).filter((
+    name,
+  ) => !by.includes(name));
+  const named = names(parameters, "values", possible);
+  const values = named ??
+    columnsOf(table).map(({ name }) => name).filter((name) =>
+      name !== time && possible.includes(name)
+    );
+  if (values.length === 0 && (named ?? every) !== undefined) {
+    throw new BadParameter(
+      "there is no column to take values of; figures need one that is REAL or INTEGER",
+    );
+  }
+  const zone = new Zone(single(parameters, "time_zone", zoneFault) ?? "UTC");
+  const [from, to] = ["from", "to"].map((name) => {
+    const text = single(parameters, name);
+    return text === undefined
+      ? undefined
+      : Math.max(EARLIEST, Math.min(LATEST, boundOf(name, text, zone, now)));
+  });
+  if ((from ?? EARLIEST) > (to ?? LATEST)) throw new BadParameter("from is after to");
+  const figures = names(parameters, "figures", FIGURES) ?? FIGURES.filter((name) => name !== "sum");
+  return {
+    kind,
+    table: place,
+    choice,
+    time,
+    from,
+    to,
+    by,
+    values,
+    skipsNull: named !== undefined,
+    every,
+    zone,
+    figures,
+  };
+}
+
+/** @param others the parameters that are no conditions */
+export function readChoice(
+  table: IngestTable,
+  parameters: URLSearchParams,
+  others: readonly string[],
+): RowChoice {
+  const types = typesOf(table);
+  const known = ["topic", ...others];
+  const among = new Map<string, IngestCondition["value"][]>();
+  const conditions: IngestCondition[] = [];
+  for (const [name, text] of parameters) {
+    if (known.includes(name)) continue;
+    const condition = conditionOf(name, text, types, known);
+    const { column, is, value } = condition;
+    if (is === "=") among.set(column, [...among.get(column) ?? [], value]);
+    else conditions.push(condition);
+  }
+  if (conditions.length > MOST_CONDITIONS) {
+    throw new BadParameter(`more than ${MOST_CONDITIONS} conditions on columns`);
+  }
+  return { filter: readFilter(parameters), among, conditions };
+}
+
+export function readFilter(parameters: URLSearchParams): string | undefined {
+  // A query string turns + into a blank, and nobody means a level that is one blank.
+  const filter = single(parameters, "topic")?.replace(/(?<=^|\/) (?=\/|$)/g, "+");
+  const fault = filter === undefined ? undefined : filterFault(filter);
+  if (fault !== undefined) throw new BadParameter(`topic is no topic filter: ${fault}`);
+  return filter;
+}
+
+export function single(
+  parameters: URLSearchParams,
+  name: string,
+  faultOf?: (text: string) => string | undefined,
+): string | undefined {
+  const [text, again] = parameters.getAll(name);
+  if (again !== undefined) throw new BadParameter(`${name} is written twice`);
+  const fault = text === undefined ? undefined : faultOf?.(text);
+  if (fault !== undefined) throw new BadParameter(`${name} ${fault}`);
+  return text;
+}
+
+function names<T extends string>(
+  parameters: URLSearchParams,
+  name: string,
+  possible: readonly T[],
+): T[] | undefined {
+  if (!parameters.has(name)) return undefined;
+  const written = parameters.getAll(name).join().split(",").filter(Boolean).map((word) => {
+    const found = possible.find((each) => each === word) ??
+      possible.find((each) => each === `_${word}`);
+    if (found !== undefined) return found;
+    throw new BadParameter(
+      `${name} takes ${possible.length === 0 ? "no column of this table" : list(possible)}`,
+    );
+  });
+  return [...new Set(written)];
+}
+
+/** `value.gte=25`, or `value=25`. */
+export function conditionOf(
+  name: string,
+  text: string,
+  types: ReadonlyMap<string, ColumnType>,
+  known: readonly string[],
+): IngestCondition {
+  const dot = name.indexOf(".");
+  const column = dot < 0 ? name : name.slice(0, dot);
+  const type = types.get(column);
+  if (type === undefined) {
+    throw new BadParameter(
+      `there is no such parameter; write ${known.join(", ")}, or one of the table's columns ` +
+        `(${[...types.keys()].join(", ") || "none"}), with .gte, .gt, .lte or .lt behind it`,
+    );
+  }
+  const is = COMPARISONS.get(dot < 0 ? "eq" : name.slice(dot + 1));
+  if (is === undefined) {
+    throw new BadParameter(`${column} is compared with .eq, .gte, .gt, .lte or .lt`);
+  }
+  if (type === "TEXT") return { column, is, value: text };
+  return { column, is, value: (type === "TIMESTAMP" ? momentOf : numberOf)(column, text) };
+}
+
+/** Whole numbers keep their digits as far as a database does. */
+function numberOf(name: string, text: string): number | bigint {
+  if (!/^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text)) {
+    throw new BadParameter(`${name} is compared with a number`);
+  }
+  const value = Number(text);
+  if (!/^[+-]?\d+$/.test(text) || Number.isSafeInteger(value)) return value;
+  const whole = BigInt(text.replace(/^\+/, ""));
+  return BigInt.asIntN(64, whole) === whole ? whole : value;
+}
+
+/** Epoch ms of a parameter. */
+export function momentOf(name: string, text: string): number {
+  if (/^\d{1,15}$/.test(text)) return Number(text);
+  const at = readMoment(text.replace(" ", "+"));
+  if (at !== undefined) return toMilliseconds(at);
+  throw new BadParameter(`${name} is no moment; write 2026-01-02T03:04:05Z, or epoch ms`);
+}
+
+/** A moment, a span before now such as `-24h`, or the beginning of a day in the zone. */
+function boundOf(name: string, text: string, zone: Zone, now: number): number {
+  const [, count, unit] = /^-(\d{1,6})([smhdw])$/.exec(text) ?? [];
+  if (unit !== undefined) return now - Number(count) * SPAN_MS[unit];
+  if (!/^\d{4}-\d\d-\d\d$/.test(text)) return momentOf(name, text);
+  return zone.momentOf(momentOf(name, `${text}T00:00:00Z`));
+}

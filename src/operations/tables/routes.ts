@@ -1,0 +1,158 @@
+/** The routes that read ingest tables, and those that delete what a device has left. */
+import { unescape } from "node:querystring";
+import type { Broker } from "../../broker/broker.ts";
+import { eraseTopics } from "../../broker/channels/erasing.ts";
+import { typesOf } from "../../config/ingest_table.ts";
+import type { Ingest } from "../../ingest/ingest.ts";
+import { BeyondBounds } from "../../ingest/question.ts";
+import { EVERY_ROW } from "../../ingest/removal.ts";
+import { toMilliseconds } from "../../platform/clock.ts";
+import { errorText } from "../../platform/log.ts";
+import { StorageFailure } from "../../storage/contract.ts";
+import type { Actions } from "../actions.ts";
+import {
+  type HttpRequest,
+  type HttpResponse,
+  jsonResponse,
+  textResponse,
+} from "../http/message.ts";
+import type { Route } from "../router.ts";
+import { answerResponse } from "./answer_text.ts";
+import { BadParameter, readChoice, readFilter, readQuestion, single } from "./parameters.ts";
+import { readQuery, rowsResponse } from "./rows.ts";
+
+/** A deletion that takes longer goes on after its request is answered. */
+const ANSWER_WITHIN_MS = 20_000;
+
+export class TableRoutes {
+  /** @param ingest undefined where none is configured */
+  constructor(
+    private readonly broker: Broker,
+    private readonly ingest: Ingest | undefined,
+    private readonly actions: Actions,
+  ) {}
+
+  /** `<table>`, `<table>/last` and `<table>/series`. */
+  readonly tables: Route = {
+    methods: ["GET", "DELETE"],
+    nested: true,
+    answer: (request, rest, operator) => answered(() => this.#table(request, rest, operator)),
+  };
+
+  readonly data: Route = {
+    methods: ["DELETE"],
+    answer: (request, _rest, operator) =>
+      this.actions.run(
+        request,
+        operator,
+        () => answered(() => this.#eraseTopics(request, operator)),
+      ),
+  };
+
+  async #table(request: HttpRequest, rest: string, operator?: string): Promise<HttpResponse> {
+    const { ingest } = this;
+    const { query, method } = request;
+    const [name, kind] = rest.split("/").map((level) => unescape(level));
+    const place = ingest?.store.tables.findIndex((each) => each.name === name) ?? -1;
+    if (ingest === undefined || place < 0) {
+      return textResponse(404, "there is no such ingest table\n");
+    }
+    const table = ingest.store.tables[place];
+    if (method === "DELETE") {
+      if (kind !== undefined) {
+        return textResponse(405, "this route takes GET\n", [["Allow", "GET"]]);
+      }
+      return await this.actions.run(request, operator, () => {
+        if (query.size === 0) throw new BadParameter("say which rows, by topic or by a column");
+        return this.#deleting(
+          request,
+          operator,
+          ingest.upkeep.erase(place, readChoice(table, query, [])),
+        );
+      });
+    }
+    if (kind === undefined) {
+      return rowsResponse(name, await ingest.store.query(readQuery(place, table, query)));
+    }
+    if (kind !== "last" && kind !== "series") {
+      return textResponse(404, "a table is asked for last or series\n");
+    }
+    const question = readQuestion(
+      kind,
+      place,
+      table,
+      query,
+      toMilliseconds(this.broker.context.clock.wall()),
+    );
+    const format = single(
+      query,
+      "format",
+      (text) => /^(json|csv)$/.test(text) ? undefined : "is json or csv",
+    );
+    const presentation = {
+      table: name,
+      types: typesOf(table),
+      zone: question.zone,
+      csv: format === "csv",
+    };
+    return await ingest.questions.ask(question, (answer) => answerResponse(answer, presentation));
+  }
+
+  #eraseTopics(request: HttpRequest, operator: string | undefined): Promise<HttpResponse> {
+    const { broker, ingest } = this;
+    const filter = readFilter(request.query);
+    if (filter === undefined || request.query.size > 1) {
+      throw new BadParameter("write one parameter, topic, with a topic filter; # is written %23");
+    }
+    const erase = async () => {
+      const gone = {
+        ...await eraseTopics(broker.channels, broker.retained, filter),
+        rows: 0,
+        figures: 0,
+      };
+      for (const table of ingest?.store.tables.keys() ?? []) {
+        const { rows, figures } = await ingest!.upkeep.erase(table, { ...EVERY_ROW, filter });
+        gone.rows += rows;
+        gone.figures += figures;
+      }
+      return gone;
+    };
+    return this.#deleting(request, operator, erase());
+  }
+
+  #deleting(
+    { path, query }: HttpRequest,
+    user: string | undefined,
+    work: Promise<Record<string, number>>,
+  ): Promise<HttpResponse> {
+    const { log, timers } = this.broker.context;
+    const fields = { user, path, what: [...query].map((pair) => pair.join("=")).join("&") };
+    return new Promise((resolve) => {
+      const timer = timers.after(
+        ANSWER_WITHIN_MS,
+        () => resolve(jsonResponse(202, { done: false })),
+      );
+      work.then((gone) => {
+        log.info("a deletion is done", { ...fields, ...gone });
+        resolve(jsonResponse(200, { done: true, ...gone }));
+      }, (error) => {
+        log.error("a deletion ended before it was done", { ...fields, error: errorText(error) });
+        resolve(textResponse(503, `not everything was deleted: ${errorText(error)}; ask again\n`));
+      }).finally(() => timer.cancel());
+    });
+  }
+}
+
+async function answered(answer: () => Promise<HttpResponse>): Promise<HttpResponse> {
+  try {
+    return await answer();
+  } catch (error) {
+    if (error instanceof StorageFailure) {
+      return textResponse(503, `the table cannot be read: ${error.message}\n`);
+    }
+    if (error instanceof BadParameter) return textResponse(400, `${error.message}\n`);
+    if (!(error instanceof BeyondBounds)) throw error;
+    const again = error.bound === "room" ? [["Retry-After", "1"] as const] : [];
+    return textResponse(error.bound === "size" ? 400 : 503, `${error.message}\n`, again);
+  }
+}

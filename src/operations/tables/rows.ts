@@ -1,0 +1,97 @@
+/**
+ * `ingest/<table>`: rows of an ingest table, the newest first. No SQL comes in: a request names
+ * columns of the configuration and values, and the values are bound.
+ */
+import { columnName } from "../../config/ingest_names.ts";
+import type {
+  ColumnType,
+  IngestAnswer,
+  IngestCondition,
+  IngestedRow,
+  IngestPlace,
+  IngestQuery,
+  IngestTable,
+} from "../../storage/ingest.ts";
+import type { HttpResponse } from "../http/message.ts";
+import { BadParameter, conditionOf, momentOf, MOST_CONDITIONS, single } from "./parameters.ts";
+
+const ROWS = 100;
+const MOST_ROWS = 1_000;
+
+const PARAMETERS = ["topic", "from", "to", "before", "limit"];
+
+export function readQuery(
+  table: number,
+  { columns }: IngestTable,
+  parameters: URLSearchParams,
+): IngestQuery {
+  const types = new Map([...columns].map(([key, type]) => [columnName(key), type]));
+  const [topic, from, to, before, limit = String(ROWS)] = PARAMETERS.map((name) =>
+    single(parameters, name)
+  );
+  if (/[+#]/.test(topic ?? "")) {
+    throw new BadParameter("topic is one topic; wildcards do not go here");
+  }
+  if (!/^[1-9]\d{0,3}$/.test(limit) || Number(limit) > MOST_ROWS) {
+    throw new BadParameter(`limit is no whole number from 1 to ${MOST_ROWS}`);
+  }
+  const conditions = [...parameters.keys()].filter((name) => !PARAMETERS.includes(name))
+    .map((name) => conditionOf(name, single(parameters, name)!, types, PARAMETERS));
+  if (conditions.length > MOST_CONDITIONS) {
+    throw new BadParameter(`more than ${MOST_CONDITIONS} conditions on columns`);
+  }
+  bound(conditions, types);
+  return {
+    table,
+    topic,
+    from: from === undefined ? undefined : momentOf("from", from),
+    to: to === undefined ? undefined : momentOf("to", to),
+    before: before === undefined ? undefined : placeOf(before),
+    conditions,
+    limit: Number(limit),
+  };
+}
+
+/** A column of numbers may hold text, which to SQLite is more than any number: it is left out. */
+function bound(conditions: IngestCondition[], types: ReadonlyMap<string, ColumnType>): void {
+  const open = new Set<string>();
+  for (const { column, is } of conditions) {
+    if (types.get(column) !== "TEXT" && (is === ">" || is === ">=")) open.add(column);
+  }
+  for (const column of open) conditions.push({ column, is: "<", value: "" });
+}
+
+function placeOf(text: string): IngestPlace {
+  const [, receivedAt, id] = /^(-?\d{1,15})\.(\d{1,15})$/.exec(text) ?? [];
+  if (id === undefined) throw new BadParameter("before is not what an answer's next was");
+  return { receivedAt: Number(receivedAt), id: Number(id) };
+}
+
+/** Documents stand there as they are stored: parsing them would round what JSON does not. */
+export function rowsResponse(table: string, { rows, next }: IngestAnswer): HttpResponse {
+  const list = rows.map(rowOf).join(",");
+  const where = next === undefined ? null : `${next.receivedAt}.${next.id}`;
+  const text = `{"table":${JSON.stringify(table)},"rows":[${list}],"returned":${rows.length},` +
+    `"next":${JSON.stringify(where)}}`;
+  return {
+    status: 200,
+    contentType: "application/json",
+    body: new TextEncoder().encode(text),
+  };
+}
+
+function rowOf({ id, topic, receivedAt, messageId, doc, isJson }: IngestedRow): string {
+  const head = JSON.stringify({
+    id,
+    topic,
+    received_at: momentText(receivedAt),
+    message_id: messageId,
+  });
+  return `${head.slice(0, -1)},"doc":${isJson ? doc : JSON.stringify(doc)}}`;
+}
+
+/** With milliseconds, since that is what a row has. A number where no date says it. */
+function momentText(ms: number): string | number {
+  const date = new Date(ms);
+  return Number.isNaN(date.getTime()) ? ms : date.toISOString();
+}
