@@ -95,7 +95,7 @@ function mebibytes({ pid }: Process): string {
 /** First the rate alone, then a publisher beside what is left of the backlog. */
 async function measure(name: string, gateway: Process, count: () => number | Promise<number>) {
   await until(`the first record of ${name}`, async () => await count() > 0, 60_000);
-  await sleep(MEASURE_MS / 3);
+  await sleep(MEASURE_MS / 1.5);
   const [before, began, used] = [await count(), performance.now(), processorSeconds(gateway.pid)];
   while (performance.now() < began + MEASURE_MS && await count() < RECORDS) await sleep(100);
   const taken = await count() - before;
