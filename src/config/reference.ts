@@ -1,7 +1,6 @@
 /** The reference of all keys as Markdown, from the schema table alone. */
 import { treatmentOf } from "./kinds.ts";
 import { list } from "./reading.ts";
-import { NOT_BUILT } from "./table/built.ts";
 import type { Key } from "./table/key.ts";
 import { SCHEMA } from "./table/schema.ts";
 
@@ -28,8 +27,7 @@ this page is not what the table says. \`*\` stands for a name you choose. All of
 comments: fixtures/annotated.yaml.
 
 A duration is a whole number and one unit of \`ms\`, \`s\`, \`m\`, \`h\`, \`d\`; \`ms\` only where the table
-says so. A size is a number of bytes, or one with \`KiB\`, \`MiB\`, \`GiB\`. A path begins with \`/\`. Keys
-marked **not built yet** are known and refused by name.
+says so. A size is a number of bytes, or one with \`KiB\`, \`MiB\`, \`GiB\`. A path begins with \`/\`.
 `;
 
 export function writeReference(): string {
@@ -64,15 +62,9 @@ function headingOf(path: string): string {
 function row(key: Key): string {
   const meaning = [key.doc];
   if (key.only !== undefined) meaning.push(`Only with type ${list(key.only)}.`);
-  if (isNotBuilt(key.path)) meaning.push("**Not built yet.**");
   const takes = treatmentOf(key.kind).takes(key.kind);
   const cells = [`\`${key.path}\``, takes, defaultOf(key), meaning.join(" ")];
   return `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |\n`;
-}
-
-/** Whether the key, or a key above it, waits for its room. */
-export function isNotBuilt(path: string): boolean {
-  return NOT_BUILT.some((above) => path === above || path.startsWith(`${above}.`));
 }
 
 function defaultOf(key: Key): string {

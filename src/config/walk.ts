@@ -7,7 +7,6 @@ import { at, type Findings, type Place } from "./finding.ts";
 import { isScalarKind, read, treatmentOf, wanted } from "./kinds.ts";
 import { list } from "./reading.ts";
 import { Block, Settings } from "./settings.ts";
-import { NOT_BUILT } from "./table/built.ts";
 import type { Key, Kind, KindOf, Value } from "./table/key.ts";
 import { REFUSED_KEYS } from "./table/refused.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "./table/schema.ts";
@@ -17,8 +16,6 @@ import { meantKey, unknownKey } from "./unknown.ts";
 export interface Surroundings {
   /** The bytes of a file. @throws whatever the system says */
   readonly readFile: (path: string) => Uint8Array;
-  /** What this version does not do; the tests of features to come pass less. */
-  readonly notBuilt: readonly string[];
   /** Bytes of a database file that holds nothing yet, against which `max_bytes` is checked. */
   readonly emptyDatabaseBytes: number;
 }
@@ -26,7 +23,6 @@ export interface Surroundings {
 /** The command line puts the measured size of an empty database in place of the published one. */
 export const REAL_SURROUNDINGS: Surroundings = {
   readFile: (path) => readNamedFile(path),
-  notBuilt: NOT_BUILT,
   emptyDatabaseBytes: 22 * 4096,
 };
 
@@ -52,7 +48,6 @@ export function walk(root: Node, findings: Findings, surroundings: Surroundings)
 }
 
 class Walker {
-  readonly #notBuilt: ReadonlySet<string>;
   readonly #derived: {
     readonly block: Block;
     readonly name: string;
@@ -64,9 +59,7 @@ class Walker {
     private readonly root: Settings,
     private readonly findings: Findings,
     private readonly surroundings: Surroundings,
-  ) {
-    this.#notBuilt = new Set(surroundings.notBuilt);
-  }
+  ) {}
 
   /** Fills `block` from the entries of its mapping, then with what the table adds. */
   fill(block: Block, schema: SchemaNode, entries: readonly Entry[]): void {
@@ -97,11 +90,6 @@ class Walker {
       return;
     }
     const { key } = child;
-    if (this.#notBuilt.has(key.path)) {
-      block.refuse(entry.key);
-      this.findings.add(entry.place, path, "is not built yet; remove it");
-      return;
-    }
     if (key.only !== undefined && (type === undefined || !key.only.includes(type))) {
       block.refuse(entry.key);
       if (type !== undefined) this.findings.add(entry.place, path, misplaced(key, type));
@@ -360,7 +348,7 @@ class Walker {
   /** A key that is not written: a finding if it must be, else what the table fills in. */
   #absent(block: Block, name: string, schema: SchemaNode, type: string | undefined): void {
     const { key } = schema;
-    if (key === undefined || this.#notBuilt.has(key.path)) return;
+    if (key === undefined) return;
     if (key.only !== undefined && (type === undefined || !key.only.includes(type))) return;
     const path = below(block, name);
     const { required } = key;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { doorsWithoutIdentity, loadCredentials } from "../../src/auth/credentials.ts";
 import { Findings } from "../../src/config/finding.ts";
-import { accepted, ALL_BUILT, broker, FILE, load } from "../config/support.ts";
+import { accepted, broker, FILE, load } from "../config/support.ts";
 import { cheapHash, utf8 } from "./support.ts";
 
 const HASH = cheapHash("pw");
@@ -10,7 +10,7 @@ const ALICE = `alice:${HASH}\n`;
 /** Loads what a configuration of these lines under `mqtt:` names, from `files`. */
 function loaded(lines: readonly string[], files: Readonly<Record<string, string>>) {
   const text = broker("mqtt:", ...lines.map((line) => `  ${line}`));
-  const configuration = accepted(load(text, {}, ALL_BUILT));
+  const configuration = accepted(load(text));
   const findings = new Findings();
   const read: string[] = [];
   const credentials = loadCredentials(configuration, (path) => {
@@ -147,7 +147,7 @@ Deno.test("02b 7 the ACL file is read against the channels of the configuration"
 
 function unidentified(...lines: readonly string[]): string[] {
   const text = broker("mqtt:", ...lines.map((line) => `  ${line}`));
-  return doorsWithoutIdentity(accepted(load(text, {}, ALL_BUILT))).map(({ name }) => name);
+  return doorsWithoutIdentity(accepted(load(text))).map(({ name }) => name);
 }
 
 Deno.test("02b 7.1 beside an ACL file a door that asks nobody who they are is told", () => {

@@ -1,7 +1,7 @@
 /** What the tests of this module share. */
 import { type Configuration } from "../../src/config/configuration.ts";
 import { Findings } from "../../src/config/finding.ts";
-import { accepted, ALL_BUILT, channels, load } from "../config/support.ts";
+import { accepted, channels, load } from "../config/support.ts";
 import { Acl } from "../../src/auth/acl/acl.ts";
 import { readAcl } from "../../src/auth/acl/read.ts";
 import assert from "node:assert/strict";
@@ -25,8 +25,6 @@ export const PLANT = accepted(load(
     "welds: {type: queue, filter: shop/+/weld}",
     "tasks: {type: queue, filter: tasks/#}",
   ),
-  {},
-  ALL_BUILT,
 ));
 
 /** The bullets of what is wrong with an ACL file, without their dashes. */

@@ -5,7 +5,7 @@ import { REAL_SURROUNDINGS, type Surroundings } from "../../src/config/walk.ts";
 import { StorageFailure } from "../../src/storage/contract.ts";
 import { NOTICES } from "../../src/notices.ts";
 import { VERSION, versionLine } from "../../src/version.ts";
-import { ALL_BUILT, broker, LEAST } from "../config/support.ts";
+import { broker, LEAST } from "../config/support.ts";
 
 /** Runs a command line over one file, `c.yaml`. */
 async function run(
@@ -144,8 +144,8 @@ Deno.test("a refused command line reads no file and exits 1", async () => {
 Deno.test("02b 16 files that the configuration names are opened by a check and by a start alike", async () => {
   const text = broker("mqtt: {password_file: /p}");
   const refuse = () => assert.fail("a broker was started");
-  const checked = await run(["--check-config", "c.yaml"], text, refuse, ALL_BUILT);
-  const started = await run(["--config", "c.yaml"], text, refuse, ALL_BUILT);
+  const checked = await run(["--check-config", "c.yaml"], text, refuse);
+  const started = await run(["--config", "c.yaml"], text, refuse);
   assert.deepEqual(checked, { ...started, stdout: "" });
   assert.match(
     started.stdout,
@@ -157,7 +157,7 @@ Deno.test("02b 16 files that the configuration names are opened by a check and b
     'configuration is invalid:\nc.yaml:\n  - 10:25 broker.mqtt.password_file "/p" cannot be read: ' +
       "No such file; name a readable file\n",
   );
-  const output = await run(["--check-config", "c.yaml", "--output"], text, refuse, ALL_BUILT);
+  const output = await run(["--check-config", "c.yaml", "--output"], text, refuse);
   assert.deepEqual([output.code, output.stderr], [1, checked.stderr]);
   assert.match(output.stdout, /password_file: \/p/, "still printed");
 });

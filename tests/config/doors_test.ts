@@ -1,7 +1,7 @@
 /** Doors: names, clashes, and who may come in. */
 import assert from "node:assert/strict";
 import type { MqttDoor } from "../../src/config/configuration.ts";
-import { accepted, ALL_BUILT, broker, FILE, findings, load } from "./support.ts";
+import { accepted, broker, FILE, findings, load } from "./support.ts";
 
 /** Lines under `broker.mqtt`, beginning at line 11. */
 function mqtt(...lines: readonly string[]): string {
@@ -9,11 +9,11 @@ function mqtt(...lines: readonly string[]): string {
 }
 
 function found(text: string): string[] {
-  return findings(load(text, {}, ALL_BUILT));
+  return findings(load(text));
 }
 
 function doors(text: string): readonly MqttDoor[] {
-  return accepted(load(text, {}, ALL_BUILT)).mqtt.doors;
+  return accepted(load(text)).mqtt.doors;
 }
 
 Deno.test("02b 4.1 one door is a mapping or a list of one, named after its kind", () => {
@@ -339,8 +339,6 @@ Deno.test("02b 9 operations doors come resolved: the block's file, or the door's
       "      - {name: box, address: 127.0.0.1:9883, password_file: /box}",
       "      - {name: plant, address: :9443, tls: {cert_file: /c, key_file: /k}}",
     ),
-    {},
-    ALL_BUILT,
   ));
   assert.equal(operations?.minScrapeIntervalMs, 90_000);
   assert.deepEqual(
@@ -350,7 +348,7 @@ Deno.test("02b 9 operations doors come resolved: the block's file, or the door's
   const [, plant, unix] = operations.doors;
   assert.equal(plant.kind === "tcp" && plant.tls?.certFile, "/c");
   assert.ok(unix.kind === "unix" && unix.proxyProtocol && unix.mode === 0o660);
-  assert.equal(accepted(load(broker(), {}, ALL_BUILT)).operations, undefined);
+  assert.equal(accepted(load(broker())).operations, undefined);
 });
 
 Deno.test("a door's name holds nothing that a label or a log line could not", () => {

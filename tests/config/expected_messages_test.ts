@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { SCHEMA } from "../../src/config/table/schema.ts";
 import type { Key } from "../../src/config/table/key.ts";
 import { documentWith, settingOf } from "./samples.ts";
-import { ALL_BUILT, findings, load } from "./support.ts";
+import { findings, load } from "./support.ts";
 
 const ABSENT = "(absent)";
 
@@ -44,8 +44,6 @@ function said(key: Key, written: string): string {
   // Without a duration there is no record count to write with it.
   const loading = load(
     documentWith(key, text, undefined, text === "none" ? {} : undefined),
-    {},
-    ALL_BUILT,
   );
   if (!("findings" in loading)) {
     if (text !== undefined) return "ok";

@@ -7,7 +7,7 @@ import { isScalarKind } from "../../src/config/kinds.ts";
 import type { Block, Setting } from "../../src/config/settings.ts";
 import { SCHEMA } from "../../src/config/table/schema.ts";
 import { cheapHash } from "../auth/support.ts";
-import { accepted, ALL_BUILT, FILE, findings, load } from "./support.ts";
+import { accepted, FILE, findings, load } from "./support.ts";
 
 const FIXTURES = new URL("../../fixtures/", import.meta.url);
 
@@ -62,14 +62,9 @@ for (
   });
 }
 
-/** What is commented out as not built yet, put in force. */
-function whole(text: string): string {
-  return text.replaceAll(/^( *)#(?=[a-z-])/gm, "$1");
-}
-
-/** The keys of the annotated file, with everything in it in force. */
+/** The keys of the annotated file. */
 function annotated(): readonly Setting[] {
-  const loading = load(whole(fixture("annotated.yaml")), {}, ALL_BUILT);
+  const loading = load(fixture("annotated.yaml"));
   assert.deepEqual(findings(loading), []);
   if ("findings" in loading) throw new TypeError("it has findings");
   return [...written(loading.settings)];

@@ -5,20 +5,20 @@ import { isScalarKind } from "../../src/config/kinds.ts";
 import { writeReference } from "../../src/config/reference.ts";
 import { SCHEMA } from "../../src/config/table/schema.ts";
 import { documentWith } from "./samples.ts";
-import { accepted, ALL_BUILT, channels, findings, load } from "./support.ts";
+import { accepted, channels, findings, load } from "./support.ts";
 
 const NORTH = "/etc/saguin/north.yaml";
 
 /** Channels and providers without their places, which a rewritten file moves. */
 function resolved(text: string, others: Record<string, string> = {}) {
-  return JSON.stringify(accepted(load(text, others, ALL_BUILT)), (key, value) => {
+  return JSON.stringify(accepted(load(text, others)), (key, value) => {
     if (key === "place" || key === "file") return undefined;
     return value instanceof Map ? [...value] : value;
   });
 }
 
 function output(text: string, others: Record<string, string> = {}): string {
-  const loading = load(text, others, ALL_BUILT);
+  const loading = load(text, others);
   if ("findings" in loading) assert.fail(loading.findings);
   return writeOut(loading.settings);
 }
@@ -103,7 +103,7 @@ for (const key of SCHEMA.filter(({ kind }) => isScalarKind(kind) || kind.of === 
       : samples[kind.of] ?? [];
     for (const text of texts) {
       const document = documentWith(key, text);
-      const loading = load(document, {}, ALL_BUILT);
+      const loading = load(document);
       // What a rule of the key refuses is not printed either.
       if ("findings" in loading) continue;
       const written = writeOut(loading.settings);

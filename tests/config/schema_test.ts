@@ -6,7 +6,7 @@ import { REFUSED_KEYS } from "../../src/config/table/refused.ts";
 import { SCHEMA } from "../../src/config/table/schema.ts";
 import { writeDuration, writeSize } from "../../src/config/units.ts";
 import { documentWith, settingOf } from "./samples.ts";
-import { ALL_BUILT, findings, load } from "./support.ts";
+import { findings, load } from "./support.ts";
 
 type Ranged = Key & { readonly kind: { readonly of: "count" | "size" | "duration" } };
 
@@ -39,14 +39,14 @@ function step({ kind }: Ranged): number {
 /** The findings about this key, with their places taken off. */
 function about(key: Key, document: string): string[] {
   const last = key.path.slice(key.path.lastIndexOf(".") + 1);
-  return findings(load(document, {}, ALL_BUILT))
+  return findings(load(document))
     .map((finding) => finding.replace(/^\d+:\d+ /, ""))
     .filter((finding) => finding.split(" ", 1)[0].endsWith(last));
 }
 
 function assertAccepted(key: Key, written: string, beside?: Record<string, string>): void {
   const document = documentWith(key, written, undefined, beside);
-  assert.deepEqual(findings(load(document, {}, ALL_BUILT)), [], document);
+  assert.deepEqual(findings(load(document)), [], document);
 }
 
 function assertRefused(key: Key, written: string, says: RegExp): void {
@@ -58,7 +58,7 @@ function assertRefused(key: Key, written: string, says: RegExp): void {
 for (const key of SCALARS) {
   Deno.test(`${key.path} without a value written is its default`, () => {
     const document = documentWith(key, undefined);
-    const loading = load(document, {}, ALL_BUILT);
+    const loading = load(document);
     if (key.required !== undefined) {
       const [finding] = about(key, document);
       assert.match(finding ?? "accepted", / is missing.*; write /);

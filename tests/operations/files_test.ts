@@ -9,7 +9,7 @@ import { acl } from "../../src/operations/v1/acl.ts";
 import { ConfigRoute } from "../../src/operations/v1/config.ts";
 import { users } from "../../src/operations/v1/users.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
-import { ALL_BUILT, broker, FILE, LEAST } from "../config/support.ts";
+import { broker, FILE, LEAST } from "../config/support.ts";
 
 const USERS = `ada:${cheapHash("engine")}\nbob:${cheapHash("builder")}\n`;
 const OWN = `carol:${cheapHash("vault")}\n`;
@@ -54,7 +54,7 @@ function load() {
     if (!(path in FILES)) throw new Deno.errors.NotFound(`no ${path}`);
     return new TextEncoder().encode(FILES[path]);
   };
-  const loading = loadConfiguration(FILE, { ...REAL_SURROUNDINGS, ...ALL_BUILT, readFile });
+  const loading = loadConfiguration(FILE, { ...REAL_SURROUNDINGS, readFile });
   if ("findings" in loading) assert.fail(loading.findings);
   const findings = new Findings();
   const credentials = loadCredentials(loading.configuration, readFile, findings);

@@ -4,7 +4,7 @@ import { Acl } from "../../../src/auth/acl/acl.ts";
 import { FEATURES } from "../../../src/auth/acl/document.ts";
 import { readAcl } from "../../../src/auth/acl/read.ts";
 import { Findings } from "../../../src/config/finding.ts";
-import { accepted, ALL_BUILT, channels, load } from "../../config/support.ts";
+import { accepted, channels, load } from "../../config/support.ts";
 import { type Random, seeded } from "../../support/random.ts";
 import { everyFilter, everySequence } from "../../topics/oracle.ts";
 import { ACL_FILE, utf8 } from "../support.ts";
@@ -18,8 +18,6 @@ const WORLD = accepted(load(
     "jobs: {type: queue, filter: q/#}",
     "wide: {type: append, filter: a/#}",
   ),
-  {},
-  ALL_BUILT,
 ));
 
 const LEVELS = ["a", "b", "q", "u1", "__dlq", "z", ""];

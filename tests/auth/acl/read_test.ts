@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { accepted, ALL_BUILT, channels, load } from "../../config/support.ts";
+import { accepted, channels, load } from "../../config/support.ts";
 import { readAcl } from "../../../src/auth/acl/read.ts";
 import { Findings } from "../../../src/config/finding.ts";
 import { acl, ACL_FILE, aclFindings, oneRole, PLANT, utf8 } from "../support.ts";
@@ -344,8 +344,6 @@ Deno.test("02b 1 the annotated ACL file is read", () => {
   const world = accepted(
     load(
       channels("readings: {type: append, filter: plant/+/readings/#}"),
-      {},
-      ALL_BUILT,
     ),
   );
   const { document } = acl(
