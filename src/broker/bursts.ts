@@ -21,6 +21,11 @@ const LOOK_MS = 5_000;
 const MESSAGE_BYTES = 256;
 const PLACE_BYTES = 80;
 
+/** What may be borrowed between two signs of reading; less where no allowance is made for slow readers. */
+function trustedBytes({ burstBytes, slowestReader }: Limits): number {
+  return Math.max(8 * 1024 * 1024, burstBytes / (slowestReader === undefined ? 8 : 2));
+}
+
 /** A message in memory, or its offset in the broadcast log. */
 type Key = Message | Offset;
 
@@ -85,6 +90,9 @@ export class Loan {
   #look: Timer | undefined;
   /** The taker's progress when it was found to have stopped. */
   #stoppedAt = -1;
+  /** The taker's progress when the list last grew, and what has been added since it was another. */
+  #seenAt = -1;
+  #onTrust = 0;
 
   /** `overhead` is what the bound charges for a delivery beside its size. */
   constructor(
@@ -100,16 +108,22 @@ export class Loan {
 
   /** The list may grow above its bound. A link that breaks in a burst has until the next look. */
   get granted(): boolean {
-    if (this.#lent > 0) return true;
-    const { taker } = this;
-    return this.bursts.limits.burstBytes > 0 && taker.connected &&
+    const { taker, bursts: { limits } } = this;
+    if (this.#lent > 0) {
+      return taker.progress !== this.#seenAt ||
+        this.#onTrust < trustedBytes(limits);
+    }
+    return limits.burstBytes > 0 && taker.connected &&
       taker.progress !== this.#stoppedAt;
   }
 
   /** A delivery of `bytes` was added to the list, which is above its bound. */
   added(key: Key, bytes: number): void {
-    if (!this.granted) return this.#bound();
-    const { bursts } = this;
+    const { bursts, granted, lent, taker: { progress } } = this;
+    if (!granted && lent === 0) return this.#bound();
+    if (progress !== this.#seenAt) this.#onTrust = 0;
+    this.#seenAt = progress;
+    this.#onTrust += bytes + PLACE_BYTES;
     this.#keys.push(key);
     this.#sizes.push(bytes);
     this.#lent += bytes + this.overhead;
@@ -119,6 +133,7 @@ export class Loan {
       bursts.loans.add(this);
       this.#watch(0);
     }
+    if (!granted) this.shrink(Math.max(lent, trustedBytes(bursts.limits)));
     bursts.makeRoom();
   }
 

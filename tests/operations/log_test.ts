@@ -45,7 +45,7 @@ Deno.test("05 12.1 the log is standard output alone: nothing on standard error, 
   }
 });
 
-const BOUNDS = { limits: "session_queue_bytes: 64KiB\nmax_message_size: 32KiB" };
+const BOUNDS = { limits: "burst_bytes: 0\nsession_queue_bytes: 64KiB\nmax_message_size: 32KiB" };
 
 Deno.test("05 12.2 a session at its bound is named, once a minute however much it drops", async () => {
   await using ops = await OperationsHouse.open(BOUNDS);

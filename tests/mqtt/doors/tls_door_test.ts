@@ -404,7 +404,7 @@ Deno.test("the end of a connection is said in TLS too", async () => {
 Deno.test("02a 13.2 a client that stops reading holds its backlog here, is timed out, and costs no memory", async () => {
   const { broker, port } = await start(
     { door: (place) => tlsKeys(place, "server", server()) },
-    "write_timeout: 1s",
+    "write_timeout: 1s\nburst_bytes: 1MiB",
   );
   await using _ = broker;
   using stuck = await tlsClient(port("door"), { trust: authority });

@@ -245,7 +245,7 @@ Deno.test("a message of any length passes, since MQTT alone says what a packet i
 });
 
 Deno.test("02a 13.2 a client that stops reading is timed out over WebSocket too", async () => {
-  const { broker, port } = await start({ limits: "write_timeout: 1s" });
+  const { broker, port } = await start({ limits: "write_timeout: 1s\nburst_bytes: 1MiB" });
   await using _ = broker;
   const { client } = await connected(port, "stuck");
   await client.subscribe({ packetId: 1, subscriptions: [{ filter: "flood", qos: 0 }] });

@@ -138,7 +138,7 @@ Deno.test("S160 sessions, groups, the log and holds stay behind, and the retaine
     const file = new DatabaseSync(database);
     file.exec(`
       CREATE TABLE amqp_queue (id INTEGER); INSERT INTO amqp_queue VALUES (1);
-      INSERT INTO sessions VALUES ('a', 0, 0, '[]', 10, NULL, 0);
+      INSERT INTO sessions (client, expiry, away_since, window, will_due) VALUES ('a', 0, 0, 10, 0);
       INSERT INTO share_groups VALUES ('$share/g/a', 1), ('$share/g/b', 1);
       INSERT INTO channels VALUES ('${BROADCAST_LOG}', 'append', 2, 1, 0);
       INSERT INTO records VALUES ('${BROADCAST_LOG}', 1, 't', 'i', 0, NULL, NULL, x'', 0, NULL, NULL, 0, 0, NULL);

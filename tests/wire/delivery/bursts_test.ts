@@ -113,3 +113,14 @@ overBoth(
   },
   ["memory"],
 );
+
+overBoth(
+  "D8.18 a client that shows no sign of reading gets half of burst_bytes",
+  {},
+  async (house) => {
+    using _deaf = await reader(house, "x");
+    await burst(house, "x", 800);
+    assert.equal(Math.floor(house.broker.context.bursts.bytes / 2 ** 20), 32);
+  },
+  ["memory"],
+);
