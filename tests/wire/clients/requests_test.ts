@@ -29,7 +29,7 @@ function durableClient(house: House, clientId: string): Promise<WireClient> {
   return house.client({ clientId, properties: { sessionExpiry: 60 } });
 }
 
-rules("requests", { channels: CHANNELS, limits: "max_message_size: 64KiB" }, {
+rules("requests", { channels: CHANNELS, limits: "max_message_size: 64KiB\nslowest_reader: none" }, {
   "06 2.1 a request becomes no record, is not fanned out and not retained": async (house) => {
     using client = await durableClient(house, "2.1");
     using other = await house.client({ clientId: "2.1 other" });

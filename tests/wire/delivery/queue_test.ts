@@ -298,7 +298,7 @@ overBoth(
     const again = await taken(next, "jobs/1");
     assert.deepEqual(property(again, "saguin-attempt"), ["2"]);
     await answer(next, offer, "ack");
-    await next.expectPuback(packetId);
+    await next.expectPuback(packetId, 0x83);
     const queue = killed.broker.routes.channel("jobs");
     assert.ok(queue?.kind === "queue");
     assert.equal(queue.store.depth(), 1, "a dead Delivery ID resolves nothing");
