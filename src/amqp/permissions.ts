@@ -29,6 +29,13 @@ export function isServerNamed(name: string): boolean {
 
 type Declared = ReadonlyMap<string, { readonly declaredBy: string | null }>;
 
+interface Login {
+  readonly rules: ClientRules;
+  readonly may: AmqpGrant;
+  /** What its bindings to `amq.topic` are held to; undefined for nothing. */
+  readonly subscriber: ClientRules | undefined;
+}
+
 interface Objects {
   readonly settings: { readonly name: string; readonly crossing: boolean };
   readonly queues: Declared;
@@ -41,7 +48,7 @@ interface Objects {
  * undefined. The user null is nobody whom the file is about, and is asked nothing.
  */
 export class Permissions {
-  readonly #logins = new Map<string, { readonly rules: ClientRules; readonly may: AmqpGrant }>();
+  readonly #logins = new Map<string, Login>();
 
   constructor(
     private readonly objects: Objects,
@@ -61,7 +68,9 @@ export class Permissions {
     let login = this.#logins.get(user);
     if (login === undefined) {
       if (this.#logins.size >= KNOWN_LOGINS) this.#logins.clear();
-      login = { rules: this.access.rules(user, ""), may: acl.amqp.grant(acl.entry(user), user) };
+      const [entry, rules] = [acl.entry(user), this.access.rules(user, "")];
+      const subscriber = acl.amqp.bindsEveryTopic(entry) ? undefined : rules;
+      login = { rules, subscriber, may: acl.amqp.grant(entry, user) };
       this.#logins.set(user, login);
     }
     return login;
@@ -127,7 +136,7 @@ export class Permissions {
       return this.toUnbind(binding) ?? this.to(user, "read", "exchange", name);
     }
     const filter = filterOf(routingKey);
-    if (this.rulesOf(user)?.maySubscribe(filter) ?? true) return this.toUnbind(binding);
+    if (this.#login(user)?.subscriber?.maySubscribe(filter) ?? true) return this.toUnbind(binding);
     return refuse(
       Reply.AccessRefused,
       `access to topic '${routingKey}' in ${
@@ -139,7 +148,7 @@ export class Permissions {
 
   /** Asked of each message, since `a.#` takes the topic `a.b/c` too, which `a/#` does not grant. */
   hears({ boundBy }: Binding, key: string, topic: string | undefined): boolean {
-    const rules = this.rulesOf(boundBy);
+    const rules = this.#login(boundBy)?.subscriber;
     if (rules === undefined || !this.objects.settings.crossing) return true;
     topic ??= topicOf(key);
     const route = this.routes.route(topic);

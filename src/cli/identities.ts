@@ -18,7 +18,7 @@ import { DOCUMENT_WORKER } from "../config/worker_name.ts";
 import { type Lapse, lapseOf, passwordMark, USER_REMOVED } from "../auth/login.ts";
 import type { Login } from "../storage/contract.ts";
 import type { Door } from "../mqtt/doors/door.ts";
-import { EVERY_AMQP_NAME, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
+import { rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 
 /** Who clients are and what they may do, by the files that were read last. One for the process. */
 export class Identities {
@@ -62,14 +62,21 @@ export class Identities {
     return this.#credentials;
   }
 
-  /** Says what an ACL file grants without naming it. */
-  warn(log: Log): void {
-    for (const role of rolesWithEveryAmqpName(this.configuration, this.access.acl)) {
+  /** After a reload too: a user whose last rule about topics is taken away has every topic by AMQP. */
+  #warnOfSilence(log: Log): void {
+    const roles = rolesWithEveryAmqpName(this.configuration, this.access.acl);
+    for (const { role, everyTopic, write } of roles) {
       log.warn("acl_file has no amqp: rule, so a role has every AMQP queue and exchange", {
         role,
-        write: EVERY_AMQP_NAME,
+        write,
+        every_topic: everyTopic,
       });
     }
+  }
+
+  /** Says what an ACL file grants without naming it. */
+  warn(log: Log): void {
+    this.#warnOfSilence(log);
     for (const { name } of doorsWithoutIdentity(this.configuration, this.access.acl)) {
       log.warn(
         "clients of a listener are not asked who they are; they get what acl_file grants to *",
@@ -113,6 +120,7 @@ export class Identities {
         }
         if (fresh.acl === undefined) return;
         const { file, entries, roles } = fresh.acl.document;
+        this.#warnOfSilence(log);
         log.info("acl file", { file, users: entries.length, roles: roles.size });
       },
     };

@@ -18,7 +18,7 @@ import { readArguments } from "./arguments.ts";
 import { helpText } from "./flags.ts";
 import { missingFolders } from "./folders.ts";
 import { type Input, TerminalInput } from "./input.ts";
-import { EVERY_AMQP_NAME, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
+import { rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 
 export interface Dependencies {
   /**
@@ -171,10 +171,15 @@ function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
   for (const sentence of on.missingFolders?.(configuration) ?? []) {
     on.stderr(`warning: ${plain(sentence)}\n`);
   }
-  for (const role of rolesWithEveryAmqpName(configuration, credentials.acl)) {
+  for (
+    const { role, everyTopic, write } of rolesWithEveryAmqpName(configuration, credentials.acl)
+  ) {
     on.stderr(
       `warning: acl_file has no amqp: rule, so role ${plain(role)} may read, purge and delete ` +
-        `every AMQP queue and exchange; to keep that, add to the role: - ${EVERY_AMQP_NAME}\n`,
+        `every AMQP queue and exchange${
+          everyTopic ? ", and read every topic through amq.topic" : ""
+        }; ` +
+        `to keep that, add to the role: ${write}\n`,
     );
   }
   for (const door of doorsWithoutIdentity(configuration, credentials.acl)) {

@@ -141,7 +141,7 @@ Deno.test("C5, C6 the start says what it found and how it acknowledges; metrics 
 });
 
 Deno.test("A69 the check and the start say what an ACL file grants by silence, and the line to write", async () => {
-  const rule = '{amqp: "*", allow: [configure, write, read]}';
+  const rule = '{amqp: "*", allow: [configure, write, read]}, {topic: "#", allow: [read]}';
   const write = (directory: string, more: string) =>
     Deno.writeTextFileSync(
       `${directory}/acl`,

@@ -181,3 +181,19 @@ Deno.test("A70 a reload cancels a consumer that lost its right, and suspends a b
   grant(house, { root, ann: [...root, MINE] });
   assert.deepEqual(await arrivals(), ["mine/a", "fanout"]);
 });
+
+Deno.test("A68 a login that may only connect binds every topic, until the file says more or drops it", async () => {
+  await using house = await AmqpHouse.open();
+  using ann = await house.client({ user: "ann" });
+  await ann.declare("q");
+  const files: Record<string, string[]>[] = [{ ann: [] }, { ann: [MINE] }, {
+    ann: [],
+    bob: ["{amqp: b, allow: [read]}"],
+  }, { bob: [] }];
+  for (const [i, users] of files.entries()) {
+    grant(house, users);
+    assert.equal(await outcomes(ann, toTopics("#")), i === 0 ? "+" : "-");
+    await publishByMqtt(house, "any");
+    assert.deepEqual(await ann.drain("q"), i === 0 ? ["any"] : []);
+  }
+});

@@ -1,10 +1,10 @@
 /** What an ACL file says of AMQP queues and exchanges, by their names. */
 import type { Configuration } from "../../config/configuration.ts";
-import type { AclDocument, AmqpRule, AmqpVerb, UserEntry } from "./document.ts";
+import type { AclDocument, AmqpRule, AmqpVerb, Role, UserEntry } from "./document.ts";
 import { Pattern } from "./pattern.ts";
 
 /** The rule that says aloud what a file without any `amqp:` rule grants. */
-export const EVERY_AMQP_NAME = '{amqp: "*", allow: [configure, write, read]}';
+const EVERY_AMQP_NAME = '{amqp: "*", allow: [configure, write, read]}';
 
 /** Whether one user may do `verb` with `name`. `own`: the user declared it, or is about to. */
 export type AmqpGrant = (verb: AmqpVerb, name: string, own: boolean) => boolean;
@@ -30,13 +30,23 @@ export class AmqpRules {
   }
 
   /** The roles that have every queue and exchange only because the file says nothing of them. */
-  get rolesGrantedBySilence(): string[] {
+  get grantedBySilence(): { readonly role: string; readonly everyTopic: boolean }[] {
     if (!this.#silent) return [];
-    return [...this.document.roles.values()]
-      .filter(({ rules }) =>
-        rules.some((rule) => rule.kind === "broker" && rule.subject === "amqp")
-      )
-      .map(({ name }) => name);
+    const { roles, entries } = this.document;
+    const unnarrowed = new Set(
+      entries.flatMap((entry) => this.bindsEveryTopic(entry) ? entry.roles : []),
+    );
+    return [...roles.values()].filter(connects).map((role) => ({
+      role: role.name,
+      everyTopic: unnarrowed.has(role),
+    }));
+  }
+
+  /** In a file without `amqp:` rules, so does a user who may connect and has no rule about any topic. */
+  bindsEveryTopic(entry: UserEntry | undefined): boolean {
+    return this.#silent && entry !== undefined &&
+      !entry.roles.some(({ rules }) => rules.some((rule) => "filters" in rule)) &&
+      entry.roles.some(connects);
   }
 
   grant(entry: UserEntry | undefined, user: string): AmqpGrant {
@@ -55,10 +65,22 @@ export class AmqpRules {
 
 /** Each is worth a warning at the start and from `--check-config`, where AMQP listens. */
 export function rolesWithEveryAmqpName(
-  { amqp }: Configuration,
+  { amqp, channels }: Configuration,
   acl: { readonly amqp: AmqpRules } | undefined,
-): string[] {
-  return amqp === undefined ? [] : acl?.amqp.rolesGrantedBySilence ?? [];
+) {
+  if (amqp === undefined || acl === undefined) return [];
+  const readable = channels.filter(({ type }) => type !== "queue").map(({ name }) =>
+    `channel: "${name}"`
+  );
+  const reading = ['topic: "#"', ...readable].map((subject) => `{${subject}, allow: [read]}`);
+  return acl.amqp.grantedBySilence.map(({ role, everyTopic }) => {
+    everyTopic &&= amqp.crossing;
+    return { role, everyTopic, write: [EVERY_AMQP_NAME, ...everyTopic ? reading : []].join(", ") };
+  });
+}
+
+function connects({ rules }: Role): boolean {
+  return rules.some((rule) => rule.kind === "broker" && rule.subject === "amqp");
 }
 
 /** The pattern of a rule as it reads for `user`. */
@@ -71,6 +93,6 @@ export function amqpRuleWithheld({ written }: AmqpRule, user: string): boolean {
   return written.includes("%u") && (user === "" || user.includes("*"));
 }
 
-function rulesOf(roles: Iterable<UserEntry["roles"][number]>): AmqpRule[] {
+function rulesOf(roles: Iterable<Role>): AmqpRule[] {
   return [...roles].flatMap(({ rules }) => rules.filter((rule) => rule.kind === "amqp"));
 }

@@ -31,6 +31,8 @@ Deno.test("A67 publishes and acknowledgements are one transaction, though the cl
   await until("the commit to wait", () => gate.waiting === 1);
   client.cut();
   await house.connections(0);
+  // The removal must not depend on a later write.
+  house.amqp.host.store.settle = () => Promise.resolve();
   gate.open();
   await holds(house, "results", 2);
   assert.deepEqual(storedMessages(house), ["results:a", "results:b"]);

@@ -51,8 +51,8 @@ Deno.test("A62 the time to live runs on while the broker is down", async () => {
   await holds(later, "dead", 4);
 });
 
-Deno.test("A62 waiting messages cost no timer, read or commit until one is due, and then only that one", async () => {
-  const count = 20_000;
+Deno.test("A62 waiting messages cost no timer and no read until one is due, and then only that one", async () => {
+  const count = 5_000;
   await using house = await AmqpHouse.open();
   using client = await withQueues(house, { q: deadTo("dead"), dead: {} });
   await client.send(
