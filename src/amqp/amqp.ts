@@ -15,6 +15,7 @@ import { JobQueue } from "./queues/job_queue.ts";
 import { recover } from "./recovery.ts";
 import { VirtualHost } from "./virtual_host.ts";
 import type { Channel } from "../broker/channels/channel.ts";
+import { Refusals } from "./refusals.ts";
 
 /** What AMQP needs of the broker core. */
 export interface BrokerParts {
@@ -39,7 +40,17 @@ export class Amqp {
     const { publisher, access, channels } = broker;
     const host = this.host = new VirtualHost(
       { ...configuration, name: configuration.vhost },
-      { provider, drain, timers, log, ids, clock, access, routes: publisher.destinations.routes },
+      {
+        provider,
+        drain,
+        timers,
+        log,
+        ids,
+        clock,
+        access,
+        routes: publisher.destinations.routes,
+        refusals: new Refusals(context),
+      },
     );
     const responses = new ResponseTopics();
     for (const channel of channels) {

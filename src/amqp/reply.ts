@@ -87,6 +87,10 @@ export function isRefusal(outcome: unknown): outcome is Refusal {
 /** A short string holds no more. */
 const LONGEST_TEXT_BYTES = 255;
 
+export function replyName(code: ReplyCode): string {
+  return NAMES[code];
+}
+
 /** The reply-text of an exception: `NAME - detail`, cut between two characters. */
 export function replyText({ code, detail }: Refusal): string {
   return cutToShortString(`${NAMES[code]} - ${detail}`);

@@ -24,6 +24,7 @@ import { AmqpQueue, type QueueHost, type QueueOptions } from "./queues/queue.ts"
 import { Removals } from "./queues/removals.ts";
 import type { Source } from "./queues/source.ts";
 import { EMPTY_TABLE, type FieldTable } from "./wire/table.ts";
+import type { Refusals } from "./refusals.ts";
 
 /** Random bytes in the address of direct replies. Knowing it is the permission to send there. */
 const REPLY_TOKEN_BYTES = 16;
@@ -55,6 +56,7 @@ export interface HostSurroundings {
   readonly access: AccessControl;
   readonly routes: Routes;
   readonly drain: AckDrain;
+  readonly refusals: Refusals;
 }
 
 /** A connection past its handshake, as operators see it. */
@@ -90,6 +92,7 @@ export class VirtualHost implements QueueHost {
   readonly removals: Removals;
   readonly residence = { bytes: 0 };
   readonly alarm: Alarm;
+  readonly refusals: Refusals;
   readonly counters = new AmqpCounters();
   readonly connections = new Set<OpenConnection>();
   readonly exchanges = new Map<string, Exchange>();
@@ -117,6 +120,7 @@ export class VirtualHost implements QueueHost {
     this.timers = surroundings.timers;
     this.log = surroundings.log;
     this.ids = surroundings.ids;
+    this.refusals = surroundings.refusals;
     this.alarm = new Alarm(this.store, this.timers, this.log);
     this.removals = new Removals(this.store, surroundings.drain, () => this.alarm.roomMade());
     for (const [name, type] of PREDECLARED) {

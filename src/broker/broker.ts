@@ -44,6 +44,7 @@ import { Withdrawals } from "./lifecycle/withdrawals.ts";
 import { Joins } from "./subscribing/joins.ts";
 import { ConsumerGroups } from "./channels/consumer_groups.ts";
 import { SystemTopics } from "./broadcast/system_topics.ts";
+import { OPERATIONS_NOTES } from "../storage/notes.ts";
 
 /**
  * The broker core: what front doors talk to. It knows sessions, channels and stores, and no socket.
@@ -195,6 +196,9 @@ export class Broker {
         opened.push(provider);
       }
       const broker = new Broker(context, configuration, providers, access);
+      if (configuration.operations !== undefined) {
+        for (const { letters } of broker.#parts.queueChannels) await letters.load();
+      }
       await join(broker);
       await broker.#restore(configuration.session.willGraceMs);
       return broker;
@@ -454,6 +458,9 @@ function storesOf(configuration: Configuration, name: string): StoreSpec[] {
   }
   if (configuration.bridges.length > 0) stores.push({ channel: BRIDGE_NOTES, kind: "latest" });
   if (configuration.retained.storage === name) stores.push({ channel: RETAINED, kind: "latest" });
+  if (configuration.operations !== undefined) {
+    stores.push({ channel: OPERATIONS_NOTES, kind: "latest" });
+  }
   return stores;
 }
 

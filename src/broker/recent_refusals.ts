@@ -4,7 +4,8 @@ export const MOST_RECENT = 100;
 
 /** What somebody was refused. */
 export interface RefusalTrace {
-  readonly what: "connection" | "publish" | "subscription";
+  /** A request is any other method of AMQP. */
+  readonly what: "connection" | "publish" | "subscription" | "request";
   readonly clientId: string;
   readonly user: string;
   /** The topic or the filter; empty where there is none. */
@@ -21,8 +22,11 @@ type Counted = RefusalTrace & { readonly count: number };
 /** The last hundred refusals. One that is repeated is counted in one row, so that it hides no others. */
 export class RecentRefusals {
   readonly #rows = new Map<string, Counted>();
+  /** Since the start. */
+  total = 0;
 
   add(trace: RefusalTrace): void {
+    this.total++;
     const key = [trace.what, trace.clientId, trace.user, trace.topic, trace.reason].join("\0");
     const count = (this.#rows.get(key)?.count ?? 0) + 1;
     this.#rows.delete(key);

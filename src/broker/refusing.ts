@@ -49,18 +49,34 @@ export function refusedPublish(context: Context, who: Refused, refusal: Refusal)
 
 /** Keeps a refusal among the recent ones. */
 export function traceRefusal(
-  { counters, clock }: Context,
+  context: Context,
   what: RefusalTrace["what"],
   { clientId, user, topic = "" }: Refused,
   refusal: Refusal,
+): RefusalTrace {
+  const detail = refusal.cause ?? refusal.reason;
+  return keepRefusal(context, {
+    what,
+    clientId,
+    user,
+    topic,
+    reason: refusalName(refusal),
+    detail,
+  });
+}
+
+/** The same in the words of any protocol. */
+export function keepRefusal(
+  { counters, clock }: Context,
+  { what, clientId, user, topic, reason, detail }: Omit<RefusalTrace, "lastSeen">,
 ): RefusalTrace {
   const trace = {
     what,
     clientId: cutToBytes(clientId, LONGEST_TEXT_BYTES),
     user: cutToBytes(user, LONGEST_TEXT_BYTES),
     topic: cutToBytes(topic, LONGEST_TEXT_BYTES),
-    reason: refusalName(refusal),
-    detail: cutToBytes(refusal.cause ?? refusal.reason, LONGEST_TEXT_BYTES),
+    reason,
+    detail: cutToBytes(detail, LONGEST_TEXT_BYTES),
     lastSeen: clock.wall(),
   };
   counters.recentRefusals.add(trace);

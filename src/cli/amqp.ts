@@ -14,9 +14,10 @@ import type { ApiRoute } from "../operations/api.ts";
 import type { Family } from "../operations/metrics/exposition.ts";
 import type { Scrape } from "../operations/metrics/family.ts";
 import { amqpFamilies } from "./amqp_metrics.ts";
-import { amqpOverview } from "./amqp_overview.ts";
+import { amqpView } from "./amqp_overview.ts";
 import type { Identities } from "./identities.ts";
 import type { Change } from "./reload.ts";
+import type { AmqpView } from "../operations/views.ts";
 
 /** How long clients have to answer our close when the broker stops. */
 const GOODBYE_MS = 5_000;
@@ -91,8 +92,8 @@ export class AmqpService {
   }
 
   /** What the page shows of it, once it has joined. */
-  overview(): object {
-    return amqpOverview(this.#amqp!);
+  get view(): AmqpView {
+    return amqpView(this.#amqp!);
   }
 
   /** The routes below `/api`, once it has joined. */

@@ -1,32 +1,78 @@
-/** The part of the overview that AMQP has, there only where it is configured. */
+/** AMQP as the page and its routes see it. */
 import type { Amqp } from "../amqp/amqp.ts";
-import type { AmqpQueue } from "../amqp/queues/queue.ts";
-import { MOST_ROWS } from "../operations/v1/rows.ts";
-import { FirstFew } from "../storage/first_few.ts";
+import { propertiesJson } from "../amqp/management/json.ts";
+import {
+  batchesOf,
+  deathOf,
+  entriesOf,
+  type Found,
+  purge,
+  sendBack,
+} from "../amqp/management/mending.ts";
+import { bodyOf } from "../amqp/message.ts";
+import { refuse, Reply } from "../amqp/reply.ts";
+import { textOf } from "../amqp/wire/table.ts";
+import type { AmqpView, Waiting } from "../operations/views.ts";
 
-/** Connections, and the queues in which most messages are, a hundred at most. */
-export function amqpOverview({ host }: Amqp) {
-  const { counters, queues } = host;
-  const fullest = new FirstFew<AmqpQueue>(MOST_ROWS, (a, b) => held(b) - held(a));
-  for (const queue of queues.values()) fullest.add(queue);
-  const rows = fullest.values().map((queue) => ({
-    queue: queue.name,
-    stored: queue.stored,
-    ready: queue.messageCount,
-    unacked: queue.unackedCount,
-    consumers: queue.consumerCount,
-    dropped: queue.dropped,
-  }));
+export function amqpView({ host }: Amqp): AmqpView {
   return {
-    connections: counters.connections,
-    channels: counters.channels,
-    published: counters.published,
-    queues: rows,
-    queues_total: queues.size,
-    returned: rows.length,
+    counters: host.counters,
+    alarm: () => host.alarm.reason,
+    queues: () =>
+      host.queues.values().map((queue) => ({
+        queue: queue.name,
+        stored: queue.stored,
+        ready: queue.messageCount,
+        unacked: queue.unackedCount,
+        consumers: queue.consumerCount,
+        dropped: queue.dropped,
+      })),
+    delays(name) {
+      const { deadLetterExchange, messageTtlMs } = host.queues.get(name)!.policy;
+      return deadLetterExchange !== undefined && messageTtlMs !== Infinity;
+    },
+    connections: () =>
+      host.connections.values().map((
+        { name, claimedUser, channels, blocked, clientProperties },
+      ) => ({
+        connection: name,
+        client:
+          textOf(clientProperties.get("connection_name") ?? clientProperties.get("product")) ?? "",
+        user: claimedUser,
+        channels: channels.size,
+        blocked,
+      })),
+    disconnect(name) {
+      const connection = host.connections.values().find((each) => each.name === name);
+      connection?.raise(refuse(Reply.ConnectionForced, "closed by an operator"), undefined);
+      return connection !== undefined;
+    },
+    messages(name) {
+      const queue = host.queues.get(name);
+      return queue && {
+        total: queue.messageCount,
+        async *batches(only, most) {
+          for await (const batch of batchesOf(host, queue, entriesOf(queue, only, most))) {
+            yield batch.map(waiting);
+          }
+        },
+        retry: (only, done) => sendBack(host, queue, only, done),
+        purge: async (only, done) => void done(await purge(host, queue, only)),
+      };
+    },
   };
 }
 
-function held(queue: AmqpQueue): number {
-  return queue.messageCount + queue.unackedCount;
+function waiting({ entry, message }: Found): Waiting {
+  const death = deathOf(message);
+  return {
+    id: entry.seq,
+    topic: death?.routingKey ?? message.routingKey,
+    state: death?.reason ?? "waiting",
+    by: death?.queue ?? "",
+    attempts: death?.count ?? entry.deliveryCount ?? 0,
+    atMs: death?.seconds && death.seconds * 1_000,
+    payload: bodyOf(message),
+    properties: () => ({ exchange: message.exchange, ...propertiesJson(message) }),
+  };
 }

@@ -6,11 +6,13 @@ import { Router } from "../operations/router.ts";
 import { type RouteParts, routesOf } from "../operations/routes.ts";
 import type { Identities } from "./identities.ts";
 import type { Change } from "./reload.ts";
+import { Board } from "../operations/board.ts";
 
 export class OperationsService {
   readonly #doors: readonly Door[];
   /** Of its own: whoever looks at a broker under a storm of logins does not queue behind it. */
   readonly #checker = new PasswordChecker();
+  #board: Board | undefined;
 
   /**
    * Reads the certificate files of every door.
@@ -33,7 +35,13 @@ export class OperationsService {
   serve(parts: Omit<RouteParts, "credentials">): void {
     const { identities } = this;
     const credentials = () => identities.credentials;
-    const routes = routesOf({ ...parts, credentials }, this.configuration.minScrapeIntervalMs);
+    const board = this.#board = new Board(parts);
+    board.history.start();
+    const routes = routesOf(
+      { ...parts, credentials },
+      this.configuration.minScrapeIntervalMs,
+      board,
+    );
     const router = new Router(routes, this.#checker, this.on.log);
     for (const door of this.#doors) {
       const { name } = door.configuration;
@@ -67,6 +75,11 @@ export class OperationsService {
         }
       },
     };
+  }
+
+  /** Before the providers close. */
+  async keepHistory(): Promise<void> {
+    await this.#board?.history.stop();
   }
 
   stop(): void {

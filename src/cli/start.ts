@@ -149,7 +149,7 @@ export async function startBroker(
       extensions: [amqp, ingest, bridges].flatMap((service) => service?.families ?? []),
       bridges: bridges && (() => bridges.reports()),
       ingest: ingest?.tables,
-      amqp: amqp && (() => amqp.overview()),
+      amqp: amqp?.view,
       api: amqp?.api,
     });
     bridges?.start();
@@ -167,6 +167,7 @@ export async function startBroker(
     // The files of the stop need the descriptors that it holds.
     await tried;
     operations?.stop();
+    await operations?.keepHistory();
     ingest?.stop();
     await bridges?.stop();
     const whole = await shutDown(broker, doors, amqp, log);

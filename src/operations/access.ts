@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import type { PasswordChecker } from "../auth/password_checker.ts";
 import type { PasswordFile } from "../auth/password_file.ts";
 import { hasControlCharacter } from "../auth/password_lines.ts";
-import { scopeCovers } from "../auth/scopes.ts";
+import { ACTIONS, scopeCovers, scopesReach } from "../auth/scopes.ts";
 import { type RequestHead, single } from "../doors/request_head.ts";
 
 /** What the connection that a request came in by says of its peer, whatever the request says. */
@@ -16,10 +16,16 @@ export interface Peer {
   readonly certificate: { readonly name: string | undefined } | undefined;
 }
 
+/** A name of the password file. */
+export interface Caller {
+  readonly name: string;
+  readonly scopes: readonly string[] | undefined;
+}
+
 /** Served, or an answer; `why` is for the log and holds nothing of a credential. */
 export type Decision =
-  /** `operator`: a name of the password file that no scopes narrow, and that may therefore act. */
-  | { readonly served: true; readonly operator?: string }
+  /** `operator`: the caller's name, if it has no scopes or one that names this action. */
+  | { readonly served: true; readonly operator?: string; readonly caller?: Caller }
   | {
     readonly served: false;
     readonly status: 400 | 401 | 403;
@@ -35,7 +41,7 @@ const SERVED: Decision = { served: true };
 const OPEN_TO_NAMED = "/metrics";
 
 /** The page holds no figure by itself: it asks the routes, each with its own scope. */
-const OPEN_TO_OPERATORS = "/";
+const OPEN_TO_OPERATORS = ["/", "/v1/operations/me"];
 
 /**
  * Decides who asks and whether they may; `/health` never comes here.
@@ -101,9 +107,10 @@ function byName(name: string, path: string, operators: PasswordFile | undefined)
       : refused(403, "the name has no entry in the password file of this door", name);
   }
   const { scopes } = entry;
-  if (scopes === undefined) return { served: true, operator: name };
-  if (path === OPEN_TO_OPERATORS) return SERVED;
-  if (scopes.some((scope) => scopeCovers(scope, path))) return SERVED;
+  if (OPEN_TO_OPERATORS.includes(path) || scopesReach(scopes, path)) {
+    const acts = scopes === undefined || scopeCovers(ACTIONS, path);
+    return { served: true, operator: acts ? name : undefined, caller: { name, scopes } };
+  }
   return refused(403, "the scopes of this name do not reach this route", name);
 }
 

@@ -1,20 +1,50 @@
-/** The one gate before everything on the operations listener that changes something. */
+/** The one gate before everything on the operations listener that changes something or shows payloads. */
 import { type RequestHead, single } from "../doors/request_head.ts";
 import type { Log } from "../platform/log.ts";
 import { type HttpRequest, type HttpResponse, jsonResponse } from "./http/message.ts";
+import { scopesReach } from "../auth/scopes.ts";
+import type { Clock } from "../platform/clock.ts";
+import type { Caller } from "./access.ts";
+
+/** A page asks every few seconds; the log hears of it this often. */
+const LOOK_LOGGED_MS = 600_000;
 
 export class Actions {
+  /** Looks that were logged since `#looksFrom`. */
+  readonly #looks = new Set<string>();
+  #looksFrom = 0;
+
   /** @param on `broker.operations.actions` */
-  constructor(readonly on: boolean, private readonly log: Log) {}
+  constructor(readonly on: boolean, private readonly log: Log, private readonly clock: Clock) {}
+
+  /** Payloads go with the scope of topics, so that a scope for the figures of a queue shows none. */
+  showsPayloads(caller: Caller | undefined): boolean {
+    return this.on && caller !== undefined && scopesReach(caller.scopes, "/v1/operations/topics");
+  }
+
+  /** As `showsPayloads`, for an answer that then has some. */
+  look({ path, query }: HttpRequest, caller: Caller | undefined): boolean {
+    if (!this.showsPayloads(caller)) return false;
+    if (this.clock.monotonic() - this.#looksFrom > LOOK_LOGGED_MS) {
+      this.#looksFrom = this.clock.monotonic();
+      this.#looks.clear();
+    }
+    const fields = { user: caller!.name, path, queue: query.get("queue")?.slice(0, 255) };
+    const key = JSON.stringify(fields);
+    if (!this.#looks.has(key)) this.log.info("an operator looked at messages", fields);
+    this.#looks.add(key);
+    return true;
+  }
 
   /**
    * Does `work` if the operator may, and writes a line with the operator's name.
    * @param operator undefined for somebody who may only read
+   * @param work may add fields to that line
    */
   async run(
     { method, path, head }: HttpRequest,
     operator: string | undefined,
-    work: () => HttpResponse | Promise<HttpResponse>,
+    work: (logged: Record<string, string | number>) => HttpResponse | Promise<HttpResponse>,
   ): Promise<HttpResponse> {
     const reason = this.#refusal(head, operator);
     if (reason !== undefined) {
@@ -25,8 +55,15 @@ export class Actions {
       });
       return jsonResponse(403, { error: "not_authorised", reason });
     }
-    const response = await work();
-    this.log.info("an operator acted", { user: operator, method, path, status: response.status });
+    const logged = {};
+    const response = await work(logged);
+    this.log.info("an operator acted", {
+      user: operator,
+      method,
+      path,
+      status: response.status,
+      ...logged,
+    });
     return response;
   }
 

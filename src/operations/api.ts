@@ -1,7 +1,13 @@
 /** `/api` in the manner of RabbitMQ's management API: paths, JSON, errors and lists. Its routes are given. */
 import type { Clock } from "../platform/clock.ts";
 import type { Actions } from "./actions.ts";
-import { type HttpRequest, type HttpResponse, jsonResponse, textResponse } from "./http/message.ts";
+import {
+  type HttpRequest,
+  type HttpResponse,
+  jsonResponse,
+  objectIn,
+  textResponse,
+} from "./http/message.ts";
 import { Pace } from "../platform/pace.ts";
 import type { Route } from "./router.ts";
 
@@ -78,15 +84,6 @@ function namesIn(levels: readonly string[], path: string): Record<string, string
     else if (level !== levels[i]) return undefined;
   }
   return names;
-}
-
-function objectIn(bytes: Uint8Array): Json | undefined {
-  try {
-    const value = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes) || "{}");
-    return typeof value === "object" && value !== null && !Array.isArray(value) ? value : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 /** The fields that `columns` names. `a.b` keeps all of `a`. */

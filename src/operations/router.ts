@@ -1,8 +1,13 @@
 import type { PasswordChecker } from "../auth/password_checker.ts";
 import type { PasswordFile } from "../auth/password_file.ts";
 import type { Log } from "../platform/log.ts";
-import { CHALLENGE, decide, type Decision, type Peer } from "./access.ts";
-import { type HttpRequest, type HttpResponse, textResponse } from "./http/message.ts";
+import { type Caller, CHALLENGE, decide, type Decision, type Peer } from "./access.ts";
+import {
+  failureResponse,
+  type HttpRequest,
+  type HttpResponse,
+  textResponse,
+} from "./http/message.ts";
 
 /** What a path answers with. */
 export interface Route {
@@ -12,6 +17,7 @@ export interface Route {
     request: HttpRequest,
     rest: string,
     operator?: string,
+    caller?: Caller,
   ) => HttpResponse | Promise<HttpResponse>;
   /** Answered before anybody is asked who they are. */
   readonly open?: true;
@@ -61,7 +67,11 @@ export class Router {
     const { head, path } = request;
     const decision = await decide(head, path, peer, door.operators, this.checker);
     if (!decision.served) return this.#refuse(request, door, decision);
-    return await route.answer(request, rest, decision.operator);
+    try {
+      return await route.answer(request, rest, decision.operator, decision.caller);
+    } catch (error) {
+      return failureResponse(error);
+    }
   }
 
   #find(path: string): { readonly route: Route; readonly rest: string } | undefined {

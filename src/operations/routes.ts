@@ -1,7 +1,5 @@
 /** The route table of the operations listener, over one running broker. */
 import type { Credentials } from "../auth/credentials.ts";
-import type { Broker } from "../broker/broker.ts";
-import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import type { Ingest } from "../ingest/ingest.ts";
 import { Actions } from "./actions.ts";
@@ -13,7 +11,6 @@ import type { Scrape } from "./metrics/family.ts";
 import { Scrapes } from "./metrics/scrape.ts";
 import { pageResponse } from "./page/page.ts";
 import type { Route, Routes } from "./router.ts";
-import { Surveyor } from "./survey.ts";
 import { acl } from "./v1/acl.ts";
 import { ConfigRoute } from "./v1/config.ts";
 import { consumers } from "./v1/consumers.ts";
@@ -25,10 +22,11 @@ import { refused } from "./v1/refused.ts";
 import { sessions } from "./v1/sessions.ts";
 import { users } from "./v1/users.ts";
 import { groups } from "./v1/groups.ts";
+import { Board, type BoardParts } from "./board.ts";
+import { pageAnswers, queueList } from "./lists/routes.ts";
+import { actionRoutes } from "./v1/actions.ts";
 
-export interface RouteParts {
-  readonly broker: Broker;
-  readonly configuration: Configuration;
+export interface RouteParts extends BoardParts {
   readonly settings: Settings;
   /** As read last, at the start or by a reload. */
   readonly credentials: () => Credentials;
@@ -39,22 +37,22 @@ export interface RouteParts {
   readonly timers: { readonly fired: number; readonly lateMs: number };
   /** Metrics of doors that are there by configuration only, behind the catalogue. */
   readonly extensions?: readonly Family<Scrape>[];
-  /** The part of the overview that AMQP has; undefined where it is not configured. */
-  readonly amqp?: () => object;
   /** The routes below `/api`, which come with AMQP. */
   readonly api?: readonly ApiRoute[];
-  /** One row for each bridge; undefined where there is none. */
-  readonly bridges?: () => readonly object[];
   /** The ingest tables; undefined where there are none. */
   readonly ingest?: Ingest;
 }
 
 /** @param minScrapeIntervalMs `broker.operations.min_scrape_interval` */
-export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes {
+export function routesOf(
+  parts: RouteParts,
+  minScrapeIntervalMs: number,
+  board = new Board(parts),
+): Routes {
   const { broker, configuration, credentials, version, startedAt, timers } = parts;
   const { extensions } = parts;
   const { clock, timers: clockwork, counters } = broker.context;
-  const surveyor = new Surveyor(broker, configuration);
+  const { surveyor } = board;
   const turn = () => broker.publishTurn();
   const scrapes = new Scrapes(
     { surveyor, configuration, version, clock, startedAt, timers, turn, extensions },
@@ -71,7 +69,11 @@ export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes
   });
   const config = new ConfigRoute(parts.settings);
   const page = pageResponse();
-  const actions = new Actions(configuration.operations?.actions === true, broker.context.log);
+  const actions = new Actions(
+    configuration.operations?.actions === true,
+    broker.context.log,
+    clock,
+  );
   const { tables, data } = new TableRoutes(broker, parts.ingest, actions);
   return new Map<string, Route>([
     ["/", { methods: ["GET", "HEAD"], answer: () => page }],
@@ -91,7 +93,8 @@ export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes
     ["/v1/operations/ingest/", tables],
     listing("overview", () => overview.answer()),
     listing("position-lost", () => positionLost(counters.positionLosses)),
-    listing("queues/", (_request, rest) => {
+    listing("queues/", (request, rest, _operator, caller) => {
+      if (request.query.has("list")) return queueList(board, actions, named(rest), request, caller);
       const channel = broker.routes.channel(named(rest));
       if (channel?.kind !== "queue") return textResponse(404, "there is no such queue\n");
       return queue(channel, clock);
@@ -99,6 +102,10 @@ export function routesOf(parts: RouteParts, minScrapeIntervalMs: number): Routes
     listing("refused", () => refused(counters)),
     listing("sessions", () => sessions(broker.sessions.values())),
     listing("users", () => users(configuration, credentials().doors)),
+    ...Object.entries(pageAnswers(board, actions, version, startedAt)).map(([name, answer]) =>
+      listing(name, answer)
+    ),
+    ...actionRoutes(board, actions),
   ]);
 }
 

@@ -44,6 +44,8 @@ export interface AppendSurvey extends ChannelBase {
   /** Readers with a stored position, and the lowest of their positions; 0 for none. */
   readonly consumers: number;
   readonly lowestPosition: number;
+  /** The reader with that position, if retention has passed it. */
+  readonly passedReader: string | undefined;
   readonly positionsLost: number;
 }
 
@@ -59,11 +61,14 @@ export interface QueueSurvey extends ChannelBase {
   readonly depth: number;
   readonly inFlight: number;
   readonly workers: number;
+  readonly served: boolean;
   readonly delivered: number;
   readonly acknowledged: number;
   readonly returned: number;
   readonly redelivered: number;
   readonly deadLettered: number;
+  /** Dead letters that no operator has dealt with, those of earlier runs included. */
+  readonly openLetters: number;
   readonly expired: number;
   /** Of the expired, those that were with no worker. */
   readonly expiredWaiting: number;
@@ -192,6 +197,12 @@ function copyCounters(counters: Counters) {
   };
 }
 
+/** Deliveries that are on its wire or wait for it, the unread records of channels aside. */
+export function queuedFor(session: Session): number {
+  return session.outbox.window.size + liveQueues.of(session)!.length +
+    (logReaders.of(session)?.length ?? 0);
+}
+
 /** Also puts those with declared slices into `slicing`. */
 function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals {
   let v5 = 0;
@@ -206,8 +217,7 @@ function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals 
     else if (session.outbox.level === 5) v5++;
     else v311++;
     subscriptions += session.subscriptions.size;
-    queuedMessages += session.outbox.window.size + liveQueues.of(session)!.length +
-      (logReaders.of(session)?.length ?? 0);
+    queuedMessages += queuedFor(session);
     queuedBytes += session.outbox.window.bytes + session.outbox.waitingBytes;
     held += heldPublishes(session);
     if (session.partitioned > 0) slicing.push(session);
@@ -247,6 +257,10 @@ function surveyChannel(channel: Channel, settings: Settings): ChannelSurvey {
   switch (channel.kind) {
     case "append": {
       const { store, retentionRemoved, positionsLost } = channel;
+      const lowestPosition = store.lowestPosition();
+      const passed = lowestPosition < store.floor()
+        ? Iterator.from(store.readers()).find(([, offset]) => offset === lowestPosition)
+        : undefined;
       return {
         ...base,
         type: "append",
@@ -257,7 +271,8 @@ function surveyChannel(channel: Channel, settings: Settings): ChannelSurvey {
         floor: store.floor(),
         bytes: store.bytes(),
         consumers: store.positionCount(),
-        lowestPosition: store.lowestPosition(),
+        lowestPosition,
+        passedReader: passed?.[0],
       };
     }
     case "latest": {
@@ -275,7 +290,9 @@ function surveyChannel(channel: Channel, settings: Settings): ChannelSurvey {
         depth: store.depth(),
         inFlight,
         workers,
+        served: channel.served,
         deadLettered: moves.moved,
+        openLetters: channel.letters.count(),
         expired: moves.expired,
         expiredWaiting: moves.expiredWaiting,
         retainIgnored,

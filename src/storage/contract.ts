@@ -211,6 +211,8 @@ export interface AppendStore extends RecordStore {
   lowestPosition(): Offset;
   /** Readers with a stored position. */
   positionCount(): number;
+  /** The same readers with their offsets, without a read. */
+  readers(): Iterable<readonly [reader: string, offset: Offset]>;
   /** The stored positions, lowest offset first, then by reader: at most `max`. */
   lowestPositions(max: number): Promise<readonly Position[]>;
   position(reader: string): Promise<Position | undefined>;
@@ -333,6 +335,10 @@ export interface QueueStore extends RecordStore {
    * reads no payload; nothing is offered by it.
    */
   worst(max: number): Promise<readonly JobSketch[]>;
+  /** Jobs from `from` on, whoever holds them: at most `max` and about `maxBytes`, always one if there is one. */
+  read(from: Offset, max: number, maxBytes: number): Promise<readonly Job[]>;
+  /** Deletes a job without a dead letter. False: it is out with a worker. */
+  discard(offset: Offset): Promise<boolean>;
   /** The stored job of a current lease. */
   job(lease: Lease): Promise<Job | undefined>;
   /** Jobs not out with a worker: receipt time before `before`, or with no attempt left. At most `max`. */

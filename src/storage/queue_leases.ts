@@ -7,49 +7,14 @@ import type {
   Lease,
   Offer,
   QueueStore,
-  RecordStore,
   Urgency,
 } from "./contract.ts";
 import type { Message, Offset, StoredRecord } from "./record.ts";
 import { ReturnedJobs } from "./returned_jobs.ts";
 import { Serial } from "../platform/serial.ts";
+import type { JobRows } from "./job_rows.ts";
 
-/**
- * The stored half of a queue: what a provider keeps, and nothing about who holds a job. Every
- * call that writes is one transaction and may use the reserve.
- *
- * The floor of a queue stays where it is: jobs leave in any order and nothing reads them by offset,
- * so a resolution is one deletion and writes no counter row.
- */
-export interface JobRows extends RecordStore {
-  bytes(): number;
-  depth(): number;
-  setMaxBytes(bytes: number | undefined): void;
-  /** Jobs from `from` on, inclusive, ascending: at most `max` and about `maxBytes`, always one if there is one. */
-  read(from: Offset, max: number, maxBytes: number): Promise<readonly Job[]>;
-  /**
-   * Jobs from `from` on, ascending, at most `max`: received before `before` (unset times are never too
-   * old; `0n` finds none), or with at least `spentAttempts` attempts made.
-   */
-  overdue(
-    before: Nanoseconds,
-    spentAttempts: number,
-    from: Offset,
-    max: number,
-  ): Promise<readonly Job[]>;
-  /** As `QueueStore.worst`. */
-  worst(max: number): Promise<readonly JobSketch[]>;
-  /** Rewrites a job's delivery history. `firstDelivered` is kept where the job has one already. */
-  recordAttempt(offset: Offset, attempts: number, at: Nanoseconds): Promise<void>;
-  /** Deletes a job; bytes and depth go down with it. */
-  remove(offset: Offset): Promise<void>;
-  /** Undefined when there is no such job. */
-  deadLetter(
-    offset: Offset,
-    letter: Message,
-    into: AppendStore,
-  ): Promise<StoredRecord | undefined>;
-}
+export type { JobRows };
 
 /** Jobs of one read, and their bytes: what offers to come are served from, so kept in memory meanwhile. */
 const READ_JOBS = 64;
@@ -370,6 +335,10 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     return this.rows.worst(max);
   }
 
+  read(from: Offset, max: number, maxBytes: number): Promise<readonly Job[]> {
+    return this.rows.read(from, max, maxBytes);
+  }
+
   async job(lease: Lease): Promise<Job | undefined> {
     let out = this.#current(lease);
     while (out?.writing !== undefined) {
@@ -406,12 +375,26 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     return found.slice(0, max);
   }
 
-  async deadLetter(
+  deadLetter(
     offset: Offset,
     lease: Lease | undefined,
     letter: Message,
     into: AppendStore,
   ): Promise<StoredRecord | undefined> {
+    return this.#takeOut(offset, lease, () => this.rows.deadLetter(offset, letter, into));
+  }
+
+  async discard(offset: Offset): Promise<boolean> {
+    const remove = () => this.rows.remove(offset).then(() => true);
+    return await this.#takeOut(offset, undefined, remove) ?? false;
+  }
+
+  /** Runs the write that removes a job, unless it is out with a worker under another lease. */
+  async #takeOut<T>(
+    offset: Offset,
+    lease: Lease | undefined,
+    write: () => Promise<T>,
+  ): Promise<T | undefined> {
     let out = this.#out.get(offset);
     while (out?.writing !== undefined) {
       await out.writing;
@@ -429,7 +412,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     this.#leaving++;
     return await this.#write(
       out,
-      () => this.rows.deadLetter(offset, letter, into),
+      write,
       () => {
         this.#leaving--;
         this.#end(offset);

@@ -28,3 +28,8 @@ export function groupReader(group: string): string {
 export function groupOfReader(reader: string): string | undefined {
   return reader.startsWith("group:") ? "$share/" + reader.slice("group:".length) : undefined;
 }
+
+/** The client whose position this is; undefined for any other reader. */
+export function clientOfReader(reader: string): string | undefined {
+  return reader.startsWith(SESSION_PREFIX) ? reader.slice(SESSION_PREFIX.length) : undefined;
+}

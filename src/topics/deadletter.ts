@@ -32,6 +32,16 @@ export function deadLetterTopic(queueFilter: string, topic: string): string {
   return `${topic.slice(0, at)}${DEAD_LETTER_LEVEL}/${topic.slice(at)}`;
 }
 
+/** The topic that the job of a dead letter had, also when the queue's filter has changed since. */
+export function jobTopic(queueFilter: string, letterTopic: string): string {
+  const levels = letterTopic.split("/");
+  const expected = queueFilter.split("/").indexOf("#");
+  const at = levels[expected] === DEAD_LETTER_LEVEL
+    ? expected
+    : levels.lastIndexOf(DEAD_LETTER_LEVEL);
+  return levels.filter((_, i) => i !== at).join("/");
+}
+
 /** Whether any level of an operator's filter is the reserved one; such a filter is refused. */
 export function hasDeadLetterLevel(filter: string): boolean {
   for (let at = 0; at <= filter.length;) {

@@ -32,15 +32,17 @@ Deno.test("the page lets nothing run but its own script, and asks nobody but its
   assert.match(policy, /frame-ancestors 'none'/);
 });
 
-Deno.test("the page writes text and never markup, and sends nothing but GET", () => {
+Deno.test("the page writes text and never markup, and posts to actions only", () => {
   assert.doesNotMatch(
     inside("script"),
     /innerHTML|outerHTML|insertAdjacentHTML|document\.write|eval\(|new Function/,
   );
-  assert.doesNotMatch(inside("script"), /method:|XMLHttpRequest|sendBeacon|WebSocket/);
+  assert.doesNotMatch(inside("script"), /XMLHttpRequest|sendBeacon|WebSocket/);
+  assert.equal(inside("script").match(/method:/g)?.length, 1);
+  assert.match(inside("script"), /ask\(`actions\/\$\{name\}`, \{\s*method: "POST"/);
 });
 
 Deno.test("the page asks by its origin, since an address with a password in it can fetch nothing", () => {
   const asked = inside("script").match(/fetch\([^`]*`[^`]*`[^)]*\)/g);
-  assert.deepEqual(asked, ["fetch(new URL(`/v1/operations/${route}`, location.origin)"]);
+  assert.deepEqual(asked, ["fetch(new URL(`/v1/${route}`, location.origin)"]);
 });

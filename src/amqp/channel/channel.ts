@@ -209,6 +209,7 @@ export class Channel implements DeliveryLink, OpenChannel {
     if (this.#crossed) this.write("channel.close-ok", {});
     const { host, user } = this.link;
     host.counters.refused.add(refusal.code);
+    host.refusals.add(this.link, refusal, method);
     host.log.warn("closed an AMQP channel", {
       user,
       channel: this.number,

@@ -15,6 +15,7 @@ export interface ChannelLink {
   readonly consumers: { count: number };
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;
+  readonly address: string;
   /** The login; empty for none. */
   readonly user: string;
   /** The login, or the name given at a door that checks none. */

@@ -86,7 +86,9 @@ export class Publishes implements Sender {
       const refusal = isRefusal(accepted)
         ? accepted
         : transaction!.publish(accepted, publish.mandatory);
-      if (refusal !== undefined) channel.willFail();
+      if (refusal === undefined) return undefined;
+      channel.link.host.refusals.add(channel.link, refusal, "basic.publish", message);
+      channel.willFail();
       return refusal;
     }
     const publication = publishing.place(accepted);
@@ -101,6 +103,7 @@ export class Publishes implements Sender {
     const { outcome, full, notes } = publication;
     this.#carryOut(publication, mandatory);
     const refusal = outcome === "stored" ? fullRefusal(publication) : this.#failure(outcome!);
+    if (refusal !== undefined) this.#trace(publication, refusal);
     if (!channel.link.open) return;
     const { counters } = channel.link.host;
     const confirms = this.#confirms;
@@ -117,6 +120,14 @@ export class Publishes implements Sender {
         full!.bound !== "x-max-length" && full!.queue.stores(notes.persistent);
       if (wasToBeKept) channel.fail(refusal, "basic.publish");
     }
+  }
+
+  /** What MQTT's rules refused is kept there, with its topic. */
+  #trace({ outcome, message }: Publication, refusal: Refusal): void {
+    const { link } = this.channel;
+    if (outcome === "stored" || outcome instanceof StorageFailure) {
+      link.host.refusals.add(link, refusal, "basic.publish", message);
+    } else link.host.refusals.skipNext(refusal);
   }
 
   #carryOut(publication: Publication, mandatory: boolean): void {

@@ -294,6 +294,10 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
 
   refusedLogin(user: string, why: string): void {
     const { listener } = this.context;
+    this.host.refusals.add(
+      { address: this.address, claimedUser: user },
+      refuse(Reply.AccessRefused, why),
+    );
     this.host.log.warn("refused an AMQP login", { user, listener, address: this.address, why });
   }
 
@@ -356,6 +360,10 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
     if (!this.#running) return;
     const text = replyText(refusal);
     this.host.counters.refused.add(refusal.code);
+    // A refused login is kept with its cause, which the client is not told.
+    if (this.#opened || refusal.code !== Reply.AccessRefused) {
+      this.host.refusals.add(this, refusal, method);
+    }
     this.host.log.warn("closed an AMQP connection", {
       user: this.user,
       listener: this.context.listener,

@@ -175,6 +175,13 @@ export class AmqpQueue implements Source, QueueOptions {
     return full ? "broker.amqp.max_ready_bytes" : undefined;
   }
 
+  /** Whether it takes one more without pushing another out. */
+  hasRoomFor(bytes: number, persistent: boolean): boolean {
+    return this.boundReached(bytes, persistent) === undefined &&
+      this.#ready.count + this.#pending.count < this.policy.maxLength &&
+      this.#ready.bytes + this.#pending.bytes + bytes <= this.policy.maxLengthBytes;
+  }
+
   stores(persistent: boolean): boolean {
     return this.stored && (persistent || this.policy.quorum);
   }
@@ -286,6 +293,25 @@ export class AmqpQueue implements Source, QueueOptions {
     const entry = this.#head();
     if (entry === undefined) return undefined;
     return entry.message === undefined ? this.#load().then(() => this.take()) : this.#goOut();
+  }
+
+  get ready(): Iterable<QueueEntry> {
+    return this.#ready;
+  }
+
+  /** As `take`, from anywhere. A struck entry cannot return, so another one goes out in its place. */
+  takeOut(entry: QueueEntry): QueueEntry {
+    const out = new QueueEntry(this, entry.seq, entry.bytes, entry.durable, entry.priority);
+    out.state = "out";
+    out.expiresAt = entry.expiresAt;
+    // A requeue counts a delivery, and this is none.
+    if (entry.deliveryCount !== undefined) out.deliveryCount = entry.deliveryCount - 1;
+    if (entry.message !== undefined) this.contents.keep(out, entry.message);
+    this.#expiry.forget(entry);
+    this.#forget(entry);
+    this.#ready.strike(entry);
+    this.unackedCount++;
+    return out;
   }
 
   /** The first `count` ready messages, which stay as they are. @throws StorageFailure */

@@ -155,6 +155,10 @@ export class AppendConsumer implements Source, Flushable {
     this.#paused = true;
   }
 
+  get paused(): boolean {
+    return this.#paused;
+  }
+
   /** A filter reaches the channel again. */
   unpause(): void {
     this.#paused = false;

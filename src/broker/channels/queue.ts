@@ -22,6 +22,7 @@ import {
   Workers,
 } from "./queue_worker.ts";
 import { JobOutcomes, type QueueStatistics, RETRY_MS } from "./queue_outcomes.ts";
+import { OpenLetters } from "./open_letters.ts";
 
 /** How long new jobs and new workers wait, so that those who come together share. Fixed. */
 const TICK_MS = 200;
@@ -47,6 +48,7 @@ export class QueueChannel implements WorkerEvents {
   retainIgnored = 0;
   readonly statistics: QueueStatistics;
   readonly moves: DeadLetterMoves;
+  readonly letters: OpenLetters;
   readonly #workers = new Workers();
   readonly #held = new Map<string, LeasedJob>();
   readonly #outcomes: JobOutcomes;
@@ -72,6 +74,7 @@ export class QueueChannel implements WorkerEvents {
     store.setBackoff(policy.backoff);
     store.setMaxAttempts(policy.maxAttempts);
     this.moves = new DeadLetterMoves(store, deadLetters, { ...policy, filter }, context);
+    this.letters = new OpenLetters(this, filter, deadLetters, context.clock);
     this.#outcomes = new JobOutcomes(name, store, this.moves, context, () => this.#armTick());
     this.statistics = this.#outcomes.statistics;
   }
@@ -84,6 +87,11 @@ export class QueueChannel implements WorkerEvents {
   /** What is with a worker now. */
   get held(): Iterable<LeasedJob> {
     return this.#held.values();
+  }
+
+  /** Some worker of either protocol has a job, or waits for one. */
+  get served(): boolean {
+    return this.#held.size > 0 || this.#workers.someIdle || this.#workers.someDue;
   }
 
   /** Sessions in the pool, those that are away included. */

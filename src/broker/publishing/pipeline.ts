@@ -54,7 +54,12 @@ export interface Pipeline {
   homeOf(store: { readonly channel: string }): Provider;
   submit(provider: Provider, entry: PublishEntry): void;
   countUnmatched(): void;
-  stored(channel: Destination | undefined, answerer: Answerer, token: number): void;
+  stored(
+    channel: Destination | undefined,
+    message: Pick<PublishRequest, "topic" | "payload">,
+    answerer: Answerer,
+    token: number,
+  ): void;
   failed(
     topic: string,
     clientId: string,

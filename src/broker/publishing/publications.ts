@@ -83,7 +83,7 @@ export class ChannelPublication implements PublishEntry {
       this.publisher.failed(topic, clientId, this.answerer, this.token, failure);
       return;
     }
-    this.publisher.stored(this.channel, this.answerer, this.token);
+    this.publisher.stored(this.channel, row.message, this.answerer, this.token);
     reportRecord(this.channel, row.offset, row.message);
   }
 }
@@ -235,7 +235,7 @@ abstract class LoggedPublication {
       return;
     }
     for (const copies of this.copies) copies.accepted();
-    publisher.stored(this.destination, this.answerer, this.token);
+    publisher.stored(this.destination, this.message, this.answerer, this.token);
     this.answered((this.logRow?.offset ?? 0) > 0);
   }
 }

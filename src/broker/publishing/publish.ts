@@ -50,6 +50,8 @@ export class Publisher implements Pipeline {
   reached = 0;
   /** Whoever takes copies of what is published; where nobody does, that is all it costs. */
   readonly copying: Copying[] = [];
+  /** Sees each accepted publish. The payload is valid during the call only. */
+  witness: { published(topic: string, payload: Uint8Array): void } | undefined;
   readonly #utf8 = new TextDecoder("utf-8", { fatal: true });
 
   constructor(
@@ -269,7 +271,7 @@ export class Publisher implements Pipeline {
     const unmatched = subscribers.length === 0 && groups.length === 0 && !request.retain;
     if (unmatched && given === undefined && this.copying.length === 0) {
       this.countUnmatched();
-      return this.stored(undefined, answerer, token);
+      return this.stored(undefined, request, answerer, token);
     }
     const message = this.broadcastMessage(request, clientId);
     const copies = this.copies(message, undefined, given);
@@ -350,8 +352,14 @@ export class Publisher implements Pipeline {
   }
 
   /** A publish that was stored: answer first, then deliver. */
-  stored(channel: Destination | undefined, answerer: Answerer, token: number): void {
+  stored(
+    channel: Destination | undefined,
+    message: Pick<PublishRequest, "topic" | "payload">,
+    answerer: Answerer,
+    token: number,
+  ): void {
     this.countStored(channel);
+    this.witness?.published(message.topic, message.payload);
     answerer.answered(token, undefined);
   }
 

@@ -1,4 +1,5 @@
 import type { BadRequest, RequestHead } from "../../doors/request_head.ts";
+import { StorageFailure } from "../../storage/contract.ts";
 
 /** A request of the operations listener. */
 export interface HttpRequest {
@@ -42,4 +43,30 @@ export function jsonResponse(status: number, value: unknown): HttpResponse {
     contentType: "application/json",
     body: encoder.encode(JSON.stringify(value)),
   };
+}
+
+/** The JSON object that a body is; an empty body is an empty one. */
+export function objectIn(bytes: Uint8Array): Record<string, unknown> | undefined {
+  try {
+    const value = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes) || "{}");
+    return typeof value === "object" && value !== null && !Array.isArray(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Thrown by a route that will not do what was asked. */
+export class Refused extends Error {
+  constructor(readonly status: number, reason: string) {
+    super(reason);
+  }
+}
+
+/** The answer to a refusal or a failed store. @throws any other error */
+export function failureResponse(error: unknown, more: object = {}): HttpResponse {
+  if (!(error instanceof Refused || error instanceof StorageFailure)) throw error;
+  return jsonResponse(error instanceof Refused ? error.status : 503, {
+    reason: error.message,
+    ...more,
+  });
 }

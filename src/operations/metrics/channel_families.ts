@@ -115,6 +115,20 @@ export const CHANNEL_FAMILIES: readonly Family<Scrape>[] = [
     isLatest,
     ({ superseded }) => superseded,
   ),
+  {
+    name: "saguin_channel_reader_missed_records",
+    type: "gauge",
+    labels: ["channel", "reader"],
+    help:
+      "Records that retention took from the reader furthest behind; absent while it has passed none.",
+    samples: ({ survey }, add) => {
+      for (
+        const { name, floor, lowestPosition, passedReader } of survey.channels.filter(isAppend)
+      ) {
+        if (passedReader !== undefined) add(floor - lowestPosition, name, passedReader);
+      }
+    },
+  },
 ];
 
 function perQueue(
@@ -127,6 +141,13 @@ function perQueue(
 }
 
 export const QUEUE_FAMILIES: readonly Family<Scrape>[] = [
+  perChannel(
+    "saguin_queue_dead_letters",
+    "gauge",
+    "Dead letters that are kept and that no operator has offered again or purged.",
+    isQueue,
+    ({ openLetters }) => openLetters,
+  ),
   perQueue("saguin_queue_depth", "gauge", "Unresolved jobs.", ({ depth }) => depth),
   perQueue(
     "saguin_queue_inflight",

@@ -3,19 +3,40 @@ import { createHash } from "node:crypto";
 import { gzipSync } from "node:zlib";
 import type { HttpResponse } from "../http/message.ts";
 import html from "./index.html" with { type: "text" };
-import bridges from "./bridges.js" with { type: "text" };
-import groups from "./groups.js" with { type: "text" };
-import lists from "./lists.js" with { type: "text" };
-import sections from "./sections.js" with { type: "text" };
+import dom from "./dom.js" with { type: "text" };
 import figures from "./figures.js" with { type: "text" };
+import state from "./state.js" with { type: "text" };
+import dialogs from "./dialogs.js" with { type: "text" };
 import table from "./table.js" with { type: "text" };
+import plots from "./plots.js" with { type: "text" };
+import overview from "./views/overview.js" with { type: "text" };
+import clients from "./views/clients.js" with { type: "text" };
+import channels from "./views/channels.js" with { type: "text" };
+import queues from "./views/queues.js" with { type: "text" };
+import topics from "./views/topics.js" with { type: "text" };
+import app from "./app.js" with { type: "text" };
+import lists from "./lists.css" with { type: "text" };
+import history from "./plots.css" with { type: "text" };
 import screen from "./style.css" with { type: "text" };
 import phone from "./phone.css" with { type: "text" };
 
 /** The modules as one script: each uses what those before it export. */
-const script = [figures, table, bridges, groups, sections, lists].map(withoutModule).join("\n");
+const script = [
+  dom,
+  figures,
+  state,
+  dialogs,
+  table,
+  plots,
+  overview,
+  clients,
+  channels,
+  queues,
+  topics,
+  app,
+].map(withoutModule).join("\n");
 
-const style = `${screen}\n${phone}`;
+const style = [screen, lists, history, phone].join("\n");
 
 function withoutModule(text: string): string {
   return text.replace(/^import [^;]*;\n/gm, "").replace(/^export /gm, "");

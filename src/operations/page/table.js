@@ -1,125 +1,231 @@
-import { element, write } from "./figures.js";
+// A list of the broker's. The broker filters, sorts and cuts it into pages; the page shows one of these.
+import { showDetails } from "./dialogs.js";
+import { h } from "./dom.js";
+import { count, duration, exact } from "./figures.js";
+import { feed, phone, place, setQuery, state, withQuery } from "./state.js";
 
 /**
- * A table whose rows live as long as their keys, in the order given. A column is
- * `{label, number, show(row) -> text | {text, className} | Node}`; the first is the row's heading. With
- * `options.id` a row can be linked to as `#<id>-<key>`.
+ * Columns. `on` is "phone" for the few that a phone has room for, and "details" for those that only a
+ * row's dialog shows. `tone` answers "warn" or "bad".
  */
-export class Table {
-  constructor(node, columns, options = {}) {
-    this.node = node;
-    this.columns = columns;
-    this.options = options;
-    this.rows = new Map();
-    const head = element("tr");
-    for (const { label, number } of columns) {
-      const cell = element("th", number ? "number" : "", label);
-      cell.scope = "col";
-      head.append(cell);
-    }
-    const thead = element("thead");
-    thead.append(head);
-    this.body = element("tbody");
-    this.node.replaceChildren(thead, this.body);
-  }
-
-  /** `rows` in order; `keyOf` tells them apart. */
-  show(rows, keyOf, empty) {
-    const nodes = [];
-    const keys = new Set();
-    for (const row of rows) {
-      const key = keyOf(row);
-      keys.add(key);
-      let shown = this.rows.get(key);
-      if (shown === undefined) this.rows.set(key, shown = this.make(key));
-      this.fill(shown, row);
-      nodes.push(shown.node);
-      if (shown.details !== undefined) nodes.push(shown.details);
-    }
-    for (const key of this.rows.keys()) if (!keys.has(key)) this.rows.delete(key);
-    if (nodes.length === 0) {
-      const line = element("tr");
-      const cell = element("td", "empty", empty);
-      cell.colSpan = this.columns.length;
-      line.append(cell);
-      nodes.push(line);
-    }
-    const same = nodes.length === this.body.children.length &&
-      nodes.every((node, i) => this.body.children[i] === node);
-    if (!same) this.body.replaceChildren(...nodes);
-  }
-
-  make(key) {
-    const node = element("tr");
-    if (this.options.id !== undefined) node.id = `${this.options.id}-${key}`;
-    const cells = this.columns.map(({ label, number, className }, i) => {
-      const cell = element(i === 0 ? "th" : "td", className ?? (number ? "number" : ""));
-      if (i === 0) cell.scope = "row";
-      else cell.dataset.label = label;
-      node.append(cell);
-      return cell;
-    });
-    return { key, node, cells, kept: new Map(), details: undefined };
-  }
-
-  fill(shown, row) {
-    this.columns.forEach(({ show, number, className }, i) => {
-      const cell = shown.cells[i];
-      const value = show(row, shown);
-      if (value instanceof Node) {
-        if (cell.firstChild !== value) cell.replaceChildren(value);
-        return;
-      }
-      const { text, className: extra } = typeof value === "object" ? value : { text: value };
-      write(cell, String(text));
-      const base = className ?? (number ? "number" : "");
-      const wanted = extra ? `${base} ${extra}`.trim() : base;
-      if (cell.className !== wanted) cell.className = wanted;
-    });
-    if (shown.details !== undefined) this.options.details?.(shown.inner, row);
-  }
-
-  /** Some row has its details open. */
-  get someOpen() {
-    for (const { details } of this.rows.values()) if (details !== undefined) return true;
-    return false;
-  }
-
-  /** A heading that opens more about its row; what is open stays open. */
-  opener(shown, text, rowOf) {
-    let button = shown.kept.get("opener");
-    if (button === undefined) {
-      button = element("button", "open");
-      button.type = "button";
-      button.setAttribute("aria-expanded", "false");
-      button.addEventListener("click", () => this.toggle(shown, button, rowOf()));
-      shown.kept.set("opener", button);
-    }
-    write(button, text);
-    return button;
-  }
-
-  toggle(shown, button, row) {
-    if (shown.details !== undefined) {
-      shown.details.remove();
-      shown.details = undefined;
-      button.setAttribute("aria-expanded", "false");
-      return;
-    }
-    shown.details = element("tr", "details");
-    const cell = element("td");
-    cell.colSpan = this.columns.length;
-    shown.inner = element("div", "quiet", "reading");
-    cell.append(shown.inner);
-    shown.details.append(cell);
-    shown.node.after(shown.details);
-    button.setAttribute("aria-expanded", "true");
-    this.options.details(shown.inner, row);
-  }
+export function words(field, label, more) {
+  return { field, label, kind: "words", show: (row) => row[field] ?? "", ...more };
 }
 
-export function kept(shown, name, make) {
-  let value = shown.kept.get(name);
-  if (value === undefined) shown.kept.set(name, value = make());
-  return value;
+export function figure(field, label, { as = count, ...more } = {}) {
+  return { field, label, kind: "number", show: (row) => as(row[field]), ...more };
+}
+
+export function badge(text, tone) {
+  return h("span.badge", { class: tone }, text);
+}
+
+/** By the broker's clock, which may differ from the reader's. */
+export function ago(time) {
+  if (!time) return "–";
+  const seconds = (state.me.now_ms - new Date(time)) / 1_000;
+  return h(
+    "time",
+    { title: new Date(time).toLocaleString() },
+    seconds < 3 ? "now" : `${duration(seconds)} ago`,
+  );
+}
+
+/** Filter, sort and page of a list, as the address has them. */
+export function settingsOf(id) {
+  const get = (name) => place().query.get(`${id}.${name}`) ?? undefined;
+  return {
+    filter: get("filter"),
+    sort: get("sort"),
+    page: get("page"),
+    page_size: phone.matches ? 15 : 25,
+  };
+}
+
+function setListing(id, name, value) {
+  setQuery({ [`${id}.page`]: undefined, [`${id}.${name}`]: value || undefined });
+}
+
+/**
+ * `list`: `id`, `title`, `route` with `query`, `columns`, `key` of a row and `empty`; optionally `about`,
+ * `actions` of a row, `all` for buttons above, `more` for a row's dialog, and `rows` to draw them otherwise.
+ */
+export function listSection(list) {
+  const { id, title, route, query, about } = list;
+  const settings = settingsOf(id);
+  const { body, error } = feed(
+    withQuery(route, query),
+    withQuery(route, { ...query, ...settings }),
+  );
+  const filtered = settings.filter !== undefined;
+  const turn = (page) => setListing(id, "page", page);
+  return h(
+    "section.list",
+    { id: `${id}-list`, key: id, "aria-label": title },
+    h(
+      "div.title",
+      null,
+      h(
+        "h2",
+        null,
+        title,
+        body && h("span.count", null, filtered && `${exact(body.matched)} of `, exact(body.total)),
+      ),
+      // Beside a filter, "all" would be read as all that it shows.
+      h("div.buttons", null, body?.total > 0 && !filtered && list.all?.(body.total)),
+      (filtered || body?.total > 1) && controls(list, settings),
+    ),
+    about && h("p.about", null, about),
+    h(
+      "div.panel",
+      null,
+      error?.status && h("p.empty", null, error.message),
+      body?.rows.length > 0 && table(list, body.rows, settings.sort),
+      body?.matched === 0 && h("p.empty", null, filtered ? "Nothing matches." : list.empty),
+      !body && !error?.status && h("p.empty", null, error?.message ?? "Reading…"),
+      body && pager(body, turn),
+    ),
+    body && caveat(body) && h("p.about", null, caveat(body)),
+  );
+}
+
+function caveat({ complete, searched, loading, overflowed }) {
+  if (complete === false) return `Time ran out after the first ${exact(searched)} messages.`;
+  if (loading) return "Stored values are still being read.";
+  return overflowed && "There are more topics than this list has room for, so some are missing.";
+}
+
+function firstOrder({ field, kind }) {
+  return kind === "number" ? `-${field}` : field;
+}
+
+function controls({ id, title, columns, hint = "Filter" }, { filter = "", sort = "" }) {
+  const set = (name) => ({ target }) => setListing(id, name, target.value);
+  return h(
+    "div.controls",
+    null,
+    h("input", {
+      type: "search",
+      value: filter,
+      placeholder: hint,
+      "aria-label": `Filter ${title}`,
+      autocapitalize: "off",
+      spellcheck: "false",
+      oninput: set("filter"),
+    }),
+    phone.matches &&
+      h(
+        "select",
+        { value: sort, "aria-label": `Sort ${title}`, onchange: set("sort") },
+        h("option", { value: "" }, "Sort"),
+        columns.filter(({ field }) => field).map((column) =>
+          h("option", { value: firstOrder(column) }, column.label)
+        ),
+      ),
+  );
+}
+
+export function shownColumns({ columns }) {
+  return columns.filter(({ on }, i) =>
+    i === 0 || (phone.matches ? on === "phone" : on !== "details")
+  );
+}
+
+function hasButtons(list) {
+  return !phone.matches && list.actions !== undefined && state.me.actions.length > 0;
+}
+
+function table(list, rows, sort) {
+  const head = (column) => {
+    const { field, label, kind, width } = column;
+    const order = field && { [field]: "ascending", [`-${field}`]: "descending" }[sort];
+    const next = { ascending: `-${field}`, descending: field }[order] ?? firstOrder(column);
+    return h(
+      `th.${kind}`,
+      { scope: "col", class: width, "aria-sort": order },
+      field
+        ? h("button.plain", { onclick: () => setListing(list.id, "sort", next) }, label)
+        : label,
+    );
+  };
+  return h(
+    "table",
+    null,
+    h(
+      "thead",
+      null,
+      h(
+        "tr",
+        null,
+        shownColumns(list).map(head),
+        hasButtons(list) && h("th.actions", { "aria-label": "Actions" }),
+      ),
+    ),
+    h("tbody", null, list.rows?.(rows) ?? rows.map((row) => tableRow(list, row))),
+  );
+}
+
+export function detailsButton(list, row, text) {
+  const [first, ...rest] = list.columns;
+  const open = () =>
+    showDetails(first.show(row) || list.title, () => ({
+      facts: rest.filter(({ kind }) => kind !== "payload").map((
+        { label, show },
+      ) => [label, show(row)]),
+      more: list.more?.(row),
+      buttons: list.actions?.(row),
+    }));
+  return h(
+    "button.plain.name",
+    { onclick: open, title: first.show(row) },
+    text ?? (first.show(row) || "(no name)"),
+  );
+}
+
+export function tableRow(list, row, name = list.link?.(row) ?? detailsButton(list, row)) {
+  const cell = ({ kind, show, tone }) => {
+    const content = show(row);
+    const title = kind === "words" && typeof content === "string" && content;
+    return h(
+      `td.${kind}`,
+      { title, class: tone?.(row) || ["0", "–"].includes(content) && "quiet" },
+      content,
+    );
+  };
+  return h(
+    "tr",
+    { key: list.key(row) },
+    h("th", { scope: "row" }, name),
+    shownColumns(list).slice(1).map(cell),
+    hasButtons(list) && h("td.actions", null, list.actions(row)),
+  );
+}
+
+export function pager({ matched, page, page_size: size, rows }, turn) {
+  const last = Math.max(1, Math.ceil(matched / size));
+  const button = (sign, label, to) => {
+    to = Math.max(1, Math.min(last, to));
+    return h("button", {
+      "aria-label": `${label} page`,
+      disabled: to === page,
+      onclick: () => turn(to),
+    }, sign);
+  };
+  const from = (page - 1) * size;
+  return (last > 1 || page > 1) &&
+    h(
+      "div.pager",
+      null,
+      h(
+        "span",
+        null,
+        rows.length === 0
+          ? "The list ends before this page"
+          : `${exact(from + 1)}–${exact(from + rows.length)} of ${exact(matched)}`,
+      ),
+      button("«", "First", 1),
+      button("‹", "Previous", page - 1),
+      button("›", "Next", page + 1),
+      button("»", "Last", last),
+    );
 }

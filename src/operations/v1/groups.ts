@@ -33,14 +33,14 @@ export function groups(broker: Broker): GroupRows {
     (a, b) => b.lag_seconds - a.lag_seconds || b.lag_records - a.lag_records,
   );
   let total = 0;
-  for (const row of rows(broker)) {
+  for (const row of groupRows(broker)) {
     worst.add(row);
     total++;
   }
   return { groups: worst.values(), total, returned: Math.min(total, MOST_GROUPS) };
 }
 
-function* rows({ groups, shares }: Broker): Iterable<GroupRow> {
+export function* groupRows({ groups, shares }: Broker): Iterable<GroupRow> {
   for (const { group, channel, lag } of groups.readers()) {
     yield {
       ...row(group, lag),

@@ -1,5 +1,5 @@
 /**
- * `overview`: the figures of a scrape as one body, for the page and for people. Made at most once a
+ * `overview`: the figures of a scrape as one body, for scripts and for people. Made at most once a
  * second, for everybody who asks.
  */
 import type { Clock } from "../../platform/clock.ts";
@@ -14,6 +14,7 @@ import type {
   Surveyor,
 } from "../survey.ts";
 import { MOST_ROWS } from "./rows.ts";
+import type { AmqpView } from "../views.ts";
 
 /** A page asks every few seconds, and there may be many. */
 const INTERVAL_MS = 1_000;
@@ -26,7 +27,7 @@ export interface OverviewSurroundings {
   /** Monotonic ms. */
   readonly startedAt: number;
   /** What AMQP adds, where it is configured. */
-  readonly amqp?: () => object;
+  readonly amqp?: AmqpView;
   /** One row for each bridge; undefined where there is none. */
   readonly bridges?: () => readonly object[];
 }
@@ -71,12 +72,27 @@ export class Overview {
       ...survey.groups.total === 0
         ? {}
         : { groups: survey.groups.groups.slice(0, MOST_ROWS), groups_total: survey.groups.total },
-      ...amqp === undefined ? {} : { amqp: amqp() },
+      ...amqp === undefined ? {} : { amqp: amqpBody(amqp) },
       bridges: this.on.bridges?.(),
     });
     this.#madeAt = survey.takenAt;
     return this.#latest;
   }
+}
+
+/** Connections, and the queues in which most messages are. */
+function amqpBody(amqp: AmqpView) {
+  const { connections, channels, published } = amqp.counters;
+  const all = [...amqp.queues()].sort((a, b) => b.ready + b.unacked - a.ready - a.unacked);
+  const queues = all.slice(0, MOST_ROWS);
+  return {
+    connections,
+    channels,
+    published,
+    queues,
+    queues_total: all.length,
+    returned: queues.length,
+  };
 }
 
 function sessionsBody(totals: SessionTotals) {
@@ -100,7 +116,7 @@ function sum(counts: ReadonlyMap<string | number, number>): number {
 }
 
 /** Since the start. */
-function totalsBody(counters: CountersCopy) {
+export function totalsBody(counters: CountersCopy) {
   return {
     connections: counters.connections,
     publishes_received: counters.publishesReceived,
@@ -118,14 +134,14 @@ function totalsBody(counters: CountersCopy) {
 }
 
 /** What is owed to somebody: records that the reader furthest behind has not had, or jobs. */
-function owed(channel: ChannelSurvey): number {
+export function owed(channel: ChannelSurvey): number {
   if (channel.type === "queue") return channel.depth;
   if (channel.type === "latest" || channel.consumers === 0) return 0;
   return channel.next - channel.lowestPosition;
 }
 
 /** Readers are losing records. */
-function isLosing(channel: ChannelSurvey): boolean {
+export function isLosing(channel: ChannelSurvey): boolean {
   return channel.type === "append" && channel.consumers > 0 &&
     channel.floor > channel.lowestPosition;
 }
@@ -134,7 +150,7 @@ function inOrder(a: ChannelSurvey, b: ChannelSurvey): number {
   return Number(isLosing(b)) - Number(isLosing(a)) || owed(b) - owed(a);
 }
 
-function channelRow(channel: ChannelSurvey) {
+export function channelRow(channel: ChannelSurvey) {
   const { name, type, filter, provider, published, retentionRemoved } = channel;
   const base = { channel: name, type, filter, provider, published };
   switch (channel.type) {
@@ -177,7 +193,7 @@ function channelRow(channel: ChannelSurvey) {
   }
 }
 
-function providerRow({ name, type, maxBytes, statistics }: ProviderSurvey) {
+export function providerRow({ name, type, maxBytes, statistics }: ProviderSurvey) {
   const { bytes, errors, waitingEntries, waitingBytes, file } = statistics;
   return {
     provider: name,

@@ -7,7 +7,17 @@ import { MOST_ROWS, timestamp } from "./rows.ts";
 export function positionLost(losses: PositionLosses): HttpResponse {
   const most = new FirstFew<Loss>(MOST_ROWS, (a, b) => b.recordsMissed - a.recordsMissed);
   for (const loss of losses.values()) most.add(loss);
-  const rows = most.values().map((loss) => ({
+  const rows = most.values().map(lossRow);
+  return jsonResponse(200, {
+    readers: rows,
+    returned: rows.length,
+    tracked: losses.size,
+    beyond: losses.beyond,
+  });
+}
+
+export function lossRow(loss: Loss) {
+  return {
     reader: loss.reader,
     channel: loss.channel,
     kind: loss.kind,
@@ -17,11 +27,5 @@ export function positionLost(losses: PositionLosses): HttpResponse {
     last_position: loss.lastPosition,
     last_floor: loss.lastFloor,
     last_seen: timestamp(loss.lastSeen),
-  }));
-  return jsonResponse(200, {
-    readers: rows,
-    returned: rows.length,
-    tracked: losses.size,
-    beyond: losses.beyond,
-  });
+  };
 }

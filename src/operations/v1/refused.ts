@@ -11,11 +11,7 @@ export function refused(
   return jsonResponse(200, {
     ...mostOften(refusedClients),
     publishes: mostOften(refusedPublishers),
-    recent: recentRefusals.newestFirst().map(({ clientId, lastSeen, ...rest }) => ({
-      client_id: clientId,
-      ...rest,
-      last_seen: timestamp(lastSeen),
-    })),
+    recent: recentRows(recentRefusals),
   });
 }
 
@@ -30,4 +26,12 @@ function mostOften(clients: RefusedClients) {
     last_seen: timestamp(lastSeen),
   }));
   return { clients: rows, returned: rows.length, tracked: clients.size, beyond: clients.beyond };
+}
+
+export function recentRows(recentRefusals: Counters["recentRefusals"]) {
+  return recentRefusals.newestFirst().map(({ clientId, lastSeen, ...rest }) => ({
+    client_id: clientId,
+    ...rest,
+    last_seen: timestamp(lastSeen),
+  }));
 }

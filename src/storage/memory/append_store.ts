@@ -291,6 +291,10 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return lowest;
   }
 
+  readers(): Iterable<readonly [string, Offset]> {
+    return this.#positions.values().map(({ reader, offset }) => [reader, offset] as const);
+  }
+
   positionCount(): number {
     return this.#positions.size;
   }

@@ -13,11 +13,10 @@ import type { Offset } from "../../record.ts";
 import type { MatchingAnswer, TimeAnswer, WindowAnswer } from "../messages.ts";
 import { MatchingReads } from "./matching_reads.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
+import { clientOfReader } from "../../readers.ts";
 
 /** Offsets one removal takes in one transaction. */
 const OFFSETS_PER_REMOVAL = 500;
-
-const MQTT = "mqtt:";
 
 /** An append channel, a dead-letter channel or the broadcast log in a database. */
 export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
@@ -137,6 +136,10 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     return lowest;
   }
 
+  readers(): Iterable<readonly [string, Offset]> {
+    return this.positions;
+  }
+
   positionCount(): number {
     return this.positions.size;
   }
@@ -154,7 +157,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     await this.parts.writes.write(
       urgency,
       { op: "savePosition", store: this.state.index, position },
-      clientOf(reader),
+      clientOfReader(reader),
     );
     this.positions.set(reader, offset);
   }
@@ -163,14 +166,9 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     const dropped = await this.parts.writes.write<boolean>(
       urgency,
       { op: "dropPosition", store: this.state.index, reader },
-      clientOf(reader),
+      clientOfReader(reader),
     );
     this.positions.delete(reader);
     return dropped;
   }
-}
-
-/** The client a reader is a session of; undefined for any other reader. */
-function clientOf(reader: string): string | undefined {
-  return reader.startsWith(MQTT) ? reader.slice(MQTT.length) : undefined;
 }

@@ -1,0 +1,46 @@
+/** What AMQP clients are refused, among the recent refusals of the broker. */
+import type { Context } from "../broker/context.ts";
+import type { RefusalTrace } from "../broker/recent_refusals.ts";
+import { keepRefusal } from "../broker/refusing.ts";
+import type { AmqpMessage } from "./message.ts";
+import { type Refusal, Reply, replyName } from "./reply.ts";
+import type { MethodName } from "./wire/methods.ts";
+
+interface Client {
+  readonly address: string;
+  readonly claimedUser: string;
+}
+
+export class Refusals {
+  /** A refused publish may go on to close its channel, which is no second refusal. */
+  readonly #kept = new WeakSet<Refusal>();
+
+  constructor(private readonly context: Context) {}
+
+  /** `message`: what was published, where that is known. */
+  add(client: Client, refusal: Refusal, method?: MethodName, message?: AmqpMessage): void {
+    if (refusal.code === Reply.ConnectionForced) return;
+    if (message !== undefined) this.skipNext(refusal);
+    else if (this.#kept.delete(refusal)) return;
+    keepRefusal(this.context, {
+      what: refusedBy(method),
+      // Without its port, so that the attempts of one machine are one row.
+      clientId: `amqp:${client.address.replace(/:\d+$/, "")}`,
+      user: client.claimedUser,
+      topic: message ? `${message.exchange} ${message.routingKey}`.trim() : "",
+      reason: replyName(refusal.code).toLowerCase().replaceAll("_", " "),
+      detail: refusal.detail,
+    });
+  }
+
+  /** The refusal is kept already. */
+  skipNext(refusal: Refusal): void {
+    this.#kept.add(refusal);
+  }
+}
+
+function refusedBy(method: MethodName | undefined): RefusalTrace["what"] {
+  if (method === undefined || method.startsWith("connection.")) return "connection";
+  if (method === "basic.publish" || method === "tx.commit") return "publish";
+  return ["basic.consume", "basic.get", "queue.bind"].includes(method) ? "subscription" : "request";
+}

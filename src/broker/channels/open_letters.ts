@@ -1,0 +1,179 @@
+import type { Clock } from "../../platform/clock.ts";
+import { Pace } from "../../platform/pace.ts";
+import { Serial } from "../../platform/serial.ts";
+import { type QueueStore, StorageFailure } from "../../storage/contract.ts";
+import {
+  type MessageRow,
+  noted,
+  noteRow,
+  OPERATIONS_NOTES,
+  storeRows,
+} from "../../storage/notes.ts";
+import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
+import { jobTopic } from "../../topics/deadletter.ts";
+import type { AppendChannel } from "./append.ts";
+
+/** Letters, and their bytes, that are read or moved at once. */
+const BATCH = 256;
+const BATCH_BYTES = 256 * 1024;
+
+/** The note is rewritten whole at each change. */
+const MOST_RANGES = 4_096;
+
+type Range = readonly [from: Offset, end: Offset];
+
+interface Queue {
+  readonly store: QueueStore;
+  recorded(offset: Offset, message: Message): void;
+}
+
+/**
+ * The dead letters of a queue that no operator has dealt with. A log has no holes, so a note says which
+ * letters are closed. They leave the log from its front, unless a reader of it still waits for them.
+ */
+export class OpenLetters {
+  /** Ascending, and none touches the next. */
+  #closed: readonly Range[] = [];
+  readonly #changes = new Serial();
+
+  constructor(
+    private readonly queue: Queue,
+    private readonly filter: string,
+    private readonly log: AppendChannel,
+    private readonly clock: Clock,
+  ) {}
+
+  get #notes() {
+    return this.log.provider.latest(OPERATIONS_NOTES);
+  }
+
+  get #topic(): string {
+    return `closed/${this.log.name}`;
+  }
+
+  /** A note that does not fit the log closes nothing. @throws StorageFailure */
+  async load(): Promise<void> {
+    const record = await this.#notes.get(this.#topic);
+    if (record === undefined) return;
+    const ranges = noted(record.message);
+    const fits = (range: Range) => range?.[0] < range?.[1] && range[1] <= this.log.store.next();
+    if (Array.isArray(ranges) && ranges.every(fits)) this.#closed = ranges;
+    else await this.#notes.removeMany([{ topic: this.#topic, offset: record.offset }]);
+  }
+
+  count(from = 0, end = Infinity): number {
+    return this.#open(from, end).reduce((sum, [from, end]) => sum + end - from, 0);
+  }
+
+  #open(from: Offset, end: Offset): Range[] {
+    from = Math.max(from, this.log.store.floor());
+    end = Math.min(end, this.log.store.next());
+    const open: Range[] = [];
+    for (const closed of [...this.#closed, [end, end]]) {
+      if (from < Math.min(closed[0], end)) open.push([from, Math.min(closed[0], end)]);
+      from = Math.max(from, closed[1]);
+    }
+    return open;
+  }
+
+  /** Those that are open now, oldest first; each batch is without gaps. @throws StorageFailure */
+  async *batches(first = 0, last = Infinity): AsyncIterable<readonly StoredRecord[]> {
+    const pace = new Pace(this.clock);
+    for (let [from, end] of this.#open(first, last + 1)) {
+      while (from < end) {
+        await pace.breathe();
+        const read = await this.log.store.readFrom(from, Math.min(BATCH, end - from), BATCH_BYTES);
+        if (read.belowFloor) from = read.floor;
+        else if (read.records.length === 0) break;
+        else {
+          from = read.records.at(-1)!.offset + 1;
+          yield read.records;
+        }
+      }
+    }
+  }
+
+  /** The job that a letter was. */
+  jobOf(letter: Message): Message {
+    const headers = letter.headers.filter(([name]) => !name.startsWith("saguin-dlq-"));
+    return { ...letter, topic: jobTopic(this.filter, letter.topic), headers };
+  }
+
+  /**
+   * Makes new jobs of one letter or of all. A job is stored with the note that closes its letter, so a
+   * crash neither loses nor doubles it. @throws StorageFailure
+   */
+  retry(only: Offset | undefined, done: (count: number) => void): Promise<void> {
+    return this.#changes.run(async () => {
+      for await (const letters of this.batches(only, only)) await this.#enqueue(letters, done);
+      await this.#trim(this.#closed);
+    });
+  }
+
+  async #enqueue(letters: readonly StoredRecord[], done: (count: number) => void): Promise<void> {
+    const { store } = this.queue;
+    const timestamp = this.clock.wall();
+    const jobs = letters.map(({ message }): MessageRow => (
+      { kind: "enqueue", store, message: { ...this.jobOf(message), timestamp }, offset: 0 }
+    ));
+    try {
+      await this.#store(this.#closing([letters[0].offset, letters.at(-1)!.offset + 1]), jobs);
+    } catch (error) {
+      const full = error instanceof StorageFailure && error.kind === "full";
+      if (!full || letters.length === 1) throw error;
+      // A bounded queue takes as many as fit.
+      await this.#enqueue(letters.slice(0, letters.length >> 1), done);
+      return await this.#enqueue(letters.slice(letters.length >> 1), done);
+    }
+    for (const { offset, message } of jobs) this.queue.recorded(offset, message);
+    done(jobs.length);
+  }
+
+  /** Closes one letter or all; answers how many. @throws StorageFailure */
+  purge(only: Offset | undefined): Promise<number> {
+    return this.#changes.run(async () => {
+      const range: Range = only === undefined ? [0, this.log.store.next()] : [only, only + 1];
+      const count = this.count(...range);
+      if (count === 0) return 0;
+      // Removal comes first, since a full provider has no room for the note.
+      await this.#trim(this.#closing(range));
+      if (this.count(...range) > 0) await this.#store(this.#closing(range), []);
+      return count;
+    });
+  }
+
+  #closing(range: Range): Range[] {
+    const merged: [Offset, Offset][] = [];
+    for (const [from, end] of [...this.#closed, range].sort(([a], [b]) => a - b)) {
+      const last = merged.at(-1);
+      if (last !== undefined && from <= last[1]) last[1] = Math.max(last[1], end);
+      else if (end > this.log.store.floor()) merged.push([from, end]);
+    }
+    if (merged.length <= MOST_RANGES) return merged;
+    const reason =
+      `${MOST_RANGES} gaps lie between the open dead letters; deal with the oldest first`;
+    throw new StorageFailure("full", reason);
+  }
+
+  async #store(closed: readonly Range[], jobs: readonly MessageRow[]): Promise<void> {
+    const { provider } = this.log;
+    const stored = storeRows(provider, [...jobs, noteRow(this.#notes, this.#topic, closed)]);
+    provider.hurry?.();
+    await stored;
+    this.#closed = closed;
+  }
+
+  async #trim(closed: readonly Range[]): Promise<void> {
+    const { store, consumers } = this.log;
+    for (const pace = new Pace(this.clock);; await pace.breathe()) {
+      const floor = store.floor();
+      let end = closed.findLast(([from]) => from <= floor)?.[1] ?? floor;
+      end = Math.min(end, floor + BATCH, store.lowestPosition() || end);
+      for (const { position } of consumers.values()) end = Math.min(end, position);
+      if (end <= floor) return;
+      await store.removeMany(Array.from({ length: end - floor }, (_, i) => floor + i));
+      if (store.floor() === floor) return;
+      this.log.trimmed();
+    }
+  }
+}

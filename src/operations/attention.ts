@@ -1,0 +1,225 @@
+/** What needs attention, over everything. No client is named, since the overview's scope shows none. */
+import type { Broker } from "../broker/broker.ts";
+import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
+import type { Board } from "./board.ts";
+import { FAR_BEHIND } from "./lists/clients.ts";
+import { visitAll } from "./lists/listing.ts";
+import { queuedFor, type Survey } from "./survey.ts";
+import { isLosing, totalsBody } from "./v1/overview.ts";
+import type { AmqpView, BridgeRow } from "./views.ts";
+
+/** As in the alerts. */
+const NEARLY_FULL = 0.85;
+const GROUP_LATE_SECONDS = 300;
+
+/** A disk is low with less than both. */
+const LOW_DISK = { share: 0.1, bytes: 5 * 1024 ** 3 };
+
+const LATELY_MS = 3_600_000;
+
+/** Problems of one kind that are told one by one. */
+const MOST_OF_A_KIND = 3;
+
+export interface Problem {
+  readonly kind: string;
+  readonly severity: "critical" | "warning";
+  /** The channel, queue, group, bridge or provider; empty for none or several. */
+  readonly subject: string;
+  readonly text: string;
+}
+
+function critical(kind: string, subject: string, text: string): Problem {
+  return { kind, severity: "critical", subject, text };
+}
+
+function warning(kind: string, subject: string, text: string): Problem {
+  return { kind, severity: "warning", subject, text };
+}
+
+function some(count: number, one: string, many = `${one}s`): string {
+  return `${String(count).replace(/\B(?=(\d{3})+$)/g, ",")} ${count === 1 ? one : many}`;
+}
+
+/** The worst first. */
+export async function problems(board: Board): Promise<Problem[]> {
+  const { broker, amqp, bridges } = board.parts;
+  const survey = await board.survey();
+  const all = [
+    ...ofStorage(board),
+    ...ofBridges(bridges?.() ?? []),
+    ...ofSurvey(survey),
+    ...amqp ? ofAmqp(amqp) : [],
+    ...await ofSlowClients(broker),
+    ...ofTheLastHour(broker),
+  ].sort((a, b) => Number(b.severity === "critical") - Number(a.severity === "critical"));
+  return [...Map.groupBy(all, ({ kind, severity }) => kind + severity).values()].flatMap((same) => {
+    if (same.length <= MOST_OF_A_KIND + 1) return same;
+    const text = `… and ${some(same.length - MOST_OF_A_KIND, "other")} like these`;
+    return [...same.slice(0, MOST_OF_A_KIND), { ...same[0], subject: "", text }];
+  });
+}
+
+function* ofStorage(board: Board): Iterable<Problem> {
+  for (const row of board.providers()) {
+    const {
+      provider: name,
+      bytes,
+      max_bytes: most,
+      errors,
+      disk_free: free = 0,
+      disk_size: size = 0,
+    } = row;
+    if (row.flush_failing) {
+      yield critical("storage", name, `Storage ${name} cannot be flushed to its disk`);
+    } else if (errors > 0) {
+      yield warning(
+        "storage",
+        name,
+        `Storage ${name} has had ${some(errors, "error")} since the start`,
+      );
+    }
+    if (most > 0 && bytes > NEARLY_FULL * most) {
+      yield critical("storage", name, `Storage ${name} is ${Math.floor(100 * bytes / most)}% full`);
+    }
+    if (free < Math.min(LOW_DISK.bytes, LOW_DISK.share * size)) {
+      yield critical(
+        "disk",
+        name,
+        `The disk of storage ${name} has ${Math.floor(100 * free / size)}% left`,
+      );
+    }
+  }
+}
+
+function* ofBridges(bridges: readonly BridgeRow[]): Iterable<Problem> {
+  for (const { name, state, connected, reason, unsent, unstored } of bridges) {
+    if (reason) {
+      yield critical("bridge", name, `Bridge ${name} is ${connected ? "held" : state}: ${reason}`);
+    }
+    // A value that a newer one replaced is no loss.
+    const dropped = [unsent, unstored].flatMap(Object.entries)
+      .reduce((sum, [cause, count]) => cause === "superseded" ? sum : sum + count, 0);
+    if (dropped > 0) {
+      yield warning(
+        "bridge",
+        name,
+        `Bridge ${name} has dropped ${some(dropped, "record")} since the start`,
+      );
+    }
+  }
+}
+
+function* ofSurvey({ channels, groups, counters }: Survey): Iterable<Problem> {
+  for (const channel of channels) {
+    const { name } = channel;
+    if (isLosing(channel)) {
+      yield critical(
+        "reader_passed",
+        name,
+        `Retention of ${name} has passed a reader: it loses records`,
+      );
+    }
+    if (channel.type !== "queue") continue;
+    if (channel.openLetters > 0) {
+      yield warning(
+        "dead_letters",
+        name,
+        `Queue ${name} has ${some(channel.openLetters, "dead letter")}`,
+      );
+    }
+    if (channel.depth > 0 && !channel.served) {
+      yield warning(
+        "no_worker",
+        name,
+        `Queue ${name} has ${some(channel.depth, "job")} and no worker`,
+      );
+    }
+  }
+  for (const { group, lag_seconds: seconds, connected } of groups.groups) {
+    if (seconds <= GROUP_LATE_SECONDS) continue;
+    const alone = connected === 0 ? ", and no member is connected" : "";
+    yield warning(
+      "group",
+      group,
+      `Group ${group} is ${some(Math.round(seconds / 60), "minute")} behind${alone}`,
+    );
+  }
+  const dropped = totalsBody(counters).deliveries_dropped;
+  if (dropped > 0) {
+    yield warning(
+      "dropped",
+      "",
+      `${some(dropped, "delivery was", "deliveries were")} dropped since the start`,
+    );
+  }
+}
+
+function* ofAmqp(amqp: AmqpView): Iterable<Problem> {
+  const alarm = amqp.alarm();
+  if (alarm !== undefined) yield critical("storage", "", `AMQP publishers are blocked: ${alarm}`);
+  for (const { queue, ready, consumers } of amqp.queues()) {
+    if (ready === 0 || consumers > 0 || amqp.delays(queue)) continue;
+    yield warning(
+      "no_consumer",
+      queue,
+      `AMQP queue ${queue} has ${some(ready, "message")} and no consumer`,
+    );
+  }
+}
+
+async function ofSlowClients(
+  { sessions, channels, context: { clock } }: Broker,
+): Promise<Problem[]> {
+  const slow = new Set<object>();
+  await visitAll(sessions.values(), clock, (session) => {
+    if (session.link !== undefined && queuedFor(session) > FAR_BEHIND) slow.add(session);
+  });
+  const consumers = channels.values().flatMap((each) =>
+    each.kind === "append" ? each.consumers.values() : []
+  );
+  await visitAll(consumers, clock, ({ session, channel, position, paused }) => {
+    if (session.link !== undefined && !paused && channel.end - position > FAR_BEHIND) {
+      slow.add(session);
+    }
+  });
+  const text = `${some(slow.size, "client is", "clients are")} slow: over ${
+    some(FAR_BEHIND, "message")
+  } behind`;
+  return slow.size === 0 ? [] : [warning("slow", "", text)];
+}
+
+function* ofTheLastHour({ context: { clock, counters } }: Broker): Iterable<Problem> {
+  const now = clock.wall();
+  const lately = ({ lastSeen }: { lastSeen: Nanoseconds }) =>
+    toMilliseconds(ageOf(lastSeen, now)) < LATELY_MS;
+  const recent = counters.recentRefusals.newestFirst();
+  const kinds = [
+    ["publish", "Publishes", counters.refusedPublishers.values()],
+    ["connection", "Connections", counters.refusedClients.values()],
+    ["subscription", "Subscriptions", []],
+  ] as const;
+  for (const [what, word, counted] of kinds) {
+    const rows = [...recent.filter((row) => row.what === what), ...counted].filter(lately);
+    if (rows.length === 0) continue;
+    const clients = some(new Set(rows.map(({ clientId }) => clientId)).size, "client");
+    const reasons = [...new Set(rows.map(({ reason }) => reason))].slice(0, MOST_OF_A_KIND).join(
+      ", ",
+    );
+    yield warning(
+      "refused",
+      what,
+      `${word} of ${clients} were refused in the last hour: ${reasons}`,
+    );
+  }
+  for (
+    const name of new Set(
+      [...counters.positionLosses.values()].filter(lately).map(({ channel }) => channel),
+    )
+  ) {
+    yield warning(
+      "records_lost",
+      name,
+      `A reader lost records of ${name} to retention in the last hour`,
+    );
+  }
+}

@@ -1,0 +1,198 @@
+/**
+ * The last 24 hours, a sample a minute. A quarter of an hour is stored as one small value, so a day costs
+ * 96 writes and a crash loses 15 minutes at most.
+ */
+import type { Context } from "../../broker/context.ts";
+import { type Nanoseconds, putRight, toMilliseconds } from "../../platform/clock.ts";
+import { errorText } from "../../platform/log.ts";
+import type { Timer } from "../../platform/timers.ts";
+import type { Provider } from "../../storage/contract.ts";
+import { noted, noteRow, OPERATIONS_NOTES, storeRows } from "../../storage/notes.ts";
+
+const STEP_MS = 60_000;
+const DAY_MS = 86_400_000;
+const SAMPLES_A_WRITE = 15;
+
+/** Every stop adds a piece, and a clock that is wrong lets none grow old. */
+const MOST_PIECES = 400;
+
+/** Of one answer, the newest first: clients choose the names of groups. */
+const MOST_SERIES = 80;
+
+/** The figures of one moment. Counters become rates a second. */
+export interface Reading {
+  /** Monotonic ms. */
+  readonly takenAt: number;
+  readonly counters: Readonly<Record<string, number>>;
+  readonly gauges: Readonly<Record<string, number>>;
+}
+
+interface Sample {
+  readonly takenAt: number;
+  readonly values: Readonly<Record<string, number>>;
+}
+
+/** Times are ages before the stamp of their record, which follows a step of the clock. */
+interface Columns {
+  readonly agesMs: readonly number[];
+  readonly series: Readonly<Record<string, readonly (number | null)[]>>;
+}
+
+interface Piece extends Columns {
+  readonly stamp: Nanoseconds;
+  stored?: { readonly topic: string; readonly offset: number };
+}
+
+export class History {
+  #pieces: Piece[] = [];
+  #unwritten: Sample[] = [];
+  #before: Reading | undefined;
+  #timer: Timer | undefined;
+  #stopped = false;
+  #loaded: Promise<void> | undefined;
+
+  constructor(
+    private readonly context: Pick<Context, "clock" | "timers" | "log" | "ids">,
+    private readonly provider: Provider,
+    private readonly read: () => Promise<Reading>,
+  ) {}
+
+  get #store() {
+    return this.provider.latest(OPERATIONS_NOTES);
+  }
+
+  start(): void {
+    void this.#tick();
+  }
+
+  /** Hands what is unwritten to the provider, which stores it before it closes. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#timer?.cancel();
+    this.#unwritten.push(this.#sample(await this.read()));
+    this.#write().catch((error) => this.#failed(error));
+  }
+
+  async #tick(): Promise<void> {
+    this.#timer = this.context.timers.after(STEP_MS, () => void this.#tick());
+    try {
+      const reading = await this.read();
+      if (this.#stopped) return;
+      this.#unwritten.push(this.#sample(reading));
+      this.#before = reading;
+      await this.#load();
+      await this.#prune();
+    } catch (error) {
+      // A stop closes the provider under a read.
+      if (!this.#stopped) this.#failed(error);
+    }
+    if (this.#unwritten.length >= SAMPLES_A_WRITE) {
+      await this.#write().catch((error) => this.#failed(error));
+    }
+  }
+
+  #failed(error: unknown): void {
+    this.context.log.warn("cannot keep the history of the page", {
+      provider: this.provider.name,
+      error: errorText(error),
+    });
+  }
+
+  #sample({ takenAt, counters, gauges }: Reading): Sample {
+    const values = { ...gauges };
+    const before = this.#before;
+    if (before === undefined || takenAt <= before.takenAt) return { takenAt, values };
+    for (const [name, count] of Object.entries(counters)) {
+      const rate = 1_000 * (count - before.counters[name]) /
+        Math.max(1_000, takenAt - before.takenAt);
+      values[name] = Number(rate.toPrecision(4));
+    }
+    return { takenAt, values };
+  }
+
+  #piece(samples: readonly Sample[]): Piece {
+    const { clock } = this.context;
+    const names = new Set(samples.flatMap(({ values }) => Object.keys(values)));
+    return {
+      stamp: clock.wall(),
+      agesMs: samples.map(({ takenAt }) => Math.round(clock.monotonic() - takenAt)),
+      series: Object.fromEntries(
+        names.values().map((name) => [name, samples.map(({ values }) => values[name] ?? null)]),
+      ),
+    };
+  }
+
+  async #write(): Promise<void> {
+    const piece = this.#piece(this.#unwritten.splice(0));
+    this.#pieces.push(piece);
+    const topic = `history/${this.context.ids.messageId()}`;
+    const { stamp, ...columns } = piece;
+    const row = noteRow(this.#store, topic, columns, stamp);
+    await storeRows(this.provider, [row]);
+    piece.stored = { topic, offset: row.offset };
+  }
+
+  /** Once. After a failure the plots begin with this run. */
+  #load(): Promise<void> {
+    return this.#loaded ??= this.#readPieces().then(
+      (pieces) => void this.#pieces.unshift(...pieces),
+      (error) => this.#stopped ? undefined : this.#failed(error),
+    );
+  }
+
+  async #readPieces(): Promise<Piece[]> {
+    const pieces: Required<Piece>[] = [];
+    const scan = this.#store.scan("history/+", 0, false);
+    for (let records; (records = await scan.next(32)).length > 0;) {
+      for (const { offset, message } of records) {
+        const { agesMs = [], series = {} } = noted(message) as Partial<Columns> ?? {};
+        pieces.push({
+          agesMs,
+          series,
+          stamp: message.timestamp,
+          stored: { topic: message.topic, offset },
+        });
+      }
+    }
+    return pieces.sort((a, b) => a.stored.offset - b.stored.offset);
+  }
+
+  async #prune(): Promise<void> {
+    const from = toMilliseconds(this.context.clock.wall()) - DAY_MS;
+    const { old = [], kept = [] } = Object.groupBy(
+      this.#pieces,
+      (piece, i) => endOf(piece) < from || i < this.#pieces.length - MOST_PIECES ? "old" : "kept",
+    );
+    this.#pieces = kept;
+    if (old.length > 0 && !this.#stopped) {
+      await this.#store.removeMany(old.flatMap(({ stored }) => stored ?? []));
+    }
+  }
+
+  /** Unix ms in ascending order, and for each series a value or null at each. The last point is now. */
+  async body(hours: number, wanted: (series: string) => boolean) {
+    const present = this.#sample(await this.read());
+    const pieces = [...this.#pieces, this.#piece([...this.#unwritten, present])];
+    const now = endOf(pieces.at(-1)!);
+    const points = pieces
+      .flatMap((piece) => piece.agesMs.map((age, i) => ({ at: endOf(piece) - age, piece, i })))
+      .filter(({ at }) => at <= now && at >= now - hours * 3_600_000)
+      .sort((a, b) => a.at - b.at);
+    const names = new Set(
+      pieces.toReversed().flatMap(({ series }) => Object.keys(series).filter(wanted)),
+    );
+    return {
+      step_ms: STEP_MS,
+      times: points.map(({ at }) => at),
+      series: Object.fromEntries(
+        names.values().take(MOST_SERIES).map((
+          name,
+        ) => [name, points.map(({ piece, i }) => piece.series[name]?.[i] ?? null)]),
+      ),
+    };
+  }
+}
+
+function endOf({ stamp }: Piece): number {
+  return toMilliseconds(putRight(stamp));
+}

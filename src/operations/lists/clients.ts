@@ -1,0 +1,73 @@
+/** Sessions and readers, with what says that one of them is slow. */
+import type { Broker } from "../../broker/broker.ts";
+import type { AppendChannel } from "../../broker/channels/append.ts";
+import { putRight, toMilliseconds } from "../../platform/clock.ts";
+import { sessionReader } from "../../storage/contract.ts";
+import { clientOfReader } from "../../storage/readers.ts";
+import { queuedFor } from "../survey.ts";
+import { visitAll } from "./listing.ts";
+
+/** A connected client that is owed more than so many messages counts as slow. */
+export const FAR_BEHIND = 1_000;
+
+/** Where each reader stands: as its consumer knows it, and otherwise as it is stored. */
+function* positionsIn({ store, consumers }: AppendChannel, { sessions }: Broker) {
+  for (const [session, { position, paused }] of consumers) {
+    const connected = session.link !== undefined && !paused;
+    yield { reader: sessionReader(session.clientId), position, session, connected };
+  }
+  for (const [reader, position] of store.readers()) {
+    const clientId = clientOfReader(reader);
+    const session = clientId === undefined ? undefined : sessions.get(clientId);
+    if (session !== undefined && consumers.has(session)) continue;
+    yield { reader, position, session, connected: clientId === undefined ? null : false };
+  }
+}
+
+function* positions(broker: Broker) {
+  for (const channel of broker.channels) {
+    if (channel.kind !== "append") continue;
+    for (const standing of positionsIn(channel, broker)) yield { channel, standing };
+  }
+}
+
+export function readerRows(broker: Broker): Iterable<object> {
+  return positions(broker).map((
+    { channel: { name, store }, standing: { reader, position, connected } },
+  ) => ({
+    reader,
+    channel: name,
+    connected,
+    position,
+    behind: store.next() - position,
+    missed: Math.max(0, store.floor() - position),
+  }));
+}
+
+export async function sessionRows(broker: Broker): Promise<Iterable<object>> {
+  const behindOf = new Map<unknown, number>();
+  await visitAll(positions(broker), broker.context.clock, ({ channel, standing }) => {
+    const { session, position, connected } = standing;
+    if (session?.link !== undefined && !connected) return;
+    behindOf.set(session, (behindOf.get(session) ?? 0) + channel.store.next() - position);
+  });
+  return [...broker.sessions.values()].values().map((session) => {
+    const { clientId, user, link, subscriptions, outbox, lifetime } = session;
+    const [waiting, behind] = [queuedFor(session), behindOf.get(session) ?? 0];
+    const slow = link !== undefined && Math.max(waiting, behind) > FAR_BEHIND;
+    return {
+      client_id: clientId,
+      user,
+      state: link === undefined ? "away" : slow ? "slow" : "connected",
+      away_since_ms: toMilliseconds(putRight(lifetime.awaySince)) || null,
+      remote: lifetime.lastConnection.address,
+      listener: lifetime.lastConnection.listener,
+      protocol: link?.level ?? null,
+      expires_after: lifetime.expiry,
+      subscriptions: subscriptions.size,
+      unacknowledged: outbox.window.size,
+      waiting,
+      behind,
+    };
+  });
+}

@@ -1,0 +1,159 @@
+/** Filter, sort and pages over all rows of a list, while only those up to the page are held. */
+import type { Clock } from "../../platform/clock.ts";
+import { Pace } from "../../platform/pace.ts";
+import { type HttpResponse, jsonResponse, Refused } from "../http/message.ts";
+
+const PAGE_ROWS = 100;
+const LARGEST_PAGE = 500;
+const LONGEST_FILTER = 1_024;
+
+/** Rows between two looks at the clock. */
+const ROWS_A_STEP = 256;
+
+type Row = Readonly<Record<string, unknown>>;
+
+export interface Shape {
+  /** Fields that `filter` looks in. They can be sorted by. */
+  readonly texts: readonly string[];
+  /** Further fields that can be sorted by. */
+  readonly figures: readonly string[];
+  /** The order without `sort`, and among equals. A `-` in front reverses a field. */
+  readonly order: readonly string[];
+}
+
+/** @throws Refused */
+export function wholeNumber(
+  query: URLSearchParams,
+  name: string,
+  most = Number.MAX_SAFE_INTEGER,
+): number | undefined {
+  const text = query.get(name);
+  if (text === null) return undefined;
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= most) return Number(text);
+  throw new Refused(400, `${name} is a whole number from 1 to ${most}`);
+}
+
+/** Calls `visit` for each, and lets publishers in between. */
+export async function visitAll<T>(
+  items: Iterable<T>,
+  clock: Clock,
+  visit: (item: T) => void,
+): Promise<void> {
+  const pace = new Pace(clock);
+  let visited = 0;
+  for (const item of items) {
+    visit(item);
+    if (++visited % ROWS_A_STEP === 0) await pace.breathe();
+  }
+}
+
+export class Listing<T extends object = object> {
+  total = 0;
+  matched = 0;
+  readonly page: number;
+  readonly size: number;
+  readonly #words: readonly RegExp[];
+  readonly #order: readonly { readonly field: string; readonly sign: number }[];
+  readonly #began: number;
+  readonly #kept: T[] = [];
+  /** Whatever sorts behind it is behind the page. */
+  #last: T | undefined;
+
+  /** @throws Refused */
+  constructor(
+    query: URLSearchParams,
+    private readonly shape: Shape,
+    private readonly clock: Clock,
+  ) {
+    this.#began = clock.monotonic();
+    this.page = wholeNumber(query, "page") ?? 1;
+    this.size = wholeNumber(query, "page_size", LARGEST_PAGE) ?? PAGE_ROWS;
+    const filter = query.get("filter") ?? "";
+    if (filter.length > LONGEST_FILTER) {
+      throw new Refused(400, `filter has at most ${LONGEST_FILTER} characters`);
+    }
+    this.#words = [...new Set(filter.match(/\S+/g))].map((word) =>
+      new RegExp(RegExp.escape(word), "i")
+    );
+    const sort = query.get("sort");
+    const fields = [...shape.texts, ...shape.figures];
+    if (sort && !fields.includes(sort.replace(/^-/, ""))) {
+      throw new Refused(400, `sort is one of ${fields.join(", ")}; a - in front reverses it`);
+    }
+    this.#order = [...sort ? [sort] : [], ...shape.order].map((each) => (
+      { field: each.replace(/^-/, ""), sign: each.startsWith("-") ? -1 : 1 }
+    ));
+  }
+
+  get filters(): boolean {
+    return this.#words.length > 0;
+  }
+
+  get sorts(): boolean {
+    return this.#order.length > 0;
+  }
+
+  /** The rows up to the end of the page. */
+  get depth(): number {
+    return this.page * this.size;
+  }
+
+  get tookMs(): number {
+    return Math.round(this.clock.monotonic() - this.#began);
+  }
+
+  /** Whether each word of the filter stands in one of the row's texts, or in `more`. */
+  matches(row: object, more = ""): boolean {
+    return this.#words.every((word) =>
+      this.shape.texts.some((field) => word.test((row as Row)[field] as string ?? "")) ||
+      word.test(more)
+    );
+  }
+
+  /** Takes a row that has passed the filter. */
+  keep(row: T): void {
+    this.matched++;
+    if (!this.sorts) {
+      if (Math.ceil(this.matched / this.size) === this.page) this.#kept.push(row);
+    } else if (this.#last === undefined || this.#compare(row, this.#last) < 0) {
+      if (this.#kept.push(row) < 2 * this.depth) return;
+      this.#kept.sort(this.#compare).length = this.depth;
+      this.#last = this.#kept.at(-1);
+    }
+  }
+
+  /** A row without the field comes last either way. */
+  readonly #compare = (first: T, second: T): number => {
+    for (const { field, sign } of this.#order) {
+      const a = (first as Row)[field] ?? null;
+      const b = (second as Row)[field] ?? null;
+      if (a !== b) return a === null ? 1 : b === null ? -1 : a < b ? -sign : sign;
+    }
+    return 0;
+  };
+
+  /** @param shown makes what is answered of each row of the page */
+  answer(more: object = {}, shown: (row: T) => object = (row) => row): HttpResponse {
+    const { total, matched, page, size, depth } = this;
+    const rows = this.sorts
+      ? this.#kept.sort(this.#compare).slice(depth - size, depth)
+      : this.#kept;
+    const counts = { total, matched, page, page_size: size, took_ms: this.tookMs };
+    return jsonResponse(200, { rows: rows.map(shown), ...counts, ...more });
+  }
+}
+
+/** A list whose rows are at hand, or are made from what is in memory. */
+export async function list(
+  query: URLSearchParams,
+  shape: Shape,
+  clock: Clock,
+  rows: () => Iterable<object> | Promise<Iterable<object>>,
+): Promise<HttpResponse> {
+  const listing = new Listing(query, shape, clock);
+  await visitAll(await rows(), clock, (row) => {
+    listing.total++;
+    if (listing.matches(row)) listing.keep(row);
+  });
+  return listing.answer();
+}

@@ -1,0 +1,164 @@
+/** Jobs, dead letters and the messages of AMQP queues as one kind of list. */
+import { Buffer } from "node:buffer";
+import type { QueueChannel } from "../../broker/channels/queue.ts";
+import { type Clock, putRight, toMilliseconds } from "../../platform/clock.ts";
+import { Pace } from "../../platform/pace.ts";
+import type { Job } from "../../storage/contract.ts";
+import type { Message } from "../../storage/record.ts";
+import { type HttpResponse, Refused } from "../http/message.ts";
+import type { Messages, Retriable, Waiting } from "../views.ts";
+import { Listing, wholeNumber } from "./listing.ts";
+import { payloadFields, PREVIEW_BYTES } from "./payload.ts";
+
+const SHAPE = {
+  texts: ["topic", "state", "by"],
+  figures: ["id", "attempts", "at", "bytes"],
+  order: [],
+};
+
+/** Bytes of one payload that are searched, and shown when it is asked for by its id. */
+const WHOLE_BYTES = 1024 * 1024;
+
+/** A sort holds the rows before its page with their payloads. */
+const DEEPEST_SORT = 10_000;
+
+/** A search answers with what it has before the listener gives the request up. */
+const SEARCH_MS = 20_000;
+
+const BATCH_JOBS = 256;
+const BATCH_BYTES = 512 * 1024;
+
+/** Without `payloads` these are neither shown nor searched. @throws Refused, StorageFailure */
+export async function listMessages(
+  messages: Messages,
+  query: URLSearchParams,
+  payloads: boolean,
+  clock: Clock,
+): Promise<HttpResponse> {
+  const only = wholeNumber(query, "id");
+  const listing = new Listing<ReturnType<typeof rowOf>>(query, SHAPE, clock);
+  if (listing.sorts && listing.depth > DEEPEST_SORT) {
+    throw new Refused(
+      400,
+      `sorted messages end at row ${DEEPEST_SORT}; filter them, or reverse the order`,
+    );
+  }
+  const plain = !listing.sorts && !listing.filters && only === undefined;
+  const most = plain ? listing.depth : Infinity;
+  const decoder = new TextDecoder();
+  let searched = 0;
+  let complete = true;
+  for await (const batch of messages.batches(only, most)) {
+    for (const each of batch) {
+      const text = payloads && listing.filters
+        ? decoder.decode(each.payload.subarray(0, WHOLE_BYTES))
+        : "";
+      if (listing.matches(each, text)) listing.keep(rowOf(each, only !== undefined));
+    }
+    if ((searched += batch.length) >= most) break;
+    if (!(complete = listing.tookMs < SEARCH_MS)) break;
+  }
+  listing.total = messages.total;
+  if (plain) listing.matched = messages.total;
+  return listing.answer({ complete, searched }, ({ start, properties, at, ...row }) => ({
+    ...row,
+    at: new Date(at ?? NaN),
+    ...payloads && { properties, ...payloadFields(start, row.bytes) },
+  }));
+}
+
+function rowOf(
+  { id, topic, state, by, attempts, atMs, payload, properties }: Waiting,
+  whole: boolean,
+) {
+  const start = payload.slice(0, whole ? WHOLE_BYTES : PREVIEW_BYTES);
+  return {
+    id,
+    topic,
+    state,
+    by,
+    attempts,
+    at: atMs || null,
+    bytes: payload.length,
+    start,
+    properties: whole ? properties() : undefined,
+  };
+}
+
+function contentOf({ topic, payload, messageId, headers, properties }: Message) {
+  const { contentType, responseTopic, correlationData } = properties;
+  return {
+    topic,
+    payload,
+    properties: () => ({
+      message_id: messageId,
+      content_type: contentType,
+      response_topic: responseTopic,
+      correlation_data: correlationData && Buffer.from(correlationData).toString("base64"),
+      user_properties: headers.length === 0 ? undefined : headers,
+    }),
+  };
+}
+
+/** The jobs that are there now, or one of them. */
+async function* stored({ store }: QueueChannel, clock: Clock, only?: number): AsyncIterable<Job[]> {
+  const pace = new Pace(clock);
+  const end = only === undefined ? store.next() : only + 1;
+  for (let from = only ?? 0; from < end; await pace.breathe()) {
+    const jobs = await store.read(from, Math.min(BATCH_JOBS, end - from), BATCH_BYTES);
+    yield jobs.filter(({ offset }) => offset < end);
+    from = (jobs.at(-1)?.offset ?? end) + 1;
+  }
+}
+
+export function jobsOf(queue: QueueChannel, clock: Clock): Messages {
+  const holders = () =>
+    new Map(Array.from(queue.held, ({ offer, worker }) => [offer.offset, worker.holder]));
+  return {
+    total: queue.store.depth(),
+    async *batches(only) {
+      const held = holders();
+      for await (const jobs of stored(queue, clock, only)) {
+        yield jobs.map(({ offset, attempts, message }) => ({
+          id: offset,
+          state: held.has(offset) ? "leased" : "waiting",
+          by: held.get(offset) ?? "",
+          attempts,
+          atMs: toMilliseconds(putRight(message.timestamp)),
+          ...contentOf(message),
+        }));
+      }
+    },
+    async purge(only, done) {
+      for await (const jobs of stored(queue, clock, only)) {
+        await Promise.all(
+          jobs.map(async ({ offset }) => done(Number(await queue.store.discard(offset)))),
+        );
+      }
+      if (only !== undefined && holders().has(only)) return `job ${only} is with a worker`;
+    },
+  };
+}
+
+export function lettersOf({ letters }: QueueChannel): Retriable {
+  return {
+    total: letters.count(),
+    async *batches(only) {
+      for await (const records of letters.batches(only, only)) {
+        yield records.map(({ offset, message }) => {
+          const headers = new Map(message.headers);
+          return {
+            id: offset,
+            state: headers.get("saguin-dlq-reason") ?? "",
+            by: "",
+            attempts: Number(headers.get("saguin-dlq-attempts")),
+            atMs: Date.parse(headers.get("saguin-dlq-at") ?? ""),
+            ...contentOf(letters.jobOf(message)),
+          };
+        });
+      }
+    },
+    retry: (only, done) => letters.retry(only, done),
+    purge: async (only, done) => done(await letters.purge(only)),
+  };
+}

@@ -1,0 +1,176 @@
+/** What the page reads. Each route stands below the one whose scope shows the same things. */
+import { ACTION_NAMES, ACTIONS, scopesReach } from "../../auth/scopes.ts";
+import { toMilliseconds } from "../../platform/clock.ts";
+import type { Caller } from "../access.ts";
+import type { Actions } from "../actions.ts";
+import { problems } from "../attention.ts";
+import type { Board } from "../board.ts";
+import { type HttpRequest, jsonResponse, Refused } from "../http/message.ts";
+import type { Route } from "../router.ts";
+import { TopicsRoute } from "../topics/route.ts";
+import { amqpQueueNamed, queueNamed } from "../v1/actions.ts";
+import { groupRows } from "../v1/groups.ts";
+import { lossRow } from "../v1/position_lost.ts";
+import { recentRows } from "../v1/refused.ts";
+import { readerRows, sessionRows } from "./clients.ts";
+import { list, type Shape, wholeNumber } from "./listing.ts";
+import { jobsOf, lettersOf, listMessages } from "./messages.ts";
+
+type Answers = Record<string, Route["answer"]>;
+
+/** By path below `/v1/operations/`. @param startedAt monotonic ms */
+export function pageAnswers(
+  board: Board,
+  gate: Actions,
+  version: string,
+  startedAt: number,
+): Answers {
+  const { broker, configuration, amqp, bridges } = board.parts;
+  const { clock } = broker.context;
+  const topics = gate.on ? new TopicsRoute(broker) : undefined;
+  return {
+    ...lists(board),
+    "me": (_request, _rest, _operator, caller) =>
+      jsonResponse(200, {
+        name: caller?.name ?? null,
+        actions_on: gate.on,
+        actions: ACTION_NAMES.filter((name) =>
+          gate.on && caller && scopesReach(caller.scopes, `${ACTIONS}/${name}`)
+        ),
+        payloads: gate.showsPayloads(caller),
+        amqp: amqp !== undefined,
+        bridges: bridges !== undefined,
+        now_ms: toMilliseconds(clock.wall()),
+      }),
+    "overview/status": async () => {
+      const began = clock.monotonic();
+      const { takenAt, counters, gauges } = await board.reading();
+      return jsonResponse(200, {
+        id: configuration.brokerId,
+        version,
+        uptime_ms: Math.round(takenAt - startedAt),
+        problems: await problems(board),
+        counters,
+        gauges,
+        took_ms: Math.round(clock.monotonic() - began),
+      });
+    },
+    "overview/history": async ({ query }) => {
+      const kinds = query.get("series")?.split(",");
+      const wanted = (name: string) => kinds?.includes(name.split(":", 1)[0]) ?? true;
+      return jsonResponse(
+        200,
+        await board.history.body(wholeNumber(query, "hours", 24) ?? 24, wanted),
+      );
+    },
+    "topics": (request, _rest, _operator, caller) => {
+      if (gate.look(request, caller)) return topics!.answer(request.query);
+      throw new Refused(
+        403,
+        "topics and their values need broker.operations.actions: true and a password",
+      );
+    },
+    "amqp-messages": (request, _rest, _operator, caller) => {
+      const messages = amqpQueueNamed(board.parts, request.query.get("queue") ?? "");
+      return listMessages(messages, request.query, gate.look(request, caller), clock);
+    },
+  };
+}
+
+/** `queues/<name>?list=`. */
+export function queueList(
+  { parts }: Board,
+  gate: Actions,
+  name: string,
+  request: HttpRequest,
+  caller?: Caller,
+) {
+  const { clock } = parts.broker.context;
+  const queue = queueNamed(parts, name);
+  const which = request.query.get("list");
+  if (which !== "jobs" && which !== "dead-letters") {
+    throw new Refused(400, "list is jobs or dead-letters");
+  }
+  const messages = which === "jobs" ? jobsOf(queue, clock) : lettersOf(queue);
+  return listMessages(messages, request.query, gate.look(request, caller), clock);
+}
+
+function lists(board: Board): Answers {
+  const { broker, amqp, bridges } = board.parts;
+  const { clock, counters } = broker.context;
+  const of = (rows: Parameters<typeof list>[3], shape: Shape): Route["answer"] => ({ query }) =>
+    list(query, shape, clock, rows);
+  return {
+    "overview/channels": of(() => board.channels(false), {
+      texts: ["channel", "filter", "type", "provider"],
+      figures: ["per_second", "records", "bytes", "floor_offset", "consumers", "behind"],
+      order: ["channel"],
+    }),
+    "overview/queues": of(() => board.channels(true), {
+      texts: ["channel", "filter", "provider"],
+      figures: [
+        "per_second",
+        "depth",
+        "inflight",
+        "workers",
+        "acknowledged",
+        "returned",
+        "redelivered",
+        "open_dead_letters",
+      ],
+      order: ["channel"],
+    }),
+    "overview/amqp-queues": of(() => amqp?.queues() ?? [], {
+      texts: ["queue"],
+      figures: ["ready", "unacked", "consumers", "dropped"],
+      order: ["queue"],
+    }),
+    "overview/groups": of(() => groupRows(broker), {
+      texts: ["group", "filter", "channel"],
+      figures: ["connected", "lag_records", "lag_seconds", "inflight"],
+      order: ["-lag_records", "group"],
+    }),
+    "overview/bridges": of(() => bridges?.() ?? [], {
+      texts: ["name", "peer", "state", "reason"],
+      figures: ["lag_records", "lag_seconds", "sent", "received", "retries"],
+      order: ["name"],
+    }),
+    "overview/providers": of(() => board.providers(), {
+      texts: ["provider", "type"],
+      figures: ["bytes", "disk_free", "commits", "waiting", "unflushed_seconds", "errors"],
+      order: ["provider"],
+    }),
+    "sessions/list": of(() => sessionRows(broker), {
+      texts: ["client_id", "user", "state", "remote", "listener"],
+      figures: [
+        "subscriptions",
+        "unacknowledged",
+        "waiting",
+        "behind",
+        "away_since_ms",
+        "expires_after",
+      ],
+      order: ["-state", "client_id"],
+    }),
+    "sessions/amqp": of(() => amqp?.connections() ?? [], {
+      texts: ["connection", "client", "user"],
+      figures: ["channels", "blocked"],
+      order: ["connection"],
+    }),
+    "consumers/list": of(() => readerRows(broker), {
+      texts: ["reader", "channel"],
+      figures: ["connected", "position", "behind", "missed"],
+      order: ["-missed", "-behind", "reader"],
+    }),
+    "position-lost/list": of(() => Array.from(counters.positionLosses.values(), lossRow), {
+      texts: ["reader", "channel", "kind"],
+      figures: ["records_missed", "count", "reported", "last_seen"],
+      order: ["-records_missed"],
+    }),
+    "refused/list": of(() => recentRows(counters.recentRefusals), {
+      texts: ["client_id", "user", "what", "topic", "reason", "detail"],
+      figures: ["count", "last_seen"],
+      order: [],
+    }),
+  };
+}

@@ -1,0 +1,119 @@
+// What the page knows: where the reader is, which stands in the address, and what the routes answered.
+
+const EVERY_MS = 2_000;
+/** A route rests this many times as long as the broker worked on its answer. */
+const REST = 100;
+
+export const state = {
+  paused: false,
+  /** The answer of `me`, and the error while there is none. */
+  me: undefined,
+  gone: undefined,
+  /** The time under the pointer in the plots. */
+  pointedAt: undefined,
+  /** Describes the open dialog. */
+  dialog: undefined,
+  notice: undefined,
+  draw: () => {},
+};
+
+export const phone = matchMedia("(max-width: 900px)");
+
+export function change(fields) {
+  Object.assign(state, fields);
+  state.draw();
+}
+
+// -------------------------------------------------------------------------------------- address
+
+export function place() {
+  const [view, query] = location.hash.slice(1).split("?");
+  return { view: view || "overview", query: new URLSearchParams(query) };
+}
+
+export function withQuery(path, fields = {}) {
+  const query = String(
+    new URLSearchParams(Object.entries(fields).filter(([, value]) => value !== undefined)),
+  );
+  return query === "" ? path : `${path}?${query}`;
+}
+
+export function setQuery(fields) {
+  const { view, query } = place();
+  history.replaceState(
+    null,
+    "",
+    withQuery(`#${view}`, { ...Object.fromEntries(query), ...fields }),
+  );
+  state.draw();
+}
+
+// --------------------------------------------------------------------------------------- routes
+
+/** Rejects with the broker's reason and `status`, or without a status when no broker answered. */
+export async function ask(route, options) {
+  let response, text;
+  try {
+    response = await fetch(new URL(`/v1/${route}`, location.origin), options);
+    text = await response.text();
+  } catch {
+    throw new Error("The broker does not answer");
+  }
+  const { ok, status, headers } = response;
+  const body = headers.get("content-type") === "application/json" ? JSON.parse(text) : undefined;
+  if (ok && body !== undefined) return body;
+  const words = { 401: "The password is no longer accepted", 403: "This operator may not read it" };
+  const reason = body?.reason ?? words[status] ?? `The broker does not answer (HTTP ${status})`;
+  throw Object.assign(new Error(reason), { status, done: body?.done });
+}
+
+const feeds = new Map();
+
+/**
+ * The latest `{ body, error }` of a route, which is read again for as long as something is drawn from it.
+ * When the query changes, the old body stays until the new one is there.
+ */
+export function feed(key, route, { everyMs = EVERY_MS, patienceMs = 30_000 } = {}) {
+  if (!feeds.has(key)) feeds.set(key, {});
+  return Object.assign(feeds.get(key), { route, everyMs, patienceMs, drawn: true });
+}
+
+/** After each drawing. */
+export function dropUndrawn() {
+  for (const [key, each] of feeds) {
+    if (!each.drawn) feeds.delete(key);
+    each.drawn = false;
+  }
+}
+
+export function readAllAgain() {
+  for (const each of feeds.values()) each.asked = undefined;
+}
+
+export function readWhatIsDue() {
+  const running = !state.paused && !document.hidden;
+  for (const each of feeds.values()) {
+    if (!each.busy && (each.asked !== each.route || running && performance.now() >= each.dueAt)) {
+      read(each);
+    }
+  }
+}
+
+async function read(each) {
+  Object.assign(each, { busy: true, asked: each.route });
+  try {
+    const body = await ask(`operations/${each.route}`, {
+      signal: AbortSignal.timeout(each.patienceMs),
+    });
+    Object.assign(each, { before: each.body, body, error: undefined, heardAt: Date.now() });
+    each.dueAt = performance.now() +
+      Math.max(each.everyMs, body.loading ? 0 : REST * (body.took_ms ?? 0));
+  } catch (error) {
+    // A refusal is a line in the broker's log each time.
+    const refused = error.status === 401 || error.status === 403;
+    Object.assign(each, { error, dueAt: performance.now() + (refused ? 60_000 : EVERY_MS) });
+    if (error.status < 500) each.body = undefined;
+  }
+  each.busy = false;
+  state.draw();
+}

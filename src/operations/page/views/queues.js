@@ -1,0 +1,196 @@
+import { actionButton } from "../dialogs.js";
+import { h } from "../dom.js";
+import { bytes, exact, payloadText, rate, some } from "../figures.js";
+import { plotSection } from "../plots.js";
+import { feed, place, state, withQuery } from "../state.js";
+import { ago, figure, listSection, words } from "../table.js";
+
+function queueLink(kind, name) {
+  return h("a.name", { href: withQuery("#queues", { [kind]: name }), title: name }, name);
+}
+
+const QUEUES = {
+  id: "queues",
+  title: "Queues",
+  route: "overview/queues",
+  key: (row) => row.channel,
+  link: (row) => queueLink("queue", row.channel),
+  empty: "No queue channel is configured.",
+  columns: [
+    words("channel", "Queue"),
+    words("filter", "Topics"),
+    figure("per_second", "Publishes a second", { as: rate }),
+    figure("depth", "Jobs", {
+      on: "phone",
+      tone: (row) => row.depth > 0 && row.workers === 0 && "warn",
+    }),
+    figure("inflight", "With a worker"),
+    figure("workers", "Workers"),
+    figure("acknowledged", "Done"),
+    figure("returned", "Returned"),
+    figure("redelivered", "Timed out"),
+    figure("open_dead_letters", "Dead letters", {
+      on: "phone",
+      tone: (row) => row.open_dead_letters > 0 && "warn",
+    }),
+  ],
+};
+
+const AMQP_QUEUES = {
+  id: "amqp",
+  title: "AMQP queues",
+  route: "overview/amqp-queues",
+  key: (row) => row.queue,
+  link: (row) => queueLink("amqp", row.queue),
+  empty: "No client has declared a queue.",
+  columns: [
+    words("queue", "Queue"),
+    words(undefined, "Kept", {
+      width: "narrow",
+      show: (row) => row.stored ? "stored" : "not stored",
+    }),
+    figure("ready", "Ready", {
+      on: "phone",
+      tone: (row) => row.ready > 0 && row.consumers === 0 && "warn",
+    }),
+    figure("unacked", "With a consumer"),
+    figure("consumers", "Consumers", { on: "phone" }),
+    figure("dropped", "Dropped at its limit", { tone: (row) => row.dropped > 0 && "warn" }),
+  ],
+};
+
+export function whyNoPayloads() {
+  return state.me.actions_on && state.me.name !== null
+    ? "Payloads need the scope /v1/operations/topics."
+    : "Payloads are shown with broker.operations.actions: true and a password.";
+}
+
+function wholeMessage(route, query, row) {
+  if (!state.me.payloads) return h("p.about", null, whyNoPayloads());
+  const asked = withQuery(route, { ...query, id: row.id });
+  const whole = feed(asked, asked, { everyMs: Infinity }).body?.rows[0] ?? row;
+  const properties = Object.entries(whole.properties ?? {}).map(([name, value]) =>
+    `${name}: ${JSON.stringify(value)}`
+  );
+  return [
+    h("h3", null, "Payload"),
+    h("pre", null, payloadText(whole)),
+    properties.length > 0 && [h("h3", null, "Properties"), h("pre", null, properties.join("\n"))],
+  ];
+}
+
+/** The buttons for one message, or without a row for all `total` of them. */
+function messageButtons({ noun, retry, purge }, queue, row, total) {
+  const body = row ? { queue, id: row.id } : { queue, all: true };
+  const one = row && `${noun} ${row.id} of ${queue}`;
+  return [
+    retry && row?.state !== "waiting" && actionButton({
+      ...retry,
+      body,
+      label: row ? "Offer again" : "Offer all again",
+      question: `Offer ${one ?? `all dead letters of ${queue}`} again?`,
+      done: (count) => `Offered ${some(count, "dead letter")} again.`,
+    }),
+    row?.state !== "leased" && actionButton({
+      ...purge,
+      body,
+      danger: true,
+      label: row ? "Delete" : "Purge",
+      question: row ? `Delete ${one}?` : `Purge all ${noun}s of ${queue} (${exact(total)} now)?`,
+      done: (count) => `Deleted ${some(count, noun)}.`,
+    }),
+  ];
+}
+
+function messageSection(kind, queue, route, query) {
+  const { id, title, noun, labels } = kind;
+  return listSection({
+    id,
+    title,
+    route,
+    query,
+    key: (row) => row.id,
+    empty: `There is no ${noun}.`,
+    hint: state.me.payloads ? "Topic, reason or payload" : "Topic or reason",
+    columns: [
+      words("topic", labels.topic ?? "Topic"),
+      figure("id", "Number", { as: exact, on: "details" }),
+      words("state", labels.state, {
+        on: "phone",
+        show: (row) => row.state.replaceAll("_", " ") + (row.by && ` ${labels.by} ${row.by}`),
+      }),
+      state.me.payloads &&
+      words(undefined, "Payload", { kind: "payload", width: "wide", show: payloadText }),
+      figure("bytes", "Size", { as: bytes, on: "details" }),
+      figure("attempts", "Attempts"),
+      figure("at", labels.at, { as: ago }),
+    ].filter(Boolean),
+    more: (row) => wholeMessage(route, query, row),
+    actions: (row) => messageButtons(kind, queue, row),
+    all: (total) => messageButtons(kind, queue, undefined, total),
+  });
+}
+
+const LETTERS = {
+  id: "letters",
+  title: "Dead letters",
+  noun: "dead letter",
+  labels: { state: "Reason", at: "Failed" },
+  retry: {
+    name: "retry-dead-letters",
+    consequence: "A dead letter becomes a new job at the end of the queue, with all its attempts.",
+  },
+  purge: { name: "purge-dead-letters", consequence: "This cannot be undone." },
+};
+
+const JOBS = {
+  id: "jobs",
+  title: "Jobs",
+  noun: "job",
+  labels: { state: "State", by: "to", at: "Published" },
+  purge: {
+    name: "purge-jobs",
+    consequence:
+      "This cannot be undone, and leaves no dead letter. A job that a worker holds stays.",
+  },
+};
+
+const AMQP_MESSAGES = {
+  id: "messages",
+  title: "Ready messages",
+  noun: "message",
+  labels: { topic: "Routing key", state: "State or reason", by: "in", at: "Failed" },
+  retry: {
+    name: "retry-amqp",
+    consequence: "A dead letter moves back to the queue that it failed in last.",
+  },
+  purge: {
+    name: "purge-amqp",
+    consequence: "This cannot be undone. A message that a consumer holds stays.",
+  },
+};
+
+export function queuesView() {
+  const { queue, amqp } = Object.fromEntries(place().query);
+  const trail = h(
+    "p.trail",
+    null,
+    h("a", { href: "#queues" }, "Queues"),
+    " / ",
+    h("strong", null, amqp ?? queue),
+  );
+  if (amqp) return [trail, messageSection(AMQP_MESSAGES, amqp, "amqp-messages", { queue: amqp })];
+  if (queue) {
+    const route = `queues/${encodeURIComponent(queue)}`;
+    return [
+      trail,
+      messageSection(LETTERS, queue, route, { list: "dead-letters" }),
+      messageSection(JOBS, queue, route, { list: "jobs" }),
+    ];
+  }
+  return [
+    listSection(QUEUES),
+    state.me.amqp && listSection(AMQP_QUEUES),
+    plotSection(["jobs", "dead_letters", "amqp_ready"]),
+  ];
+}

@@ -1,0 +1,153 @@
+/** `topics`: one level of the tree, or every topic that a filter finds. */
+import type { Broker } from "../../broker/broker.ts";
+import { ageOf, toMilliseconds } from "../../platform/clock.ts";
+import { Pace } from "../../platform/pace.ts";
+import type { StoredRecord } from "../../storage/record.ts";
+import { filterFault, levelEnd, matches } from "../../topics/filter.ts";
+import { type HttpResponse, Refused } from "../http/message.ts";
+import { Listing, visitAll } from "../lists/listing.ts";
+import { payloadFields } from "../lists/payload.ts";
+import { type SeenTopic, SeenTopics } from "./seen.ts";
+
+const SHAPE = {
+  texts: ["topic"],
+  figures: ["below", "per_minute", "messages", "at"],
+  order: ["topic"],
+};
+
+/** Stored values of one read, and the newest records of a log that are looked at. */
+const BATCH = 128;
+const BATCH_BYTES = 256 * 1024;
+
+/** How long the first answer waits for stored values. */
+const PATIENCE_MS = 50;
+
+/** A topic, summed with those below it. */
+class Branch {
+  below = 0;
+  per_minute = 0;
+  messages = 0;
+  at = -Infinity;
+  own: SeenTopic | undefined;
+
+  constructor(readonly topic: string) {}
+
+  add(seen: SeenTopic, now: number): this {
+    if (seen.topic.length === this.topic.length) this.own = seen;
+    else this.below++;
+    this.per_minute += seen.perMinute(now);
+    this.messages += seen.messages;
+    this.at = Math.max(this.at, seen.at);
+    return this;
+  }
+}
+
+export class TopicsRoute {
+  readonly #seen: SeenTopics;
+  #stored: "unread" | "reading" | "read" | Error = "unread";
+
+  /** From now on every accepted publish is noted. */
+  constructor(private readonly broker: Broker) {
+    broker.publisher.witness = this.#seen = new SeenTopics(broker.context);
+  }
+
+  async answer(query: URLSearchParams): Promise<HttpResponse> {
+    const { clock } = this.broker.context;
+    await this.#beginReading();
+    const loading = this.#stored !== "read";
+    const listing = new Listing<Branch>(query, SHAPE, clock);
+    const { topics, now, overflowed } = this.#seen;
+    const prefix = query.has("below") ? `${query.get("below")}/` : "";
+    listing.total = topics.size;
+    if (listing.filters) await this.#search(listing, prefix, query.get("filter")!.trim());
+    else await this.#level(listing, prefix);
+    const wallMs = toMilliseconds(clock.wall());
+    return listing.answer({ loading, overflowed }, ({ own, at, per_minute, ...branch }) => ({
+      ...branch,
+      per_minute: Math.round(10 * per_minute) / 10,
+      at: new Date(wallMs - 1_000 * (now - at)),
+      ...own && {
+        channel: this.broker.routes.holder(own.topic)?.name ?? null,
+        bytes: own.bytes,
+        ...payloadFields(own.buffer.subarray(0, own.bytes), own.bytes),
+      },
+    }));
+  }
+
+  #search(listing: Listing<Branch>, prefix: string, filter: string): Promise<void> {
+    const wild = /[+#]/.test(filter);
+    const fault = wild ? filterFault(filter) : undefined;
+    if (fault !== undefined) throw new Refused(400, fault);
+    return visitAll(this.#seen.topics.values(), this.broker.context.clock, (seen) => {
+      const found = wild ? matches(filter, seen.topic) : listing.matches(seen);
+      if (found && seen.topic.startsWith(prefix)) {
+        listing.keep(new Branch(seen.topic).add(seen, this.#seen.now));
+      }
+    });
+  }
+
+  async #level(listing: Listing<Branch>, prefix: string): Promise<void> {
+    const { clock } = this.broker.context;
+    const branches = new Map<string, Branch>();
+    await visitAll(this.#seen.topics.values(), clock, (seen) => {
+      if (!seen.topic.startsWith(prefix)) return;
+      const topic = seen.topic.slice(0, levelEnd(seen.topic, prefix.length));
+      let branch = branches.get(topic);
+      if (branch === undefined) branches.set(topic, branch = new Branch(topic));
+      branch.add(seen, this.#seen.now);
+    });
+    await visitAll(branches.values(), clock, (branch) => listing.keep(branch));
+  }
+
+  /** What earlier runs stored is read when somebody first asks. A failure is told once, and then retried. */
+  async #beginReading(): Promise<void> {
+    const state = this.#stored;
+    if (typeof state === "object") {
+      this.#stored = "unread";
+      throw state;
+    }
+    if (state !== "unread") return;
+    this.#stored = "reading";
+    const reading = this.#readStored().then(
+      () => this.#stored = "read",
+      (error) => this.#stored = error,
+    );
+    const { timers } = this.broker.context;
+    await Promise.race([
+      reading,
+      new Promise<void>((resolve) => timers.after(PATIENCE_MS, resolve)),
+    ]);
+  }
+
+  async #readStored(): Promise<void> {
+    const { clock } = this.broker.context;
+    const pace = new Pace(clock);
+    for await (const records of storedMessages(this.broker)) {
+      const now = clock.wall();
+      for (const { message: { topic, payload, timestamp } } of records) {
+        if (!this.#seen.stored(topic, payload, toMilliseconds(ageOf(timestamp, now)) / 1_000)) {
+          return;
+        }
+      }
+      await pace.breathe();
+    }
+  }
+}
+
+async function* storedMessages(
+  { publisher, channels }: Broker,
+): AsyncIterable<readonly StoredRecord[]> {
+  for (const store of [publisher.destinations.retained, ...channels.map(({ store }) => store)]) {
+    if (store.kind === "latest") {
+      const scan = store.scan("#", 0, false);
+      for (let values; (values = await scan.next(BATCH)).length > 0;) yield values;
+    } else if (store.kind === "append") {
+      for (let end = store.next(), from = Math.max(store.floor(), end - BATCH); from < end;) {
+        const read = await store.readFrom(from, end - from, BATCH_BYTES);
+        if (read.belowFloor || read.records.length === 0) break;
+        yield read.records;
+        from += read.records.length;
+      }
+    }
+  }
+}

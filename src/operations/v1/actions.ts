@@ -1,0 +1,170 @@
+/** `POST /v1/actions/<name>`: what an operator can change. */
+import { type ActionName, ACTIONS } from "../../auth/scopes.ts";
+import { forgetPosition, forgetSession } from "../../broker/lifecycle/forgetting.ts";
+import { single } from "../../doors/request_head.ts";
+import { clientOfReader, groupOfReader } from "../../storage/readers.ts";
+import type { Actions } from "../actions.ts";
+import type { Board, BoardParts } from "../board.ts";
+import {
+  failureResponse,
+  type HttpRequest,
+  jsonResponse,
+  objectIn,
+  Refused,
+} from "../http/message.ts";
+import { jobsOf, lettersOf } from "../lists/messages.ts";
+import type { Route } from "../router.ts";
+import type { Mending } from "../views.ts";
+
+type Body = Readonly<Record<string, unknown>>;
+
+interface Action {
+  /** The keys that its body may have. */
+  readonly keys: readonly string[];
+  run(body: Body, done: (count: number) => void): Promise<void>;
+}
+
+export function actionRoutes(board: Board, gate: Actions): [string, Route][] {
+  return Object.entries(actionsOf(board.parts)).map(([name, action]) => {
+    const answer: Route["answer"] = (request, _rest, operator) =>
+      gate.run(request, operator, async (logged) => {
+        let done = 0;
+        try {
+          const body = await bodyOf(request, action.keys);
+          for (const [key, value] of Object.entries(body)) logged[key] = String(value);
+          await action.run(body, (count) => done += count);
+          return jsonResponse(200, { done });
+        } catch (error) {
+          return failureResponse(error, { done });
+        } finally {
+          logged.done = done;
+          board.changed();
+        }
+      });
+    return [`${ACTIONS}/${name}`, { methods: ["POST"], answer }];
+  });
+}
+
+/** No form can send this type, and no script of another site may without asking first. */
+async function bodyOf(request: HttpRequest, keys: readonly string[]): Promise<Body> {
+  if (!/^application\/json\s*(;|$)/i.test(single(request.head, "content-type") ?? "")) {
+    throw new Refused(415, "an action takes Content-Type: application/json");
+  }
+  const bytes = await request.body();
+  if ("status" in bytes) throw new Refused(bytes.status, bytes.reason);
+  const body = objectIn(bytes);
+  if (
+    body &&
+    Object.entries(body).every(([key, value]) => keys.includes(key) && typeof value !== "object")
+  ) return body;
+  throw new Refused(400, `the body is a JSON object with plain values for ${keys.join(", ")}`);
+}
+
+function textIn(body: Body, key: string): string {
+  const value = body[key];
+  if (typeof value === "string") return value;
+  throw new Refused(400, `the body needs ${key} as a text`);
+}
+
+/** An action on the one thing that `keys` name. `act` answers false when it is not there. */
+function onOne(
+  what: string,
+  keys: string[],
+  act: (...names: string[]) => boolean | Promise<boolean>,
+): Action {
+  return {
+    keys,
+    async run(body, done) {
+      if (!await act(...keys.map((key) => textIn(body, key)))) {
+        throw new Refused(404, `there is no such ${what}`);
+      }
+      done(1);
+    },
+  };
+}
+
+/** `all` has to be written, so that a forgotten id empties no queue. */
+function onMessages(mendingOf: (queue: string) => Mending): Action {
+  return {
+    keys: ["queue", "id", "all"],
+    async run(body, done) {
+      const id = body.id as number | undefined;
+      if (
+        id === undefined ? body.all !== true : "all" in body || !Number.isSafeInteger(id) || id < 1
+      ) {
+        throw new Refused(400, 'the body needs either id as a number, or "all": true');
+      }
+      let found = id === undefined;
+      const why = await mendingOf(textIn(body, "queue"))(id, (count) => {
+        found ||= count > 0;
+        done(count);
+      });
+      if (why) throw new Refused(409, why);
+      if (!found) throw new Refused(404, "there is no such message");
+    },
+  };
+}
+
+export function queueNamed({ broker }: BoardParts, name: string) {
+  const channel = broker.routes.channel(name);
+  if (channel?.kind === "queue") return channel;
+  throw new Refused(404, "there is no such queue");
+}
+
+export function amqpQueueNamed({ amqp }: BoardParts, name: string) {
+  const messages = amqp?.messages(name);
+  if (messages !== undefined) return messages;
+  throw new Refused(404, "there is no such AMQP queue");
+}
+
+function actionsOf(parts: BoardParts): Record<ActionName, Action> {
+  const { broker, amqp } = parts;
+  return {
+    "disconnect": onOne("connected client", ["client_id"], (id) => broker.hangUp(id)),
+    "forget-session": onOne("session", ["client_id"], (id) => forgetSession(broker.sessions, id)),
+    "forget-reader": onOne(
+      "reader",
+      ["channel", "reader"],
+      (channel, reader) => forgetReader(parts, channel, reader),
+    ),
+    "purge-jobs": onMessages((name) => jobsOf(queueNamed(parts, name), broker.context.clock).purge),
+    "retry-dead-letters": onMessages((name) => lettersOf(queueNamed(parts, name)).retry),
+    "purge-dead-letters": onMessages((name) => lettersOf(queueNamed(parts, name)).purge),
+    "disconnect-amqp": onOne(
+      "connection",
+      ["connection"],
+      (name) => amqp?.disconnect(name) ?? false,
+    ),
+    "retry-amqp": onMessages((name) => amqpQueueNamed(parts, name).retry),
+    "purge-amqp": onMessages((name) => amqpQueueNamed(parts, name).purge),
+  };
+}
+
+/** A reader that is at work would only write its position again. */
+async function forgetReader(
+  { broker, bridges }: BoardParts,
+  name: string,
+  reader: string,
+): Promise<boolean> {
+  const channel = broker.routes.channel(name);
+  if (channel?.kind !== "append") throw new Refused(404, "there is no such append channel");
+  const clientId = clientOfReader(reader);
+  if (clientId !== undefined) {
+    const outcome = await forgetPosition(broker.sessions, channel, clientId);
+    if (outcome !== "connected") return outcome;
+    throw new Refused(409, "the client is connected; disconnect it first, or forget its session");
+  }
+  for (const each of broker.groups.readers()) {
+    if (each.channel !== channel || each.group.name !== groupOfReader(reader)) continue;
+    if (await broker.groups.forget(each)) return true;
+    const [member] = each.group.members.all;
+    throw new Refused(
+      409,
+      `the group has members, such as ${member?.session.clientId}; forget their sessions first`,
+    );
+  }
+  if (bridges?.().some(({ rules }) => rules.some((rule) => rule.reader === reader))) {
+    throw new Refused(409, "the bridge has this rule; remove it from the configuration first");
+  }
+  return await channel.store.dropPosition(reader, "departed");
+}

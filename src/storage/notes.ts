@@ -1,0 +1,56 @@
+/** What the broker writes down for itself: small values in a reserved `latest` store. */
+import type { Nanoseconds } from "../platform/clock.ts";
+import type { LatestStore, Provider, RecordRow } from "./contract.ts";
+import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "./record.ts";
+
+/** The store of the page's history, and of the dead letters that an operator has dealt with. */
+export const OPERATIONS_NOTES = "$saguin/operations";
+
+export type MessageRow = Exclude<RecordRow, { kind: "hold" }>;
+
+/** A message of the broker's own making. */
+export function retainedText(topic: string, text: string, timestamp: Nanoseconds = 0n): Message {
+  return {
+    topic,
+    payload: new TextEncoder().encode(text),
+    qos: 1,
+    retain: true,
+    timestamp,
+    properties: NO_PROPERTIES,
+    headers: NO_HEADERS,
+    messageId: "",
+    clientId: "",
+    bridge: "",
+    onlyFor: "",
+    groupCopy: false,
+  };
+}
+
+export function noteRow(
+  store: LatestStore,
+  topic: string,
+  value: unknown,
+  at?: Nanoseconds,
+): MessageRow {
+  return { kind: "set", store, message: retainedText(topic, JSON.stringify(value), at), offset: 0 };
+}
+
+/** What `noteRow` was given; undefined for a note that is no JSON. */
+export function noted({ payload }: Message): unknown {
+  try {
+    return JSON.parse(new TextDecoder().decode(payload));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Stores all of the rows or none. @throws StorageFailure */
+export function storeRows(provider: Provider, rows: readonly MessageRow[]): Promise<void> {
+  return new Promise((resolve, reject) =>
+    provider.submit({
+      rows,
+      bytes: rows.reduce((sum, { message }) => sum + recordSize(message), 0),
+      settled: (failure) => failure === undefined ? resolve() : reject(failure),
+    })
+  );
+}
