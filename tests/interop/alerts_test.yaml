@@ -7,24 +7,21 @@ evaluation_interval: 1m
 tests:
   - interval: 1m
     input_series:
-      - series: 'saguin_channel_floor_offset{channel="events", instance="a"}'
-        values: "1x9 50x50"
-      - series: 'saguin_channel_consumer_position_min{channel="events", instance="a"}'
-        values: "20x59"
-      - series: 'saguin_channel_floor_offset{channel="quiet", instance="a"}'
-        values: "1x59"
-      - series: 'saguin_channel_consumer_position_min{channel="quiet", instance="a"}'
-        values: "1x59"
+      - series: 'saguin_channel_reader_missed_records{channel="events", reader="mqtt:van-7", instance="a"}'
+        values: "_x9 30x50"
     alert_rule_test:
       - eval_time: 5m
         alertname: SaguinReaderLosesRecords
       - eval_time: 12m
         alertname: SaguinReaderLosesRecords
         exp_alerts:
-          - exp_labels: { severity: critical, channel: events, instance: a }
+          - exp_labels: { severity: critical, channel: events, reader: "mqtt:van-7", instance: a }
             exp_annotations:
-              summary: "retention of events has passed a reader's position"
-              description: "Records that a reader has not had are gone. /v1/operations/consumers says who it is; give the channel longer retention, or let the reader catch up."
+              summary: "retention of events has passed the reader mqtt:van-7 by 30 records"
+              description: >-
+                If the reader will return, give the channel longer retention. If not, forget it under Readers
+                on the page, or POST to /v1/actions/forget-reader (both need broker.operations.actions):
+                {"channel": "events", "reader": "mqtt:van-7"}
 
   - interval: 1m
     input_series:
@@ -96,3 +93,68 @@ tests:
             exp_annotations:
               summary: "group billing has left a record of events unacknowledged for over five minutes"
               description: "/v1/operations/groups says whether members are connected. Add members, or forget a group that is no longer used."
+
+  - interval: 1m
+    input_series:
+      - series: 'saguin_bridge_connected{bridge="up", instance="a"}'
+        values: "1x9 0x50"
+      - series: 'saguin_bridge_held{bridge="up", instance="a"}'
+        values: "0x9 1x50"
+      - series: 'saguin_bridge_stopped{bridge="up", instance="a"}'
+        values: "0x9 1x50"
+      - series: 'saguin_bridge_lag_seconds{bridge="up", instance="a"}'
+        values: "60x9 4000x50"
+      - series: 'saguin_bridge_unsent_total{cause="keep_full", bridge="up", instance="a"}'
+        values: "0x9 1+1x50"
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: SaguinBridgeIsDown
+      - eval_time: 30m
+        alertname: SaguinBridgeIsDown
+        exp_alerts:
+          - exp_labels: { severity: warning, bridge: up, instance: a }
+            exp_annotations: { summary: bridge up of a has no link }
+      - eval_time: 9m
+        alertname: SaguinBridgeIsHeld
+      - eval_time: 30m
+        alertname: SaguinBridgeIsHeld
+        exp_alerts:
+          - exp_labels: { severity: warning, bridge: up, instance: a }
+            exp_annotations: { summary: bridge up of a is held by a refusal }
+      - eval_time: 9m
+        alertname: SaguinBridgeHasStopped
+      - eval_time: 30m
+        alertname: SaguinBridgeHasStopped
+        exp_alerts:
+          - exp_labels: { severity: critical, bridge: up, instance: a }
+            exp_annotations: { summary: bridge up of a has stopped and needs a person }
+      - eval_time: 9m
+        alertname: SaguinBridgeLags
+      - eval_time: 30m
+        alertname: SaguinBridgeLags
+        exp_alerts:
+          - exp_labels: { severity: warning, bridge: up, instance: a }
+            exp_annotations: { summary: bridge up of a is more than an hour behind }
+      - eval_time: 9m
+        alertname: SaguinBridgeDrops
+      - eval_time: 30m
+        alertname: SaguinBridgeDrops
+        exp_alerts:
+          - exp_labels: { severity: critical, bridge: up, instance: a }
+            exp_annotations: { summary: bridge up of a drops records }
+
+  - interval: 1m
+    input_series:
+      # There from the first scrape on, and purged after an hour.
+      - series: 'saguin_queue_dead_letters{channel="welds"}'
+        values: "3x60 0x10"
+    alert_rule_test:
+      - eval_time: 50m
+        alertname: SaguinDeadLetters
+        exp_alerts:
+          - exp_labels: { severity: warning, channel: welds }
+            exp_annotations:
+              summary: "queue welds has 3 dead letters"
+              description: "They count until they are offered again or purged under Queues on the page, or retention removes them."
+      - eval_time: 65m
+        alertname: SaguinDeadLetters
