@@ -61,7 +61,7 @@ async function bundledPackages(root: string): Promise<readonly NpmPackage[]> {
 /** @throws Error when the package comes without one: then it cannot be passed on */
 function licenceOf({ name, version, localPath }: NpmPackage): string {
   const file = [...Deno.readDirSync(localPath)].find((entry) =>
-    entry.isFile && /^(licen[cs]e|copying)(\.(md|txt))?$/i.test(entry.name)
+    entry.isFile && /^((un)?licen[cs]e|copying)(\.(md|txt))?$/i.test(entry.name)
   );
   if (file === undefined) throw new Error(`${name} ${version} comes without a licence text`);
   return Deno.readTextFileSync(`${localPath}/${file.name}`).trimEnd();

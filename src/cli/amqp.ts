@@ -116,7 +116,7 @@ export class AmqpService {
   /** What a confirm is worth. */
   get #acknowledge(): string {
     const provider = this.all.storage.providers.get(this.configuration.storage);
-    return provider?.type === "sqlite" ? provider.acknowledge : "";
+    return provider !== undefined && provider.type !== "memory" ? provider.acknowledge : "";
   }
 
   stopAccepting(): void {

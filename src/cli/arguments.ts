@@ -6,13 +6,21 @@ import type { AclCommand } from "./acl.ts";
 import { type Flag, FLAGS } from "./flags.ts";
 import { type MigrateCommand, readMigration } from "./migrate.ts";
 import { type PasswdCommand, readPasswd } from "./passwd.ts";
+import { isPostgresqlUrl } from "../config/postgresql_url.ts";
+import type { Target } from "../storage/postgresql/connection.ts";
+import {
+  type PostgresqlMigration,
+  readPostgresqlMigration,
+  readTarget,
+} from "./postgresql_arguments.ts";
 import type { RouteCommand } from "./route.ts";
 import type { FromMosquittoCommand } from "./from_mosquitto.ts";
 
 export type Command =
   | { readonly kind: "config"; readonly file: string; readonly readyFile?: string }
   | { readonly kind: "check-config"; readonly file: string; readonly output: boolean }
-  | { readonly kind: "check-storage"; readonly path: string }
+  | { readonly kind: "check-storage"; readonly path: string | Target }
+  | PostgresqlMigration
   | AclCommand
   | FromMosquittoCommand
   | MigrateCommand
@@ -83,6 +91,9 @@ function command(
   if (chosen === "snapshots-to-sqlite" || chosen === "sqlite-to-snapshots") {
     return readMigration(chosen, [file, ...operands]);
   }
+  if (chosen === "sqlite-to-postgresql" || chosen === "postgresql-to-sqlite") {
+    return readPostgresqlMigration(chosen, [file, ...operands], given);
+  }
   if (commands[0].flag.operands !== "" && file === "") {
     return { refusal: `--${chosen} names no file; write --${chosen} FILE` };
   }
@@ -102,8 +113,11 @@ function command(
     case "from-mosquitto":
       if (given.has("output") && operands[0]) return { kind: chosen, file, directory: operands[0] };
       return { refusal: "--from-mosquitto needs a place to write to; add --output DIRECTORY" };
-    case "check-storage":
-      return { kind: "check-storage", path: file };
+    case "check-storage": {
+      if (!isPostgresqlUrl(file) && given.size === 1) return { kind: chosen, path: file };
+      const target = readTarget(file, given);
+      return "refusal" in target ? target : { kind: chosen, path: target };
+    }
     case "acl": {
       const [user, clientId] = operands;
       return { kind: "acl", file, user, clientId, json: given.has("json") };

@@ -5,7 +5,9 @@
 import { plain } from "../config/finding.ts";
 import { checkDatabase } from "../storage/check/check_database.ts";
 import { checkSnapshots } from "../storage/check/check_snapshots.ts";
-import type { CheckReport } from "../storage/check/report.ts";
+import type { Checked, CheckReport } from "../storage/check/report.ts";
+import { StorageFailure } from "../storage/contract.ts";
+import type { Target } from "../storage/postgresql/connection.ts";
 import { FileDirectory } from "../storage/snapshot/directory.ts";
 import { counted } from "./counted.ts";
 import { isFileError } from "./file_error.ts";
@@ -21,10 +23,11 @@ const FOUND = 1;
 
 /** Returns the exit code: 0 when nothing was found, 1 when something was or nothing could be read. */
 export async function checkStorage(
-  path: string,
+  source: string | Target,
   on: CheckStreams,
   isTerminal = Deno.stderr.isTerminal(),
 ): Promise<number> {
+  const path = typeof source === "string" ? source : `schema ${source.schema}`;
   const line = new ProgressLine(on.stderr, isTerminal);
   let found = 0;
   const report: CheckReport = {
@@ -40,13 +43,7 @@ export async function checkStorage(
     progress: (text) => line.show(`checking ${text}`),
   };
   try {
-    const { isDirectory, isFile } = await Deno.stat(path);
-    if (!isDirectory && !isFile) {
-      throw new Deno.errors.InvalidData("it is neither a database file nor a directory");
-    }
-    const { channels, entries, sessions } = isDirectory
-      ? await checkSnapshots(new FileDirectory(path), report)
-      : checkDatabase(path, report);
+    const { channels, entries, sessions } = await check(source, report);
     line.clear();
     const says = [
       found === 0 ? "ok" : counted(found, "finding", "findings"),
@@ -58,8 +55,21 @@ export async function checkStorage(
     return found === 0 ? DONE : FOUND;
   } catch (error) {
     line.clear();
-    if (!isFileError(error)) throw error;
+    if (!isFileError(error) && !(error instanceof StorageFailure)) throw error;
     on.stderr(`saguin: ${plain(path)} cannot be checked: ${plain(error.message)}\n`);
     return FOUND;
   }
+}
+
+async function check(path: string | Target, report: CheckReport): Promise<Checked> {
+  if (typeof path !== "string") {
+    return (await import("../storage/postgresql/check.ts")).checkPostgresql(path, report);
+  }
+  const { isDirectory, isFile } = await Deno.stat(path);
+  if (!isDirectory && !isFile) {
+    throw new Deno.errors.InvalidData("it is neither a database file nor a directory");
+  }
+  return isDirectory
+    ? await checkSnapshots(new FileDirectory(path), report)
+    : checkDatabase(path, report);
 }

@@ -82,10 +82,36 @@ export const FLAGS: readonly Flag[] = [
     doc: "move a database into snapshots",
   },
   {
+    name: "sqlite-to-postgresql",
+    operands: "DATABASE URL",
+    command: true,
+    doc: "move a database into an empty schema",
+  },
+  {
+    name: "postgresql-to-sqlite",
+    operands: "URL DATABASE",
+    command: true,
+    doc: "move a schema into a new database",
+  },
+  {
     name: "check-storage",
-    operands: "DATABASE|DIRECTORY",
+    operands: "DATABASE|DIRECTORY|URL",
     command: true,
     doc: "look for contradictions in what a provider keeps",
+  },
+  {
+    name: "schema",
+    operands: "NAME",
+    command: false,
+    with: ["sqlite-to-postgresql", "postgresql-to-sqlite", "check-storage"],
+    doc: "the schema at that URL, if it is not saguin",
+  },
+  {
+    name: "password-file",
+    operands: "FILE",
+    command: false,
+    with: ["sqlite-to-postgresql", "postgresql-to-sqlite", "check-storage"],
+    doc: "the password of that URL's user",
   },
   {
     name: "licenses",

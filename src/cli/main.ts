@@ -103,6 +103,9 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
       });
     case "migrate":
       return await (await import("./migrate.ts")).migrate(command, on);
+    case "sqlite-to-postgresql":
+    case "postgresql-to-sqlite":
+      return await (await import("./migrate_postgresql.ts")).migratePostgresql(command, on);
     case "route":
       return await (await import("./route.ts")).routeCommand(command, on);
   }
@@ -127,6 +130,11 @@ function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings">
   const { bridges, files } = loading.configuration;
   for (const bridge of bridges) {
     readSecrets(bridge, readFile, (file, says) => files.refuse(file, says, findings));
+  }
+  for (const provider of loading.configuration.storage.providers.values()) {
+    if (provider.type === "postgresql" && provider.passwordFile) {
+      files.read(provider.passwordFile, readFile, findings);
+    }
   }
   checkTlsFiles(loading.configuration, readFile, findings);
   return { ...loading, credentials, findings: findings.empty ? "" : findings.report(file) };

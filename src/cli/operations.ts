@@ -2,7 +2,8 @@
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { OperationsConfiguration } from "../config/configuration.ts";
 import { Door, type DoorSurroundings } from "../operations/door.ts";
-import { Router } from "../operations/router.ts";
+import { STANDBY_ROUTES } from "../operations/standby.ts";
+import { Router, type Routes } from "../operations/router.ts";
 import { type RouteParts, routesOf } from "../operations/routes.ts";
 import type { Identities } from "./identities.ts";
 import type { Change } from "./reload.ts";
@@ -10,6 +11,7 @@ import { Board } from "../operations/board.ts";
 
 export class OperationsService {
   readonly #doors: readonly Door[];
+  #router: Router | undefined;
   /** Of its own: whoever looks at a broker under a storm of logins does not queue behind it. */
   readonly #checker = new PasswordChecker();
   #board: Board | undefined;
@@ -42,11 +44,25 @@ export class OperationsService {
       this.configuration.minScrapeIntervalMs,
       board,
     );
-    const router = new Router(routes, this.#checker, this.on.log);
+    this.#answerWith(routes);
+  }
+
+  /** Answers for a broker that waits for its storage. */
+  standBy(): void {
+    this.#answerWith(STANDBY_ROUTES);
+  }
+
+  #answerWith(routes: Routes): void {
+    const listening = this.#router !== undefined;
+    this.#router = new Router(routes, this.#checker, this.on.log);
+    if (listening) return;
     for (const door of this.#doors) {
       const { name } = door.configuration;
       door.serve((request, peer) =>
-        router.answer(request, peer, { name, operators: credentials().operators.get(name) })
+        this.#router!.answer(request, peer, {
+          name,
+          operators: this.identities.credentials.operators.get(name),
+        })
       );
       this.on.log.info("listening for operations", { listener: name, address: door.address });
     }

@@ -6,6 +6,7 @@ import type { Log, LogFields } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import { MemoryProvider } from "../storage/memory/provider.ts";
+import type { PostgresqlProvider } from "../storage/postgresql/provider.ts";
 import { FileDirectory } from "../storage/snapshot/directory.ts";
 import { SqliteProvider, type SqliteProviderOptions } from "../storage/sqlite/loop/provider.ts";
 
@@ -17,8 +18,21 @@ export interface ProviderSurroundings {
   readonly revision: string;
   /** A storage worker under this name. */
   readonly spawn: (name: string) => Worker;
+  /** What `loadPostgresql` has answered. */
+  readonly postgresql?: typeof PostgresqlProvider;
   /** A provider cannot go on: the broker stops with an error. */
   readonly onFatal: (error: Error) => void;
+}
+
+/** The client library is loaded only where something is kept in PostgreSQL. */
+export async function loadPostgresql(
+  configuration: Configuration,
+): Promise<typeof PostgresqlProvider | undefined> {
+  const types = [...providersInUse(configuration)].map((name) =>
+    configuration.storage.providers.get(name)!.type
+  );
+  if (!types.includes("postgresql")) return undefined;
+  return (await import("../storage/postgresql/provider.ts")).PostgresqlProvider;
 }
 
 /** The providers that something is kept in, not yet opened. The others are inert, and mentioned. */
@@ -112,6 +126,14 @@ function make(
       ...(snapshotDir !== undefined && {
         snapshots: { directory: new FileDirectory(snapshotDir), revision },
       }),
+    });
+  }
+  if (settings.type === "postgresql") {
+    return new surroundings.postgresql!({
+      ...settings,
+      ...surroundings,
+      ...extensions,
+      reserveBytes,
     });
   }
   return new SqliteProvider({

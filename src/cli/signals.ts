@@ -1,7 +1,7 @@
 import { keepInspectorClosed } from "../platform/inspector.ts";
 import type { Log, LogFields } from "../platform/log.ts";
 
-const STOPPED = 0;
+export const STOPPED = 0;
 export const FAILED = 1;
 
 /**

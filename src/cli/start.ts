@@ -18,9 +18,11 @@ import { removePidFile, writePidFile, writeReadyFile } from "./pid_file.ts";
 import type { AmqpService } from "./amqp.ts";
 import { warnOfFewDescriptors } from "./descriptors.ts";
 import { MadeFolders } from "./folders.ts";
-import { FAILED, Signals } from "./signals.ts";
+import { FAILED, Signals, STOPPED } from "./signals.ts";
+import { standBy } from "./standby.ts";
+import { OwnershipLost } from "../storage/contract.ts";
 import { Identities } from "./identities.ts";
-import { makeProviders, stopProgress } from "./providers.ts";
+import { loadPostgresql, makeProviders, stopProgress } from "./providers.ts";
 import { Bursts } from "../broker/bursts.ts";
 import { oneAtATime, reload, reloadDoor, reloadLogLevel } from "./reload.ts";
 
@@ -105,8 +107,9 @@ export async function startBroker(
   let started = false;
   try {
     folders.make(configuration, log);
-    for (const door of doors) door.bind();
-    amqp?.bind();
+    const bind = () => [...doors, amqp].forEach((door) => door?.bind());
+    // A standby refuses connections, so that a client with two addresses tries the other at once.
+    if (!configuration.standby) bind();
     operations?.bind();
     const providers = makeProviders(configuration, {
       clock,
@@ -114,8 +117,18 @@ export async function startBroker(
       log,
       revision: REVISION,
       spawn,
-      onFatal: (error) => stop.fail(error),
+      postgresql: await loadPostgresql(configuration),
+      onFatal: (error) => {
+        stop.fail(error);
+        // In this very turn, before anybody is answered.
+        if (started && error instanceof OwnershipLost) void broker.sessions.departures.stop();
+      },
     });
+    if (configuration.standby) {
+      operations?.standBy();
+      if (!await standBy(providers, configuration.pidFile, stop.requested, log)) return STOPPED;
+      bind();
+    }
     broker = await Broker.open(
       context,
       configuration,
@@ -164,6 +177,7 @@ export async function startBroker(
       log,
     );
     const code = await stop.requested;
+    for (const provider of providers.values()) provider.stopWaiting?.();
     // The files of the stop need the descriptors that it holds.
     await tried;
     operations?.stop();

@@ -3,6 +3,7 @@
  * has been filled in from the schema table, so no room repeats one. Durations are milliseconds, sizes
  * bytes; `undefined` where the file said `none` or where absence means that there is no bound.
  */
+import type { PostgresqlUrl } from "./postgresql_url.ts";
 import type { IngestTable } from "./ingest_table.ts";
 import type { LogLevel } from "../platform/log.ts";
 import type { Address } from "./address.ts";
@@ -20,6 +21,7 @@ export interface Configuration {
   readonly brokerId: string;
   readonly logLevel: LogLevel;
   readonly pidFile: string | undefined;
+  readonly standby: boolean;
   readonly mqtt: MqttConfiguration;
   /** Undefined: nothing of operations listens. */
   readonly operations: OperationsConfiguration | undefined;
@@ -189,7 +191,10 @@ export interface StorageConfiguration {
   readonly providers: ReadonlyMap<string, ProviderConfiguration>;
 }
 
-export type ProviderConfiguration = MemoryProviderConfiguration | SqliteProviderConfiguration;
+export type ProviderConfiguration =
+  | MemoryProviderConfiguration
+  | SqliteProviderConfiguration
+  | PostgresqlProviderConfiguration;
 
 interface ProviderBase {
   readonly name: string;
@@ -201,6 +206,18 @@ export interface MemoryProviderConfiguration extends ProviderBase {
   readonly type: "memory";
   /** Absolute; undefined for `none`. */
   readonly snapshotDir: string | undefined;
+}
+
+export interface PostgresqlProviderConfiguration extends ProviderBase {
+  readonly type: "postgresql";
+  readonly url: PostgresqlUrl;
+  readonly passwordFile: string | undefined;
+  readonly schema: string;
+  readonly acknowledge: "committed" | "synced" | "replicated";
+  readonly poolSize: number;
+  readonly leaseMs: number;
+  readonly waitMs: number;
+  readonly statementTimeoutMs: number;
 }
 
 export interface SqliteProviderConfiguration extends ProviderBase {

@@ -5,6 +5,7 @@ import { checkChannels } from "./checks/channels.ts";
 import { checkDoors } from "./checks/doors.ts";
 import { checkIngest } from "./checks/ingest.ts";
 import { checkLimits } from "./checks/limits.ts";
+import { checkPostgresqlNames } from "./checks/postgresql.ts";
 import { checkStorage } from "./checks/storage.ts";
 import type { Configuration } from "./configuration.ts";
 import { readDocument } from "./document.ts";
@@ -54,5 +55,7 @@ export function loadConfiguration(
     if (openFiles) new NamedFiles(settings).check(surroundings.readFile, findings);
     return { findings: findings.report(path) };
   }
-  return { configuration: resolve(settings, path), settings };
+  const configuration = resolve(settings, path);
+  checkPostgresqlNames(configuration, settings, findings);
+  return findings.empty ? { configuration, settings } : { findings: findings.report(path) };
 }

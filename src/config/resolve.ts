@@ -1,4 +1,5 @@
 /** Turns settings without a finding into the configuration that the broker receives. */
+import { type PostgresqlUrl, readUrl } from "./postgresql_url.ts";
 import { expandBraces } from "../topics/braces.ts";
 import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../topics/deadletter.ts";
 import { isFault } from "../topics/filter.ts";
@@ -42,6 +43,7 @@ export function resolve(settings: Settings, file: string): Configuration {
     files: new NamedFiles(settings),
     brokerId: text(broker, "id"),
     logLevel: text(broker, "log_level") as LogLevel,
+    standby: broker.flag("standby") === true,
     pidFile: broker.text("pid_file"),
     mqtt: resolveMqtt(broker.block("mqtt")),
     operations: resolveOperations(broker.blocks.get("operations")),
@@ -242,6 +244,20 @@ function tlsOf(door: Block): TlsConfiguration | undefined {
 
 function resolveProvider(block: Block): ProviderConfiguration {
   const base = { name: block.name, place: block.place, maxBytes: block.number("max_bytes") };
+  if (text(block, "type") === "postgresql") {
+    return {
+      ...base,
+      type: "postgresql",
+      url: readUrl(String(block.value("url"))) as PostgresqlUrl,
+      passwordFile: block.text("password_file"),
+      schema: text(block, "schema"),
+      acknowledge: text(block, "acknowledge") as "committed" | "synced" | "replicated",
+      poolSize: number(block, "pool_size"),
+      leaseMs: number(block, "lease"),
+      waitMs: number(block, "wait_for_database"),
+      statementTimeoutMs: number(block, "statement_timeout"),
+    };
+  }
   if (text(block, "type") === "memory") {
     const directory = block.text("snapshot_dir");
     return {

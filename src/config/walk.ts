@@ -114,12 +114,13 @@ class Walker {
       return;
     }
     const reading = read(key, node);
+    const text = key.shown?.(node.text) ?? node.text;
     if ("fault" in reading) {
       block.refuse(name);
-      this.findings.add(node.place, path, reading.fault, node.text);
+      this.findings.add(node.place, path, reading.fault, text);
       return;
     }
-    this.#set(block, name, key, path, node.place, node.text, reading.value, true);
+    this.#set(block, name, key, path, node.place, text, reading.value, true);
   }
 
   #set(

@@ -11,6 +11,7 @@ import type { Scrape } from "./metrics/family.ts";
 import { Scrapes } from "./metrics/scrape.ts";
 import { pageResponse } from "./page/page.ts";
 import type { Route, Routes } from "./router.ts";
+import { unconfirmed } from "./standby.ts";
 import { acl } from "./v1/acl.ts";
 import { ConfigRoute } from "./v1/config.ts";
 import { consumers } from "./v1/consumers.ts";
@@ -80,7 +81,9 @@ export function routesOf(
     ["/health", {
       methods: ["GET", "HEAD"],
       open: true,
-      answer: () => health(turn, clock, clockwork),
+      answer: () =>
+        configuration.standby && unconfirmed(broker.providers.values()) ||
+        health(turn, clock, clockwork),
     }],
     ["/metrics", { methods: ["GET", "HEAD"], answer: () => scrapes.answer() }],
     ...parts.api ? [["/api/", apiRoute(parts.api, actions, clock)] as const] : [],

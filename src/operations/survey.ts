@@ -79,7 +79,7 @@ export type ChannelSurvey = AppendSurvey | LatestSurvey | QueueSurvey;
 
 export interface ProviderSurvey {
   readonly name: string;
-  readonly type: "memory" | "sqlite";
+  readonly type: "memory" | "sqlite" | "postgresql";
   /** Undefined for no bound. */
   readonly maxBytes: number | undefined;
   readonly statistics: ProviderStatistics;

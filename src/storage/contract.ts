@@ -1,6 +1,6 @@
 /**
  * What the broker asks of a storage provider, and nothing about how it is kept.
- * Two implementations: `memory/` and `sqlite/`; one conformance script drives both.
+ * Three implementations: `memory/`, `sqlite/` and `postgresql/`; one conformance script drives them all.
  *
  * The rule of every call that keeps something: when it has answered, the thing is kept as well as the
  * provider promises. Counters (`next`, `floor`, `bytes`, `depth`) are fields on the event loop: they
@@ -31,6 +31,9 @@ export class StorageFailure extends Error {
     this.name = "StorageFailure";
   }
 }
+
+/** The provider may be another broker's now, or is not as this one left it: no client may be served any more. */
+export class OwnershipLost extends StorageFailure {}
 
 /** A read that starts below the floor: not an empty answer. */
 export interface BelowFloor {
@@ -372,7 +375,7 @@ export interface StoreSpec {
 /** What closed a publish transaction. */
 export type ClosedBy = "records" | "interval" | "commit" | "unbatched";
 
-/** What only a file has. */
+/** What only a database has. */
 export interface FileStatistics {
   /** Publish transactions since the start by what closed them, and the publish entries in them. */
   readonly publishCommits: Readonly<Record<ClosedBy, number>>;
@@ -405,7 +408,13 @@ export interface ProviderStatistics {
 /** A named place where channels are kept. One object per configured provider in use. */
 export interface Provider {
   readonly name: string;
-  readonly kind: "memory" | "sqlite";
+  readonly kind: "memory" | "sqlite" | "postgresql";
+  /** Before `open`: waits until no other broker holds the provider. @throws when `stop` is aborted */
+  standBy?(stop: AbortSignal): Promise<void>;
+  /** The lease has run out, so another broker may have taken over. */
+  readonly unconfirmed?: boolean;
+  /** The broker is stopping: a database that does not answer is not waited for without end. */
+  stopWaiting?(): void;
   /**
    * Takes the lock, opens or creates what is stored, loads the counters of `stores`.
    * @throws StorageFailure with one sentence naming what and where; nothing is then held or created
@@ -418,9 +427,9 @@ export interface Provider {
   queue(channel: string): QueueStore;
   /** The session store; asked for only of the session provider. */
   sessions(): SessionStore;
-  /** The durable half of AMQP; asked for only of a sqlite provider that was made with it. */
+  /** The durable half of AMQP; asked for only of a database provider that was made with it. */
   amqp(): AmqpStore;
-  /** The ingest tables; asked for only of a sqlite provider that was made with them. */
+  /** The ingest tables; asked for only of a database provider that was made with them. */
   ingest(): IngestStore;
   /** Queues a publish entry. Never throws; the entry hears the outcome. */
   submit(entry: PublishEntry): void;

@@ -1,6 +1,9 @@
 import { DatabaseSync } from "node:sqlite";
+import { setTimeout as sleep } from "node:timers/promises";
 import { errorText } from "../platform/log.ts";
 import { StorageFailure } from "./contract.ts";
+
+const TRY_EVERY_MS = 100;
 
 const SQLITE_BUSY = 5;
 const SQLITE_READONLY = 8;
@@ -34,6 +37,17 @@ export class ProviderLock {
    */
   static take(path: string, provider: string): ProviderLock {
     return ProviderLock.takeFor(path, `storage provider "${provider}"`);
+  }
+
+  /** As `take`, but waits for as long as another broker holds it. @throws when `stop` is aborted */
+  static async whenFree(path: string, provider: string, stop: AbortSignal): Promise<ProviderLock> {
+    for (;; await sleep(TRY_EVERY_MS, undefined, { signal: stop })) {
+      try {
+        return ProviderLock.take(path, provider);
+      } catch (error) {
+        if (sqliteCode((error as Error).cause) !== SQLITE_BUSY) throw error;
+      }
+    }
   }
 
   /** As `take`, for what has a place and no name: `guarded` begins the sentence of a refusal. */

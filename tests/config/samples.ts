@@ -42,6 +42,7 @@ function sample(key: Key): string {
   if (key.path === "ingest.routes.rollups.values") return "[number]";
   switch (kind.of) {
     case "text":
+      if (key.path.endsWith(".url")) return "postgresql://user@db.example/plant";
       return key.path.endsWith(".peer") ? "tls://peer.example:8883" : "sample";
     case "word":
       return key.path.endsWith(".direction") ? "both" : kind.words[0];
@@ -78,6 +79,7 @@ function sample(key: Key): string {
 
 /** Which `type` the named thing around a key has, when the key needs one. */
 function typeFor(key: Key): string {
+  if (key.path.endsWith(".acknowledge")) return "postgresql";
   if (key.only !== undefined) return key.only[0];
   if (key.path.startsWith("channels.*.retry")) return "queue";
   return key.path.startsWith("channels") ? "append" : "sqlite";

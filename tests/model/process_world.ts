@@ -2,7 +2,7 @@
  * The executable under a schedule: real sockets, real files, `kill -9`. Time is real, so what a schedule
  * waits is cut short, and what is timed has slack.
  */
-import { BrokerProcess, configurationText } from "../support/broker_process.ts";
+import { BrokerProcess, configurationText, type Parts } from "../support/broker_process.ts";
 import { sleep } from "../support/wait.ts";
 import type { StorageKind } from "./schedule.ts";
 import { type ClientWire, CONFIGURATION, type WireEvents, type World } from "./world.ts";
@@ -63,13 +63,14 @@ export class ProcessWorld implements World {
 
   private constructor(private readonly broker: BrokerProcess) {}
 
-  static async open(storage: StorageKind): Promise<ProcessWorld> {
+  static async open(storage: StorageKind, parts: Parts): Promise<ProcessWorld> {
     const broker = await BrokerProcess.start((place) =>
       configurationText(place, {
         provider: storage,
         logLevel: "error",
         ...(storage === "memory" && { snapshotDir: place.directory }),
         ...CONFIGURATION,
+        ...parts,
       })
     );
     return new ProcessWorld(broker);

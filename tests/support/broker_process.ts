@@ -27,9 +27,11 @@ export interface Place {
 export interface Parts {
   /** Of the default provider. */
   readonly provider?: "sqlite" | "memory";
+  /** Makes the default provider one of PostgreSQL. */
+  readonly url?: string;
   /** Of a memory provider; absent, nothing outlives the process. */
   readonly snapshotDir?: string;
-  readonly acknowledge?: "committed" | "synced";
+  readonly acknowledge?: "committed" | "synced" | "replicated";
   readonly logLevel?: "debug" | "info" | "warn" | "error";
   /**
    * The lines below `broker.mqtt.listen:`, not indented, in place of one plain TCP door; there has to be
@@ -52,7 +54,7 @@ export interface Parts {
 
 /** A configuration file's text: one TCP door on loopback, one provider, keep everything. */
 export function configurationText(place: Place, parts: Parts = {}): string {
-  const provider = parts.provider ?? "sqlite";
+  const provider = parts.url === undefined ? parts.provider ?? "sqlite" : "postgresql";
   const lines = [
     "broker:",
     "  id: test",
@@ -68,7 +70,9 @@ export function configurationText(place: Place, parts: Parts = {}): string {
     "    providers:",
     "      store:",
     `        type: ${provider}`,
-    provider === "sqlite"
+    provider === "postgresql"
+      ? `        url: ${parts.url}`
+      : provider === "sqlite"
       ? `        file_path: ${place.database}`
       : `        snapshot_dir: ${parts.snapshotDir ?? "none"}`,
   ];

@@ -1,6 +1,6 @@
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
-import type { Provider, PublishEntry, StorageFailure } from "../../storage/contract.ts";
+import { type Provider, type PublishEntry, StorageFailure } from "../../storage/contract.ts";
 import {
   type Headers,
   type Message,
@@ -53,6 +53,7 @@ export class Publisher implements Pipeline {
   /** Sees each accepted publish. The payload is valid during the call only. */
   witness: { published(topic: string, payload: Uint8Array): void } | undefined;
   readonly #utf8 = new TextDecoder("utf-8", { fatal: true });
+  #sessionHome: Provider | undefined;
 
   constructor(
     private readonly context: Context,
@@ -264,7 +265,16 @@ export class Publisher implements Pipeline {
     token: number,
     given: Copies | undefined,
   ): void {
-    const { broadcast, shares } = this.destinations;
+    const { broadcast, broadcastLog, shares } = this.destinations;
+    // Sessions that are owed it may have subscribed at the broker that took over.
+    if (request.qos > 0 && (this.#sessionHome ??= this.homeOf(broadcastLog.store)).unconfirmed) {
+      given?.refused(false);
+      const failure = new StorageFailure(
+        "failed",
+        "the lease on the storage of sessions has run out",
+      );
+      return this.failed(request.topic, clientId, answerer, token, failure);
+    }
     const subscribers = broadcast.subscribers(request.topic);
     this.reached += subscribers.length;
     const groups = shares.matching(request.topic);

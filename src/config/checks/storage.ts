@@ -4,6 +4,7 @@ import { at, type Findings, plain, quoted } from "../finding.ts";
 import { list } from "../reading.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
 import { writeSize } from "../units.ts";
+import { checkPostgresql } from "./postgresql.ts";
 
 /** An absolute path without `.`, `..` and doubled slashes; symbolic links stay what they are. */
 export function cleanPath(path: string): string {
@@ -20,6 +21,7 @@ export function checkStorage(
   const providers = storage.list("providers");
   checkNames(providers, findings);
   checkPlaces(providers, findings);
+  checkPostgresql(providers, settings, findings);
   for (const provider of providers) {
     checkBound(provider, settings, findings, emptyDatabaseBytes);
     checkCommit(provider, settings, findings);

@@ -102,6 +102,8 @@ export interface Key {
   readonly only?: readonly string[];
   /** Why a value that the kind refuses cannot be had; stands between the fault and the remedy. */
   readonly why?: string;
+  /** The text as it may be printed, where it can hold a secret. */
+  readonly shown?: (text: string) => string;
   /** One sentence for the reference. */
   readonly doc: string;
 }

@@ -21,6 +21,13 @@ export const PROCESS_KEYS: readonly Key[] = [
     kind: path,
     doc: "File that holds the process id while the broker runs.",
   },
+  {
+    path: "broker.standby",
+    kind: flag,
+    default: "false",
+    doc:
+      "Whether the broker waits while another one holds its storage, and takes over when that one is gone.",
+  },
   { path: "broker.mqtt", kind: block, doc: "MQTT doors and what holds for all of them." },
   {
     path: "broker.mqtt.password_file",

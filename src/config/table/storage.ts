@@ -1,8 +1,10 @@
 /** Providers, and the stores that are not channels. */
+import { DEFAULT_SCHEMA, schemaNameFault, urlFault, withoutPassword } from "../postgresql_url.ts";
 import type { Derived, Key } from "./key.ts";
-import { block, count, milliseconds, path, provider, seconds, size, word } from "./kinds.ts";
+import { block, count, file, milliseconds, path, provider, seconds, size, word } from "./kinds.ts";
 
 const SQLITE: readonly string[] = ["sqlite"];
+const POSTGRESQL: readonly string[] = ["postgresql"];
 
 /** A store or channel that names no provider is kept on the default one. */
 export const DEFAULT_PROVIDER: Derived = {
@@ -43,9 +45,10 @@ export const STORAGE_KEYS: readonly Key[] = [
   },
   {
     path: "broker.storage.providers.*.type",
-    kind: word("a provider type", "memory", "sqlite"),
+    kind: word("a provider type", "memory", "sqlite", "postgresql"),
     required: true,
-    doc: "memory keeps in the process, sqlite in one database file.",
+    doc:
+      "memory keeps in the process, sqlite in one database file, postgresql in one schema of a server.",
   },
   {
     path: "broker.storage.providers.*.file_path",
@@ -87,10 +90,14 @@ export const STORAGE_KEYS: readonly Key[] = [
   },
   {
     path: "broker.storage.providers.*.acknowledge",
-    kind: word("an acknowledge mode", "committed", "synced"),
-    default: "committed",
-    only: SQLITE,
-    doc: "What an acknowledgement means: committed to the log, or also forced to the disk.",
+    kind: word("an acknowledge mode", "committed", "synced", "replicated"),
+    default: {
+      says: "committed with sqlite, synced with postgresql",
+      of: (near) => near("type") === "postgresql" ? "synced" : "committed",
+    },
+    only: [...SQLITE, ...POSTGRESQL],
+    doc:
+      "What an acknowledgement means: committed to the log, also forced to the disk, or with postgresql also on a standby server's disk.",
   },
   {
     path: "broker.storage.providers.*.publish_commit_interval",
@@ -118,6 +125,57 @@ export const STORAGE_KEYS: readonly Key[] = [
     only: SQLITE,
     why: "it is what a power cut may lose and cannot be turned off",
     doc: "How often committed records are forced to the disk.",
+  },
+  {
+    path: "broker.storage.providers.*.url",
+    kind: { of: "text", fault: urlFault },
+    required: POSTGRESQL,
+    only: POSTGRESQL,
+    shown: withoutPassword,
+    doc:
+      "postgresql://user@host:5432,other:5432/database?sslmode=verify-full; the host that takes writes is used.",
+  },
+  {
+    path: "broker.storage.providers.*.password_file",
+    kind: file,
+    only: POSTGRESQL,
+    doc: "File that holds the password of the user in url; it is read for each new connection.",
+  },
+  {
+    path: "broker.storage.providers.*.schema",
+    kind: { of: "text", fault: schemaNameFault },
+    default: DEFAULT_SCHEMA,
+    only: POSTGRESQL,
+    doc: "Schema of the provider's tables; it is created if it is missing.",
+  },
+  {
+    path: "broker.storage.providers.*.pool_size",
+    kind: count(1, 32),
+    default: "4",
+    only: POSTGRESQL,
+    doc:
+      "Most connections that read for clients, beside the one that writes and the one that holds the lease.",
+  },
+  {
+    path: "broker.storage.providers.*.lease",
+    kind: seconds("1s", "1h"),
+    default: "5s",
+    only: POSTGRESQL,
+    doc: "How long this broker may give no sign of life before a standby takes over.",
+  },
+  {
+    path: "broker.storage.providers.*.wait_for_database",
+    kind: seconds("1s", "1h"),
+    default: "15s",
+    only: POSTGRESQL,
+    doc: "How long publishes wait for a server that is gone before they are refused.",
+  },
+  {
+    path: "broker.storage.providers.*.statement_timeout",
+    kind: seconds("1s", "1h"),
+    default: "30s",
+    only: POSTGRESQL,
+    doc: "Longest that the server works on one statement of the broker.",
   },
 
   {

@@ -39,6 +39,31 @@ export interface AmqpMessagesAnswer {
   readonly records: { readonly buffer: ArrayBuffer };
 }
 
+export type AmqpMessageRow = [
+  seq: number,
+  exchange: string,
+  rkey: string,
+  props: Uint8Array,
+  body: Uint8Array,
+];
+
+export function packMessages(taken: readonly AmqpMessageRow[]): AmqpMessagesAnswer {
+  const bytes = taken.reduce((sum, row) => sum + row[3].length + row[4].length, 0);
+  const buffer = new ArrayBuffer(bytes);
+  const all = new Uint8Array(buffer);
+  const numbers: number[] = [];
+  const addresses: string[] = [];
+  let at = 0;
+  for (const [seq, exchange, rkey, props, body] of taken) {
+    all.set(props, at);
+    all.set(body, at + props.length);
+    at += props.length + body.length;
+    numbers.push(seq, props.length, props.length + body.length);
+    addresses.push(exchange, rkey);
+  }
+  return { numbers, addresses, records: { buffer } };
+}
+
 /** The messages of an answer; their contents share its buffer. */
 export function unpackMessages(answer: AmqpMessagesAnswer): StoredAmqpMessage[] {
   const { numbers, addresses, records } = answer;

@@ -1,7 +1,8 @@
+import type { AmqpCopy } from "../amqp.ts";
 import type { ExtensionRow } from "../contract.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES } from "../record.ts";
 import { RowKind } from "./messages.ts";
-import type { Packer } from "./packing.ts";
+import type { Packer, RowFields } from "./packing.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
@@ -31,6 +32,21 @@ export function packExtensionRow(packer: Packer, row: ExtensionRow, first: numbe
       packer.add(message, RowKind.Ingest | first, row.table, 0, 0, 0n);
     }
   }
+}
+
+/** The copy that `packExtensionRow` made this row of. */
+export function amqpCopyOf(row: RowFields): AmqpCopy {
+  return {
+    queue: row.tag,
+    seq: Number(row.heldAt),
+    exchange: row.messageId,
+    routingKey: row.topic,
+    content: row.payload,
+    propertyBytes: row.extra,
+    priority: row.size,
+    ttlMs: row.client === null ? undefined : Number(row.client),
+    enqueuedAt: row.timestamp,
+  };
 }
 
 function seqOf({ seq }: { readonly seq: number }): bigint {

@@ -217,6 +217,8 @@ export type Read =
     readonly op: "holds";
     readonly after: readonly [channel: string, clientId: string, packetId: number];
   }
+  /** Asked of a server alone: a file tells its size with its commits. */
+  | { readonly op: "bytesOnDisk" }
   | { readonly op: "amqp"; readonly read: AmqpRead }
   | TableRead;
 

@@ -114,6 +114,12 @@ export class Packer {
   }
 }
 
+/** What a row of a pack consists of. */
+export type RowFields = Omit<
+  Unpacker,
+  "rows" | "rewind" | "next" | "message" | "retain" | "qos" | "groupCopy"
+>;
+
 /** Walks the rows of a pack in the thread that received it; the fields are those of the current row. */
 export class Unpacker {
   kind = 0;

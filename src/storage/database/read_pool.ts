@@ -19,7 +19,7 @@ export interface ReadPoolOptions {
   another(): Promise<Link<ReadRequest>>;
   readonly writer: Link<ReadRequest>;
   /** Another one could not be started; those that run go on. */
-  notStarted(error: unknown): void;
+  notStarted?(error: unknown): void;
 }
 
 /**
@@ -106,7 +106,7 @@ export class ReadPool {
       this.#next();
     }, (error) => {
       // Where one runs it serves all, and no other is tried.
-      if (this.#closed === undefined) this.options.notStarted(error);
+      if (this.#closed === undefined) this.options.notStarted?.(error);
       if (this.#started > 0) return;
       this.#starting = false;
       const failure = new StorageFailure(

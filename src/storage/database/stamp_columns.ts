@@ -25,3 +25,13 @@ export type Stamped =
 
 /** Answered with the `at` of the next piece, or with undefined after the last one. */
 export type Restamp = Stamped & { readonly step: ClockStep; readonly at: number };
+
+/** `SteppingClock.putRight` for one step, as a statement that further conditions can be added to. */
+export function restampSql(
+  table: string,
+  column: string,
+  { firstEra, era, from, by }: ClockStep,
+): string {
+  return `UPDATE ${table} SET ${column} = ${column} - ${column} % 1000000 + ${by + era + 1n} ` +
+    `WHERE ${column} % 1000000 BETWEEN ${firstEra} AND ${era} AND ${column} >= ${from}`;
+}

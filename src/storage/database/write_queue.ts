@@ -38,16 +38,16 @@ export interface WriteQueueOptions {
   readonly writer: Link<WriteRequest>;
   readonly states: readonly ChannelState[];
   readonly publishCommit: PublishCommit;
-  /** Shared with the writer: not 0 while a publish turn waits. */
-  readonly publishWaits: Int32Array;
+  /** Shared with a writer that can give way: not 0 while a publish turn waits. */
+  readonly publishWaits?: Int32Array;
   /** Entries of one collecting transaction, and writes of one of sessions, where a round trip is dear. */
   readonly groupSizes?: { readonly entries: number; readonly writes: number };
   readonly timers: Timers;
   /** A transaction has committed; runs in the turn of its answer, before anybody hears of it. */
   committed(): void;
   /** Calls back once everything committed so far may be answered; undefined: at once. */
-  readonly answerable: ((then: (failure: StorageFailure | undefined) => void) => void) | undefined;
-  looked(sizes: Sizes): void;
+  readonly answerable?: ((then: (failure: StorageFailure | undefined) => void) => void) | undefined;
+  looked?(sizes: Sizes): void;
   /** The file did not take a transaction; once for each of them. */
   failed(failure: Failure): void;
   /** A `settled` threw. */
@@ -263,7 +263,7 @@ export class WriteQueue {
 
   #signal(): void {
     const waits = this.#publishTurnWaits() ? 1 : 0;
-    Atomics.store(this.options.publishWaits, 0, waits);
+    if (this.options.publishWaits !== undefined) Atomics.store(this.options.publishWaits, 0, waits);
   }
 
   #runPublishTurn(): void {
@@ -418,7 +418,7 @@ export class WriteQueue {
     this.commits++;
     this.entries += entries;
     this.options.committed();
-    if (sizes !== undefined) this.options.looked(sizes);
+    if (sizes !== undefined) this.options.looked?.(sizes);
   }
 
   #hear(run: () => void): void {

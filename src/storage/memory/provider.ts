@@ -18,6 +18,8 @@ import {
 import { recordSize } from "../record.ts";
 import { QueueLeases } from "../queue_leases.ts";
 import { readerEnded } from "../readers.ts";
+import { ProviderLock } from "../lock.ts";
+import { LOCK_FILE } from "../snapshot/file_names.ts";
 import { SnapshotKeeper, type SnapshotSettings } from "../snapshot/keeper.ts";
 import { MemoryAppendStore } from "./append_store.ts";
 import { ByteCount } from "./byte_count.ts";
@@ -70,6 +72,13 @@ export class MemoryProvider implements Provider {
       options.clock,
       () => this.#appends.get(BROADCAST_LOG)?.next() ?? 0,
     );
+  }
+
+  /** A broker that hands over may still be writing its snapshots. */
+  async standBy(stop: AbortSignal): Promise<void> {
+    const folder = this.options.snapshots?.directory.path;
+    if (folder === undefined) return;
+    (await ProviderLock.whenFree(`${folder}/${LOCK_FILE}`, this.name, stop)).abandon();
   }
 
   async open(stores: readonly StoreSpec[]): Promise<void> {

@@ -82,6 +82,7 @@ interface Open extends OpenDatabase {
  */
 export class SqliteProvider extends DatabaseProvider<Open> {
   readonly kind = "sqlite";
+  #awaitedLock: ProviderLock | undefined;
   #pages = 0;
   #pageSize = 0;
   #closing: Promise<StorageFailure | undefined> | undefined;
@@ -99,9 +100,17 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     if (options.publishCommit.kind === "interval") this.hurry = () => this.opened().writes.hurry();
   }
 
+  async standBy(stop: AbortSignal): Promise<void> {
+    this.#awaitedLock = await ProviderLock.whenFree(
+      this.options.filePath + ".lock",
+      this.name,
+      stop,
+    );
+  }
+
   async open(specs: readonly StoreSpec[]): Promise<void> {
     const { filePath, name } = this.options;
-    const lock = ProviderLock.take(filePath + ".lock", name);
+    const lock = this.#awaitedLock ?? ProviderLock.take(filePath + ".lock", name);
     try {
       const publishWaits = new SharedArrayBuffer(4);
       const writer = this.#threads.start<WriterRequest>("writer");

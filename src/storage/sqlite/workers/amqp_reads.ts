@@ -1,6 +1,11 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { INDEX_NUMBERS, type StoredMessageIndex } from "../../amqp.ts";
-import type { AmqpMessagesAnswer, AmqpRead } from "../../database/amqp_messages.ts";
+import {
+  type AmqpMessageRow,
+  type AmqpMessagesAnswer,
+  type AmqpRead,
+  packMessages,
+} from "../../database/amqp_messages.ts";
 import { arraysOf } from "./connection.ts";
 
 /** Reads of the AMQP tables, prepared when the first one comes: a provider without them has none. */
@@ -32,21 +37,10 @@ export class AmqpReads {
   }
 
   #readMessages(read: Extract<AmqpRead, { look: "messages" }>): AmqpMessagesAnswer {
-    type Row = [seq: number, exchange: string, rkey: string, props: Uint8Array, body: Uint8Array];
-    const taken = this.#messages.all(read.queue, JSON.stringify(read.seqs)) as unknown as Row[];
-    const bytes = taken.reduce((sum, row) => sum + row[3].length + row[4].length, 0);
-    const buffer = new ArrayBuffer(bytes);
-    const all = new Uint8Array(buffer);
-    const numbers: number[] = [];
-    const addresses: string[] = [];
-    let at = 0;
-    for (const [seq, exchange, rkey, props, body] of taken) {
-      all.set(props, at);
-      all.set(body, at + props.length);
-      at += props.length + body.length;
-      numbers.push(seq, props.length, props.length + body.length);
-      addresses.push(exchange, rkey);
-    }
-    return { numbers, addresses, records: { buffer } };
+    const taken = this.#messages.all(
+      read.queue,
+      JSON.stringify(read.seqs),
+    ) as unknown as AmqpMessageRow[];
+    return packMessages(taken);
   }
 }

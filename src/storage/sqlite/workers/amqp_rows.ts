@@ -1,3 +1,4 @@
+import { amqpCopyOf } from "../../database/extension_packing.ts";
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import {
   type AmqpChange,
@@ -64,17 +65,7 @@ export class AmqpRows {
   /** Writes a row of a publish entry. */
   publish(row: Unpacker, kind: number): void {
     if (kind === RowKind.AmqpDrop) return void this.#sql.deleteCopy.run(row.tag, row.heldAt);
-    this.#insert({
-      queue: row.tag,
-      seq: Number(row.heldAt),
-      exchange: row.messageId,
-      routingKey: row.topic,
-      content: row.payload,
-      propertyBytes: row.extra,
-      priority: row.size,
-      ttlMs: row.client === null ? undefined : Number(row.client),
-      enqueuedAt: row.timestamp,
-    });
+    this.#insert(amqpCopyOf(row));
   }
 
   #insert(copy: AmqpCopy): void {

@@ -76,7 +76,7 @@ export function openToLook(path: string): DatabaseSync {
   const database = openInPlace(filePath);
   if (!isReadOnly(firstReadFailure(database))) return database;
   database.close();
-  return openCopy(filePath);
+  return openCopy(filePath, "its folder is read-only", openInPlace);
 }
 
 /** The first read opens the log. Damage that it meets is met again by the caller, who reports it. */
@@ -93,19 +93,23 @@ function firstReadFailure(database: DatabaseSync): unknown {
  * SQLite reads a file in WAL mode only where it may write beside it, and this runtime has no way to say
  * `immutable`. The copy loses its name once it is open, so that it goes with the process.
  */
-function openCopy(filePath: string): DatabaseSync {
+export function openCopy(
+  filePath: string,
+  why: string,
+  open: (path: string) => DatabaseSync,
+): DatabaseSync {
   let folder: string | undefined;
   try {
     folder = Deno.makeTempDirSync({ prefix: "saguin-" });
     const copy = `${folder}/copy.db`;
     Deno.copyFileSync(filePath, copy);
     if (sizeOf(filePath + "-wal") > 0) Deno.copyFileSync(filePath + "-wal", copy + "-wal");
-    const database = openInPlace(copy);
+    const database = open(copy);
     firstReadFailure(database);
     return database;
   } catch (error) {
     throw new Deno.errors.InvalidData(
-      `its folder is read-only, and a copy to read cannot be made: ${errorText(error)}; ` +
+      `${why}, and a copy to read cannot be made: ${errorText(error)}; ` +
         "set TMPDIR to a folder with room for it",
     );
   } finally {

@@ -2,14 +2,13 @@ import type { DatabaseSync } from "node:sqlite";
 import type { ClockStep } from "../../../platform/stepping_clock.ts";
 import { SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
 import type { Offset } from "../../record.ts";
-import { RESTAMP_ROWS, STAMP_COLUMNS, type StampedTable } from "../../database/stamp_columns.ts";
+import {
+  RESTAMP_ROWS,
+  restampSql,
+  STAMP_COLUMNS,
+  type StampedTable,
+} from "../../database/stamp_columns.ts";
 import type { StoredChannels } from "./stored_channels.ts";
-
-/** `SteppingClock.putRight` for one step, as a statement that further conditions can be added to. */
-function update(table: string, column: string, { firstEra, era, from, by }: ClockStep): string {
-  return `UPDATE ${table} SET ${column} = ${column} - ${column} % 1000000 + ${by + era + 1n} ` +
-    `WHERE ${column} % 1000000 BETWEEN ${firstEra} AND ${era} AND ${column} >= ${from}`;
-}
 
 /** Moves stored stamps with a step of the clock, a piece at a time. The transaction is the caller's. */
 export class Stamps {
@@ -21,7 +20,7 @@ export class Stamps {
     // The tables of AMQP are missing or of an earlier version where it is not configured.
     const has = database.prepare("SELECT 1 FROM pragma_table_info(?) WHERE name = ?");
     const updates = STAMP_COLUMNS[table].flatMap((column) =>
-      has.get(table, column) === undefined ? [] : update(table, column, step)
+      has.get(table, column) === undefined ? [] : restampSql(table, column, step)
     );
     if (updates.length === 0) return undefined;
     // It has no rowid, and its rows are tiny.
@@ -52,7 +51,7 @@ export class Stamps {
     const first = segmentOf(from) * SEGMENT_RECORDS;
     const end = first + SEGMENT_RECORDS;
     const stretch = "channel = ?1 AND offset >= ?2 AND offset < ?3";
-    this.database.prepare(`${update("records", "timestamp", step)} AND ${stretch}`).run(
+    this.database.prepare(`${restampSql("records", "timestamp", step)} AND ${stretch}`).run(
       name,
       from,
       end,

@@ -1,0 +1,46 @@
+/** `--sqlite-to-postgresql` and `--postgresql-to-sqlite`. They read no configuration. */
+import { plain } from "../config/finding.ts";
+import { systemClock } from "../platform/clock.ts";
+import { StorageFailure } from "../storage/contract.ts";
+import { postgresqlToSqlite } from "../storage/migrate/postgresql_to_sqlite.ts";
+import { sqliteToPostgresql } from "../storage/migrate/sqlite_to_postgresql.ts";
+import { placeOf } from "../storage/postgresql/connection.ts";
+import { REVISION } from "../version.ts";
+import { counted } from "./counted.ts";
+import { isFileError } from "./file_error.ts";
+import type { MigrateStreams } from "./migrate.ts";
+import type { PostgresqlMigration } from "./postgresql_arguments.ts";
+import { ProgressLine } from "./progress_line.ts";
+
+/** Returns the exit code: 0 when everything was moved, 1 when nothing was. */
+export async function migratePostgresql(
+  { kind, file, target }: PostgresqlMigration,
+  on: MigrateStreams,
+): Promise<number> {
+  const line = new ProgressLine(on.stderr, Deno.stderr.isTerminal());
+  const note = (text: string) => {
+    line.clear();
+    on.stderr(`saguin: ${plain(text)}\n`);
+  };
+  const [move, into] = kind === "sqlite-to-postgresql"
+    ? [sqliteToPostgresql, placeOf(target)]
+    : [postgresqlToSqlite, file];
+  let total = 0;
+  try {
+    await move(file, target, { revision: REVISION, now: systemClock.wall() }, {
+      note,
+      progress: (text) => line.show(text),
+      copied(table, rows) {
+        line.clear();
+        total += rows;
+        if (rows > 0) on.stdout(`${plain(table)}: ${counted(rows, "row", "rows")}\n`);
+      },
+    });
+  } catch (error) {
+    if (!(error instanceof StorageFailure) && !isFileError(error)) throw error;
+    note(error.message);
+    return 1;
+  }
+  on.stdout(`moved ${counted(total, "row", "rows")} into ${plain(into)}\n`);
+  return 0;
+}

@@ -1,0 +1,33 @@
+/** `broker.standby`: the wait until no other broker holds any provider. */
+import type { Log } from "../platform/log.ts";
+import type { Provider } from "../storage/contract.ts";
+import { removePidFile, writePidFile } from "./pid_file.ts";
+
+/**
+ * Takes the providers one after another. Every broker takes them in the same order, so no two hold a part
+ * each. False: a stop was asked for meanwhile.
+ */
+export async function standBy(
+  providers: ReadonlyMap<string, Provider>,
+  pidFile: string | undefined,
+  stopAsked: Promise<unknown>,
+  log: Log,
+): Promise<boolean> {
+  const stop = new AbortController();
+  stopAsked.then(() => stop.abort());
+  if (pidFile !== undefined) writePidFile(pidFile);
+  log.info("the broker stands by until its storage is free", { pid: Deno.pid });
+  try {
+    for (const name of [...providers.keys()].sort()) {
+      await providers.get(name)!.standBy?.(stop.signal);
+    }
+  } catch (error) {
+    if (!stop.signal.aborted) throw error;
+    log.info("the broker has stopped");
+    return false;
+  } finally {
+    if (pidFile !== undefined) removePidFile(pidFile);
+  }
+  log.info("the broker takes over");
+  return true;
+}

@@ -1,0 +1,85 @@
+/** What has to hold where PostgreSQL keeps something. */
+import type { Configuration } from "../configuration.ts";
+import { type Findings, quoted } from "../finding.ts";
+import { columnsOf } from "../ingest_table.ts";
+import { readUrl, serverText } from "../postgresql_url.ts";
+import type { Block, Settings } from "../settings.ts";
+
+/** Both are keys, and an entry of an index has some 2,700 bytes. */
+const LONGEST_KEYS = {
+  "broker.limits.max_topic_length": 2048,
+  "broker.limits.max_client_id_length": 512,
+};
+
+/** A name has 63 bytes, and rollups and views add to those of the configuration. */
+const LONGEST_NAME = 54;
+const SYSTEM_COLUMN = /^(tableoid|[xc]min|[xc]max|ctid)$/;
+
+export function checkPostgresql(
+  providers: readonly Block[],
+  settings: Settings,
+  findings: Findings,
+): void {
+  const taken = new Map<string, string>();
+  for (const provider of providers) {
+    const refuse = (key: string, says: string) => {
+      const { place, path, text } = provider.settings.get(key)!;
+      findings.add(place, path, says, text);
+    };
+    if (provider.text("type") === "sqlite" && provider.text("acknowledge") === "replicated") {
+      refuse("acknowledge", "needs a provider of type postgresql; write committed or synced");
+    }
+    const url = readUrl(String(provider.value("url")));
+    if (typeof url === "string" || provider.refused("schema")) continue;
+    if (url.password !== undefined && provider.settings.has("password_file")) {
+      refuse("password_file", "stands beside a password in url; write one of them");
+    }
+    const places = url.servers.map((server) =>
+      `${serverText(server)} ${url.database} ${provider.text("schema")}`
+    );
+    const other = places.map((place) => taken.get(place)).find(Boolean);
+    if (other !== undefined) {
+      refuse(
+        "schema",
+        `is the schema of provider ${quoted(other)} too; give each provider its own`,
+      );
+    }
+    for (const place of places) taken.set(place, provider.name);
+  }
+  for (const [key, most] of taken.size === 0 ? [] : Object.entries(LONGEST_KEYS)) {
+    const limit = settings.at(key);
+    if (limit === undefined || Number(limit.value) <= most) continue;
+    findings.add(
+      limit.place,
+      limit.path,
+      `is more than an index of PostgreSQL holds; write at most ${most}`,
+      limit.text,
+    );
+  }
+}
+
+/** The names of ingest tables and columns that a SQLite file can have and PostgreSQL cannot. */
+export function checkPostgresqlNames(
+  { ingest, storage }: Configuration,
+  settings: Settings,
+  findings: Findings,
+): void {
+  if (ingest === undefined || storage.providers.get(ingest.storage)?.type !== "postgresql") return;
+  const tables = ingest.tables.flatMap((
+    { name, rollups = [] },
+  ) => [name, ...rollups.map(({ name }) => name)]);
+  const columns = ingest.tables.flatMap(columnsOf).map(({ name }) => name);
+  const refuse = (names: string[], says: string) => {
+    for (const name of names) {
+      findings.add(settings.blocks.get("ingest")!.place, "ingest.routes", says, name);
+    }
+  };
+  refuse(
+    [...tables, ...columns].filter(({ length }) => length > LONGEST_NAME),
+    `is too long a name for PostgreSQL; write at most ${LONGEST_NAME} characters`,
+  );
+  refuse([
+    ...tables.filter((name) => name.startsWith("pg_")),
+    ...columns.filter((name) => SYSTEM_COLUMN.test(name)),
+  ], "is a name of PostgreSQL's own; choose another");
+}

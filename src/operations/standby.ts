@@ -1,0 +1,27 @@
+/** What a broker answers that a load balancer should send nobody to. */
+import type { Provider } from "../storage/contract.ts";
+import { type HttpResponse, jsonResponse, textResponse } from "./http/message.ts";
+import type { Route, Routes } from "./router.ts";
+
+const methods = ["GET", "HEAD"] as const;
+
+const METRICS =
+  `# HELP saguin_standby There, and 1, while the broker waits for storage that another one holds.
+# TYPE saguin_standby gauge
+saguin_standby 1
+`;
+
+export const STANDBY_ROUTES: Routes = new Map<string, Route>([
+  ["/", {
+    methods,
+    answer: () => textResponse(503, "this broker stands by; the one that serves has the page\n"),
+  }],
+  ["/health", { methods, open: true, answer: () => jsonResponse(503, { status: "standby" }) }],
+  ["/metrics", { methods, answer: () => textResponse(200, METRICS) }],
+]);
+
+/** One of a pair that is cut off from its database cannot tell whether the other has taken over. */
+export function unconfirmed(providers: Iterable<Provider>): HttpResponse | undefined {
+  if (![...providers].some((provider) => provider.unconfirmed)) return undefined;
+  return jsonResponse(503, { status: "unconfirmed" });
+}

@@ -1,0 +1,57 @@
+/** What the migrations into PostgreSQL and out of it have in common. */
+import type { ColumnType, IngestTable, Rollup } from "../../config/ingest_table.ts";
+import { takeLock, takeNumber } from "../postgresql/claim.ts";
+import { type Connection, findServer, placeOf, type Target } from "../postgresql/connection.ts";
+import { storageFailure } from "../postgresql/failures.ts";
+import type { MigrationReport } from "./report.ts";
+
+/** A migration gives no sign of life. Its lease outlasts it, and its lock ends with its connection. */
+const ENDLESS_LEASE_MS = 2 ** 31 - 1;
+
+export interface TableReport extends Pick<MigrationReport, "note" | "progress"> {
+  copied(table: string, rows: number): void;
+}
+
+/** Runs `work` as the owner of a schema, once `prepare` has seen to its tables. @throws StorageFailure */
+export async function asOwner(
+  target: Target,
+  prepare: (connection: Connection) => Promise<void>,
+  work: (connection: Connection) => Promise<void>,
+): Promise<void> {
+  const settings = {
+    statement_timeout: 0,
+    idle_in_transaction_session_timeout: 0,
+    synchronous_commit: "on",
+  };
+  let connection;
+  try {
+    connection = await findServer(target, { prepare: false, settings });
+    await prepare(connection);
+    await takeLock(connection, {
+      alive(holder) {
+        throw new Error(`is held by a broker (${holder}); stop its standbys and then that one`);
+      },
+    });
+    await takeNumber(connection, "a migration", ENDLESS_LEASE_MS);
+    await work(connection);
+  } catch (error) {
+    throw storageFailure(error, placeOf(target));
+  } finally {
+    await connection?.end();
+  }
+}
+
+/** A stored rollup as a configuration would describe it, given the types of its columns. */
+export function storedRollup(
+  name: string,
+  definition: string,
+  typeOf: (column: string) => ColumnType,
+): [IngestTable, Rollup] {
+  const { of, time_zone: timeZone, ...rest } = JSON.parse(definition);
+  const rollup: Rollup = { name, timeZone, retentionPeriodMs: undefined, ...rest };
+  return [{
+    name: of,
+    columns: new Map(rollup.by.map((column) => [column, typeOf(column)])),
+    index: [],
+  }, rollup];
+}

@@ -1,0 +1,133 @@
+/** Moves everything a schema keeps into a new SQLite file, which has its name only once it is whole. */
+import { dirname } from "node:path/posix";
+import type { DatabaseSync } from "node:sqlite";
+import { quoted } from "../../config/ingest_names.ts";
+import { removeIfThere, syncDirectory } from "../../platform/files.ts";
+import { errorText } from "../../platform/log.ts";
+import { createPrivate, ProviderLock, sqliteCode } from "../lock.ts";
+import type { Target } from "../postgresql/connection.ts";
+import { columnTypes, hasTables, TABLES } from "../postgresql/schema.ts";
+import { piecesOf, rowsOf, type Runner } from "../postgresql/statement.ts";
+import { ingestTablesIn } from "../postgresql/tables/schema.ts";
+import { createRollup } from "../sqlite/tables/rollup_rows.ts";
+import { createIngestTables } from "../sqlite/tables/schema.ts";
+import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
+import { openForWriting, pragma } from "../sqlite/workers/connection.ts";
+import { createSchema } from "../sqlite/workers/schema.ts";
+import { atomically, openPart } from "../sqlite/workers/upgrade.ts";
+import { BESIDE_DATABASE, freeForDatabase, refusal } from "./places.ts";
+import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
+import type { MigrationStamp } from "./report.ts";
+
+const ROWS_A_PIECE = 4_000;
+const BYTES_A_PIECE = 64 * 1024 * 1024;
+const CHECKPOINT_PAGES = 16_384;
+
+/** @throws StorageFailure; there is then no file */
+export async function postgresqlToSqlite(
+  path: string,
+  source: Target,
+  stamp: MigrationStamp,
+  report: TableReport,
+): Promise<void> {
+  freeForDatabase(path);
+  const lock = ProviderLock.takeFor(`${path}.lock`, path);
+  const draft = `${path}.moving`;
+  const removeDraft = () =>
+    ["", ...BESIDE_DATABASE].forEach((suffix) => removeIfThere(draft + suffix));
+  const prepare = async (server: Runner) => {
+    if (!await hasTables(server)) {
+      throw new Error("has no tables of a broker; name another with --schema");
+    }
+  };
+  try {
+    await asOwner(source, prepare, async (server) => {
+      removeDraft();
+      createPrivate(draft);
+      const file = openForWriting(draft);
+      try {
+        pragma(file, `wal_autocheckpoint=${CHECKPOINT_PAGES}`);
+        createSchema(file, stamp.revision, stamp.now);
+        await move(server, file, report);
+        pragma(file, "wal_checkpoint(TRUNCATE)");
+      } catch (error) {
+        throw sqliteCode(error) === undefined
+          ? error
+          : refusal(`${path}: ${errorText(error)}`, error);
+      } finally {
+        file.close();
+      }
+    });
+    Deno.renameSync(draft, path);
+    syncDirectory(dirname(path));
+  } finally {
+    removeDraft();
+    lock.abandon();
+  }
+}
+
+async function move(server: Runner, file: DatabaseSync, report: TableReport): Promise<void> {
+  await rowsOf(server, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
+  openPart(file, AMQP_TABLES);
+  for (const table of Object.keys(TABLES)) await copy(server, file, table, report);
+  // A file counts the bytes of its queues at each start.
+  file.prepare("UPDATE channels SET bytes = 0 WHERE kind = 'queue'").run();
+  for (const name of await ingestTablesIn(server)) {
+    // The first start adds the configured columns, which take no room in a file.
+    createIngestTables(file, [{ name, columns: new Map(), index: [] }]);
+    const [[lastId]] = await rowsOf(
+      server,
+      "SELECT pg_sequence_last_value(pg_get_serial_sequence($1, '_id'))",
+      quoted(name),
+    );
+    file.prepare("INSERT INTO sqlite_sequence VALUES (?, ?)").run(name, BigInt(lastId ?? 0));
+    await copy(server, file, name, report);
+  }
+  for (
+    const [name, definition, upTo, since] of await rowsOf(server, "SELECT * FROM saguin_rollups")
+  ) {
+    const types = await columnTypes(server, name);
+    if (types.size === 0) continue;
+    const typeOf = (column: string) =>
+      types.get(column) === "text"
+        ? "TEXT"
+        : types.get(column) === "double precision"
+        ? "REAL"
+        : "INTEGER";
+    createRollup(file, ...storedRollup(name, definition, typeOf));
+    file.prepare("UPDATE saguin_rollups SET up_to = ?, since = ? WHERE name = ?").run(
+      upTo,
+      since,
+      name,
+    );
+    await copy(server, file, name, report);
+  }
+}
+
+async function copy(
+  server: Runner,
+  file: DatabaseSync,
+  table: string,
+  report: TableReport,
+): Promise<void> {
+  const columns = file.prepare("SELECT name, type FROM pragma_table_info(?)").all(table) as Record<
+    string,
+    string
+  >[];
+  const sources = columns.map(({ name, type }) => quoted(name) + (type === "TEXT" ? "::text" : ""));
+  const lengths = sources.filter((_, i) => /TEXT|BLOB/.test(columns[i].type)).map((source) =>
+    `octet_length(${source})`
+  );
+  const [[total, longest]] = await rowsOf(
+    server,
+    `SELECT count(*), coalesce(max(greatest(${[1, ...lengths]})), 1) FROM ${quoted(table)}`,
+  );
+  const piece = Math.min(ROWS_A_PIECE, Math.ceil(BYTES_A_PIECE / longest));
+  const insert = file.prepare(`INSERT INTO ${quoted(table)} VALUES (${columns.map(() => "?")})`);
+  let copied = 0;
+  for await (const rows of piecesOf(server, piece, `SELECT ${sources} FROM ${quoted(table)}`)) {
+    atomically(file, () => rows.forEach((row) => insert.run(...row)));
+    report.progress(`${table}: ${copied += rows.length} of ${total} rows`);
+  }
+  report.copied(table, copied);
+}

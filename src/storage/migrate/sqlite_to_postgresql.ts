@@ -1,0 +1,239 @@
+/** Moves everything a SQLite file keeps into an empty schema, in one transaction. The file stays as it is. */
+import type { DatabaseSync } from "node:sqlite";
+import { FIXED_COLUMNS, quoted } from "../../config/ingest_names.ts";
+import type { ColumnType } from "../../config/ingest_table.ts";
+import { behindLinks } from "../../platform/files.ts";
+import { errorText } from "../../platform/log.ts";
+import { ProviderLock } from "../lock.ts";
+import { sqlState, type Target } from "../postgresql/connection.ts";
+import { columnTypes, ensureTables, TABLES } from "../postgresql/schema.ts";
+import {
+  rowsOf,
+  type Runner,
+  type Scalar,
+  type Statement,
+  transposed,
+  unnest,
+} from "../postgresql/statement.ts";
+import { storable } from "../postgresql/tables/cells.ts";
+import {
+  columnSql,
+  createRollup,
+  createTable,
+  ingestTablesIn,
+} from "../postgresql/tables/schema.ts";
+import { isMadeHere } from "../sqlite/tables/column_sql.ts";
+import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
+import { arraysOf, openCopy, openForWriting, openToLook } from "../sqlite/workers/connection.ts";
+import {
+  SCHEMA_VERSION,
+  schemaFault,
+  schemaVersion,
+  upgradeSchema,
+} from "../sqlite/workers/schema.ts";
+import {
+  hasTable,
+  partFault,
+  partVersion,
+  runSteps,
+  versionAfter,
+} from "../sqlite/workers/upgrade.ts";
+import { refusal, sourceDatabase } from "./places.ts";
+import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
+import type { MigrationStamp } from "./report.ts";
+
+const ROWS_A_STATEMENT = 4_000;
+const BYTES_A_STATEMENT = 4 * 1024 * 1024;
+
+/** What only PostgreSQL's tables have, as SQLite works it out. */
+const DERIVED: Readonly<Record<string, string>> = {
+  size: `length(payload) + octet_length(topic) + octet_length(message_id) +
+    (SELECT coalesce(sum(octet_length(atom)), 0) FROM json_tree(headers))`,
+  entries: "0",
+};
+
+const COUNT: Statement[] = [
+  ["UPDATE channels SET entries = (SELECT count(*) FROM latest_values WHERE channel = name) WHERE kind = 'latest'"],
+  [`UPDATE channels SET (entries, bytes) =
+    (SELECT count(*), coalesce(sum(size), 0) FROM queue_items WHERE channel = name) WHERE kind = 'queue'`],
+  ["SELECT setval(pg_get_serial_sequence('saguin_subscriptions', 'place'), max(place) + 1) FROM saguin_subscriptions"],
+];
+
+/** @throws StorageFailure; the schema then keeps nothing of the file */
+export async function sqliteToPostgresql(
+  path: string,
+  target: Target,
+  stamp: MigrationStamp,
+  report: TableReport,
+): Promise<void> {
+  sourceDatabase(path);
+  const lock = ProviderLock.takeToRead(`${behindLinks(path)}.lock`, path);
+  let file: DatabaseSync | undefined;
+  try {
+    file = openNewest(path, report);
+    await asOwner(
+      target,
+      async (server) => {
+        await ensureTables(server, target.schema, stamp.revision, stamp.now);
+        await demandEmpty(server);
+      },
+      (server) => new Move(file!, server, report).run(),
+    );
+  } finally {
+    file?.close();
+    lock?.abandon();
+  }
+}
+
+/** The file, or an upgraded copy of an older one. The copy has no name, so that it goes with the process. */
+function openNewest(path: string, report: TableReport): DatabaseSync {
+  try {
+    const file = openToLook(path);
+    const fault = schemaFault(file) ?? partFault(file, AMQP_TABLES);
+    const [version, amqp] = [schemaVersion(file), partVersion(file, AMQP_TABLES) || Infinity];
+    if (
+      fault === undefined && version === SCHEMA_VERSION &&
+      amqp >= versionAfter(1, AMQP_TABLES.steps)
+    ) return file;
+    file.close();
+    if (fault !== undefined) throw new Error(fault === "new" ? "there is nothing to move" : fault);
+    report.progress("upgrading a copy of the file");
+    const copy = openCopy(behindLinks(path), "it is of an older version", openForWriting);
+    upgradeSchema(copy, version, undefined);
+    runSteps(copy, AMQP_TABLES.steps, amqp, undefined);
+    return copy;
+  } catch (error) {
+    throw refusal(`${path}: ${errorText(error)}`, error);
+  }
+}
+
+async function demandEmpty(server: Runner): Promise<void> {
+  for (const table of [...Object.keys(TABLES), ...await ingestTablesIn(server)]) {
+    if ((await rowsOf(server, `SELECT 1 FROM ${quoted(table)} LIMIT 1`)).length === 0) continue;
+    throw new Error(`its table ${table} has rows; name an empty schema, or drop this one`);
+  }
+}
+
+class Move {
+  constructor(
+    private readonly file: DatabaseSync,
+    private readonly server: Runner,
+    private readonly report: TableReport,
+  ) {}
+
+  async run(): Promise<void> {
+    const { file, server } = this;
+    await rowsOf(server, "BEGIN");
+    for (const table of Object.keys(TABLES).filter((table) => hasTable(file, table))) {
+      await this.#copy(table);
+    }
+    const rollups = hasTable(file, "saguin_rollups")
+      ? this.#all("SELECT * FROM saguin_rollups")
+      : [];
+    for (
+      const { name, sql } of this.#all(
+        "SELECT name, sql FROM sqlite_schema WHERE type = 'table' ORDER BY 1",
+      )
+    ) {
+      if (Object.hasOwn(TABLES, name) || /^(meta$|sqlite_|saguin_)/.test(name)) continue;
+      const columns = [...this.#columns(name).keys()];
+      if (FIXED_COLUMNS.every((column, i) => columns[i] === column)) {
+        await this.#ingestTable(name, sql);
+      } else if (!rollups.some((rollup) => rollup.name === name)) {
+        this.report.note(`table ${name} is not the broker's, and stays behind`);
+      }
+    }
+    for (
+      const { name, definition, up_to, since } of rollups.filter(({ name }) => hasTable(file, name))
+    ) {
+      await server.run([
+        ...createRollup(
+          ...storedRollup(name, definition, (column) => this.#columns(name).get(column)!),
+        ),
+        ["UPDATE saguin_rollups SET up_to = $2, since = $3 WHERE name = $1", name, up_to, since],
+      ]);
+      await this.#copy(name);
+      await this.#continueIds(name);
+    }
+    await server.run(COUNT);
+    await rowsOf(server, "COMMIT");
+  }
+
+  async #ingestTable(table: string, sql: string): Promise<void> {
+    const statements = createTable(table);
+    for (const [column, type] of [...this.#columns(table)].slice(FIXED_COLUMNS.length)) {
+      if (isMadeHere(column, sql)) {
+        statements.push(
+          [`ALTER TABLE ${quoted(table)} ADD COLUMN ${columnSql(column, type)}`],
+          ["INSERT INTO saguin_columns VALUES ($1, $2, $3, 0)", table, column, sql],
+        );
+      } else {this.report.note(
+          `column ${column} of table ${table} is not the broker's, and stays behind`,
+        );}
+    }
+    await this.server.run(statements);
+    await this.#copy(table);
+    await this.#continueIds(table);
+  }
+
+  /** A rollup remembers ids of rows that may be gone, so none is given out again. */
+  async #continueIds(table: string): Promise<void> {
+    const [counted] = this.#all("SELECT seq FROM sqlite_sequence WHERE name = ?", table);
+    const set = `SELECT setval(pg_get_serial_sequence($1, '_id'), greatest(max(_id), $2, 1)) FROM ${
+      quoted(table)
+    }`;
+    await rowsOf(this.server, set, quoted(table), counted?.seq);
+  }
+
+  async #copy(table: string): Promise<void> {
+    const types = await columnTypes(this.server, table);
+    const own = Object.hasOwn(TABLES, table);
+    const sources = [...types].map(([column, type]) => {
+      const name = quoted(column);
+      if (own) return DERIVED[column] ?? name;
+      // The number columns of the first release let texts through.
+      return /text|json/.test(type) ? name : `iif(typeof(${name}) = 'text', NULL, ${name})`;
+    });
+    const select = arraysOf(this.file, `SELECT ${sources} FROM ${quoted(table)}`);
+    select.setReadBigInts(true);
+    const insert = `INSERT INTO ${quoted(table)} (${[...types.keys()].map(quoted)}) SELECT * FROM ${
+      unnest(1, [...types.values()])
+    }`;
+    const [{ total }] = this.#all(`SELECT count(*) AS total FROM ${quoted(table)}`);
+    let copied = 0;
+    for (const rows of batches(select.iterate() as Iterable<unknown> as Iterable<Scalar[]>)) {
+      const cells = own ? rows : rows.map((row) => row.map((cell) => storable(cell)));
+      await rowsOf(this.server, insert, ...transposed(cells, types.size)).catch((error) => {
+        if (sqlState(error) !== undefined) error.message = `table ${table}: ${error.message}`;
+        throw error;
+      });
+      this.report.progress(`${table}: ${copied += rows.length} of ${total} rows`);
+    }
+    await rowsOf(this.server, `ANALYZE ${quoted(table)}`);
+    this.report.copied(table, copied);
+  }
+
+  #columns(table: string): Map<string, ColumnType> {
+    return new Map(
+      this.#all("SELECT name, type FROM pragma_table_xinfo(?)", table).map((
+        { name, type },
+      ) => [name, type as ColumnType]),
+    );
+  }
+
+  #all(sql: string, ...values: string[]): Record<string, string>[] {
+    return this.file.prepare(sql).all(...values) as Record<string, string>[];
+  }
+}
+
+function* batches(rows: Iterable<Scalar[]>): Generator<Scalar[][]> {
+  const batch: Scalar[][] = [];
+  let bytes = 0;
+  for (const row of rows) {
+    for (const cell of row) bytes += (cell as string | null)?.length ?? 0;
+    if (batch.push(row) < ROWS_A_STATEMENT && bytes < BYTES_A_STATEMENT) continue;
+    yield batch.splice(0);
+    bytes = 0;
+  }
+  if (batch.length > 0) yield batch;
+}

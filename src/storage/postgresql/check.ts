@@ -1,0 +1,279 @@
+/** Holds everything a schema says against everything else it says, as of one moment. Reads only. */
+import { quoted } from "../../config/ingest_names.ts";
+import { DEAD_LETTER_SUFFIX } from "../../topics/deadletter.ts";
+import { beyondEnd, readBeyond } from "../beyond.ts";
+import { type CheckedChannel, OffsetCheck } from "../check/entries.ts";
+import { type Checked, type CheckReport, Findings } from "../check/report.ts";
+import { BROADCAST_LOG, RETAINED } from "../contract.ts";
+import { parseHeaders, parseProperties } from "../database/message_text.ts";
+import { parseWill, storedLogin } from "../database/session_text.ts";
+import { ERASED_TOPIC } from "../erased.ts";
+import { Segment, SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
+import { recordSize } from "../record.ts";
+import { findServer, placeOf, type Target } from "./connection.ts";
+import { storageFailure } from "./failures.ts";
+import { hasTables, TABLE_OF_KIND } from "./schema.ts";
+import { piecesOf, type Row, rowsOf, type Runner } from "./statement.ts";
+import { ingestTablesIn } from "./tables/schema.ts";
+
+const PIECE = 5_000;
+
+const LOG = `channel = '${BROADCAST_LOG}'`;
+const LOG_NEXT = `(SELECT next FROM channels WHERE name = '${BROADCAST_LOG}')`;
+const CURSOR = `(SELECT "offset" FROM positions WHERE ${LOG} AND reader = 'mqtt:' || t.client)`;
+const none = (rows: string) => `NOT EXISTS (SELECT FROM ${rows})`;
+const noExchange = (column: string) =>
+  `NOT ${column} ^@ 'amq.' AND ${none(`amqp_exchange WHERE name = ${column}`)}`;
+
+/** The rows `t` of a table that meet a condition, or that `wrong` finds fault with among those. */
+type Fault = readonly [
+  table: string,
+  kind: string,
+  shown: string,
+  condition: string,
+  wrong?: (row: Row) => boolean,
+];
+
+const FAULTS: readonly Fault[] = [
+  ...[...Object.entries(TABLE_OF_KIND), ["append", "positions"], ["%", "held_publishes"]].map((
+    [kind, table],
+  ): Fault => [
+    table,
+    "has rows of no channel of its type",
+    "DISTINCT channel",
+    none(`channels WHERE name = channel AND kind LIKE '${kind}'`),
+  ]),
+  [
+    "latest_values",
+    "holds a retained value that says nothing",
+    "topic",
+    `channel = '${RETAINED}' AND length(payload) = 0`,
+  ],
+  [
+    "queue_items",
+    "has jobs with an impossible history",
+    'channel, "offset"',
+    "attempts < 0 OR (attempts > 0) <> (first_delivered > 0) OR (attempts > 0) <> (last_delivered > 0)",
+  ],
+  [
+    "queue_items",
+    "has jobs that are dead letters too",
+    'channel, "offset"',
+    `(channel || '${DEAD_LETTER_SUFFIX}', "offset"::text) IN
+      (SELECT channel, substring(headers FROM '"saguin-dlq-offset","([0-9]+)"') FROM records WHERE headers IS NOT NULL)`,
+  ],
+  [
+    "positions",
+    "has positions outside their channel",
+    'channel, reader, "offset", beyond, (SELECT next FROM channels WHERE name = channel)',
+    "true",
+    ([, , offset, beyond, next]) =>
+      offset < 1 || beyondEnd(offset, readBeyond(beyond).beyond) > next,
+  ],
+  [
+    "positions",
+    "has cursors of no session",
+    "reader",
+    `${LOG} AND reader ^@ 'mqtt:' AND ${none("sessions WHERE client = substr(reader, 6)")}`,
+  ],
+  ["sessions", "has sessions without a cursor in the broadcast log", "client", `${CURSOR} IS NULL`],
+  [
+    "sessions",
+    "has more in flight than a window",
+    "client",
+    '"window" < (SELECT count(*) FROM session_inflight WHERE client = t.client)',
+  ],
+  [
+    "sessions",
+    "has a damaged Will or login",
+    "client, '', will, login",
+    "true",
+    ([client, , will, login]) =>
+      isDamaged(() => [parseWill(will), login && storedLogin(client, login)]),
+  ],
+  [
+    "saguin_subscriptions",
+    "has damaged subscriptions",
+    "client, filter, options",
+    "true",
+    ([, , options]) => isDamaged(() => JSON.parse(options)),
+  ],
+  [
+    "session_inflight",
+    "has messages of no session",
+    "client, packet",
+    none("sessions WHERE client = t.client"),
+  ],
+  [
+    "session_inflight",
+    "has impossible messages",
+    "client, packet",
+    "qos NOT IN (1, 2) OR state NOT IN ('sent', 'received')",
+  ],
+  [
+    "session_inflight",
+    "has in flight what the log does not hold",
+    "client, packet",
+    none(`records WHERE ${LOG} AND "offset" = t.offset`),
+  ],
+  ["share_groups", "has cursors past the broadcast log", "name, cursor", `cursor > ${LOG_NEXT}`],
+  [
+    "share_groups",
+    "has groups without a member",
+    "name",
+    none("saguin_subscriptions WHERE filter = name"),
+  ],
+  [
+    "share_returned",
+    "has messages of no group, or past the log",
+    "*",
+    `"offset" >= ${LOG_NEXT} OR ${none("share_groups WHERE name = share_group")}`,
+  ],
+  ["amqp_msg", "has messages of no queue", "queue_id, seq", none("amqp_queue WHERE id = queue_id")],
+  [
+    "amqp_msg",
+    "has impossible messages",
+    "queue_id, seq",
+    "length(props) < 2 OR priority NOT BETWEEN 0 AND 255 OR ttl_ms < 0",
+  ],
+  ["amqp_bind", "has bindings without an end", "exchange, queue_id", noExchange("exchange")],
+  [
+    "saguin_amqp_exchange_bind",
+    "has bindings without an end",
+    "exchange, destination",
+    `${noExchange("exchange")} OR ${noExchange("destination")}`,
+  ],
+];
+
+/** A broker may be running on the schema, and a replica does as well. @throws StorageFailure */
+export async function checkPostgresql(target: Target, report: CheckReport): Promise<Checked> {
+  let connection;
+  try {
+    connection = await findServer(target, {
+      anyRole: true,
+      prepare: false,
+      settings: { statement_timeout: 0 },
+    });
+    await rowsOf(connection, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
+    if (!await hasTables(connection)) {
+      throw new Error("has no tables of a broker; name another with --schema");
+    }
+    return await check(connection, report);
+  } catch (error) {
+    throw storageFailure(error, placeOf(target));
+  } finally {
+    await connection?.end();
+  }
+}
+
+async function check(runner: Runner, report: CheckReport): Promise<Checked> {
+  const count = async (table: string) =>
+    (await rowsOf(runner, `SELECT count(*) FROM ${quoted(table)}`))[0][0];
+  const channels = await rowsOf(
+    runner,
+    "SELECT name, kind, next, floor, bytes, entries FROM channels ORDER BY 1",
+  );
+  let entries = 0;
+  for (const row of channels) entries += await checkChannel(runner, row, report);
+  const faults = [...FAULTS];
+  for (const table of await ingestTablesIn(runner)) {
+    entries += await count(table);
+    faults.push([table, "has rows of no topic", "_id", "_topic ~ '^$|[+#]'"]);
+  }
+  for (const [table, kind, shown, condition, wrong = () => true] of faults) {
+    report.progress(`table ${table}`);
+    const findings = new Findings(report, `table ${table}`);
+    for await (
+      const rows of piecesOf(
+        runner,
+        PIECE,
+        `SELECT ${shown} FROM ${quoted(table)} t WHERE ${condition}`,
+      )
+    ) {
+      for (const row of rows.filter(wrong)) findings.add(kind, row.slice(0, 2).join(" ").trim());
+    }
+    findings.end();
+  }
+  return { channels: channels.length, entries, sessions: await count("sessions") };
+}
+
+async function checkChannel(
+  runner: Runner,
+  [name, kind, next, floor, storedBytes, storedEntries]: Row,
+  report: CheckReport,
+): Promise<number> {
+  const channel: CheckedChannel = { name, kind, next, floor };
+  const findings = new Findings(report, `channel ${name}`);
+  if (!Object.hasOwn(TABLE_OF_KIND, kind)) {
+    findings.add("is of no known type", kind);
+    return 0;
+  }
+  const offsets = new OffsetCheck(channel, findings);
+  const select =
+    `SELECT "offset", topic, timestamp, message_id, headers, props, length(payload), size
+    FROM ${TABLE_OF_KIND[channel.kind]} WHERE channel = $1 ORDER BY 1`;
+  let [entries, bytes] = [0, 0];
+  for await (const rows of piecesOf(runner, SEGMENT_RECORDS, select, name)) {
+    report.progress(`channel ${name}, ${entries += rows.length} entries so far`);
+    for (const [offset, topic, , messageId, headers, props, byteLength, size] of rows) {
+      offsets.see(offset);
+      bytes += size;
+      const damaged = isDamaged(() => {
+        parseProperties(props ?? "");
+        const counted = recordSize({
+          topic,
+          messageId,
+          headers: parseHeaders(headers ?? ""),
+          payload: { byteLength },
+        });
+        if (counted !== size) {
+          findings.add("has entries of another size than they state", `offset ${offset}`);
+        }
+      });
+      if (damaged) findings.add("has damaged headers or properties", `at offset ${offset}`);
+    }
+    if (kind === "append") await checkSegments(runner, name, rows, findings);
+  }
+  offsets.end();
+  if (kind !== "latest" && storedBytes !== bytes) {
+    findings.add("counts its bytes wrongly", `${storedBytes}, not ${bytes}`);
+  }
+  if (kind !== "append" && storedEntries !== entries) {
+    findings.add("counts its entries wrongly", `${storedEntries}, not ${entries}`);
+  }
+  findings.end();
+  return entries;
+}
+
+/** Segments that are missing at the end of a channel are no fault. */
+async function checkSegments(
+  runner: Runner,
+  channel: string,
+  records: Row[],
+  findings: Findings,
+): Promise<void> {
+  for (const [number, own] of Map.groupBy(records, ([offset]) => segmentOf(offset))) {
+    const [stored] = await rowsOf(
+      runner,
+      "SELECT segment, newest, levels FROM saguin_segments WHERE channel = $1 AND segment >= $2 ORDER BY 1 LIMIT 1",
+      channel,
+      number,
+    );
+    if (stored === undefined) return;
+    const segment = stored[0] === number ? Segment.decode(number, stored[2]) : undefined;
+    for (const [offset, topic, time] of own) {
+      if (topic === ERASED_TOPIC || time <= stored[1] && segment?.has(offset, topic)) continue;
+      findings.add("has records that its index does not find", `offset ${offset}`);
+    }
+  }
+}
+
+function isDamaged(read: () => unknown): boolean {
+  try {
+    read();
+    return false;
+  } catch (error) {
+    if (error instanceof SyntaxError || error instanceof TypeError) return true;
+    throw error;
+  }
+}

@@ -1,0 +1,37 @@
+import { errorText } from "../../platform/log.ts";
+import { StorageFailure } from "../contract.ts";
+import type { Failure } from "../database/messages.ts";
+import { sqlState } from "./connection.ts";
+import { Raised } from "./statement.ts";
+
+const DISK_FULL = "53100";
+
+const ADVICE = new Map([
+  [DISK_FULL, "the disk of the server is full"],
+  ["57014", "look for a lock or a slow disk, or raise statement_timeout"],
+  ["42501", "the user needs every right on the schema and its tables"],
+  ["42P01", "the user may have lost USAGE on the schema"],
+]);
+
+/** An error as the one line that an operator reads. */
+export function failureOf(error: unknown, place: string): Failure {
+  if (error instanceof StorageFailure) return { kind: error.kind, text: error.message };
+  const code = sqlState(error) ?? "";
+  const advice = ADVICE.has(code) ? `; ${ADVICE.get(code)}` : "";
+  return {
+    kind: code === DISK_FULL || code === Raised.Full ? "full" : "failed",
+    text: `storage ${place}: ${errorText(error)}${advice}`,
+    ...(code === Raised.Refused || code === Raised.Full) && { decided: true },
+  };
+}
+
+export function storageFailure(error: unknown, place: string): StorageFailure {
+  const { kind, text } = failureOf(error, place);
+  return new StorageFailure(kind, text, { cause: error });
+}
+
+/** Whether one row may be to blame: bad data, a constraint, a key that is too long, somebody's trigger. */
+export function isFaultOfRow(error: unknown): boolean {
+  const code = sqlState(error) ?? "";
+  return code === Raised.Refused || /^(21|22|23|54|P0)/.test(code);
+}

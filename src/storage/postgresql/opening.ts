@@ -1,0 +1,50 @@
+import type { StoreSpec } from "../contract.ts";
+import type { Found } from "../database/messages.ts";
+import { columnsOf, Raised, unnest } from "./statement.ts";
+import type { Transactions } from "./transactions.ts";
+import { COUNTERS_SQL } from "./writes/writer.ts";
+
+const GIVEN = `${unnest(1, ["text", "text"])} WITH ORDINALITY AS given (name, kind, place)`;
+
+/** Reads or creates the row of each store. Its cost does not grow with what the stores keep. */
+export async function openStores(
+  transactions: Transactions,
+  specs: readonly StoreSpec[],
+): Promise<Found & { readonly unsealed: number[] }> {
+  const [names, kinds] = columnsOf(specs, "channel", "kind");
+  const [counters, positions, unsealed, unclaimed] = await transactions.send([
+    [`INSERT INTO channels SELECT name, kind FROM ${GIVEN} ON CONFLICT DO NOTHING`, names, kinds],
+    [
+      `SELECT saguin_raise('${Raised.Refused}', format('channel "%s" is stored as type %s and configured as %s; '
+        || 'give it the stored type, or another name or storage', name, channels.kind, given.kind))
+      FROM channels JOIN ${GIVEN} USING (name) WHERE channels.kind <> given.kind`,
+      names,
+      kinds,
+    ],
+  ], [
+    [COUNTERS_SQL, [...specs.keys()], names],
+    ['SELECT reader, "offset", channel FROM positions WHERE channel = ANY($1)', names],
+    [
+      `SELECT (SELECT coalesce(max(segment) + 1, 0) FROM saguin_segments WHERE channel = name)
+      FROM ${GIVEN} ORDER BY place`,
+      names,
+      kinds,
+    ],
+    [
+      `SELECT name, CASE kind WHEN 'append' THEN next - floor ELSE entries END FROM channels
+      WHERE name <> ALL($1) AND NOT name ^@ '$saguin/' ORDER BY name`,
+      names,
+    ],
+  ]);
+  const byChannel = Map.groupBy(positions, (row) => row[2]);
+  return {
+    counters: counters.flat(),
+    positions: names.map((name) =>
+      (byChannel.get(name) ?? []).map(([reader, offset]) => [reader, offset])
+    ),
+    unsealed: unsealed.flat(),
+    unclaimed: unclaimed.map(([name, entries]) => ({ name, entries })).filter(({ entries }) =>
+      entries > 0
+    ),
+  };
+}

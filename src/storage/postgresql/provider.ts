@@ -1,0 +1,298 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { PostgresqlProviderConfiguration } from "../../config/configuration.ts";
+import { errorText } from "../../platform/log.ts";
+import type { ClockStep } from "../../platform/stepping_clock.ts";
+import type { Timer, Timers } from "../../platform/timers.ts";
+import { OwnershipLost, type StorageFailure, type StoreSpec } from "../contract.ts";
+import { applyCounters, ChannelState } from "../database/channel_state.ts";
+import type { Link, ReadRequest, WriteRequest } from "../database/messages.ts";
+import {
+  DatabaseProvider,
+  makeStores,
+  type Measured,
+  type OpenDatabase,
+} from "../database/provider.ts";
+import { ReadPool } from "../database/read_pool.ts";
+import { sayUnclaimed } from "../database/unclaimed.ts";
+import { WriteQueue } from "../database/write_queue.ts";
+import { AT_ONCE, type Waiting } from "./claim.ts";
+import { ConnectionLost, NoPrimary, placeOf, type SessionOptions } from "./connection.ts";
+import { failureOf, storageFailure } from "./failures.ts";
+import { openStores } from "./opening.ts";
+import { Ownership, type OwnershipOptions } from "./ownership.ts";
+import { Reader } from "./reads/reader.ts";
+import { Reads } from "./reads/reads.ts";
+import { Segments } from "./reads/segments.ts";
+import { ValueAges } from "./reads/value_ages.ts";
+import type { IngestTable } from "../ingest.ts";
+import { PostgresqlIngest } from "./tables/store.ts";
+import { Upkeep } from "./tables/upkeep.ts";
+import { TableWrites } from "./tables/writes.ts";
+import { HAS_STANDBY, Transactions } from "./transactions.ts";
+import { countUsage, USED } from "./usage.ts";
+import { Writer } from "./writes/writer.ts";
+
+/** A transaction costs a round trip and mostly a flush, so groups are larger than in a file. */
+const GROUP_SIZES = { entries: 1024, writes: 64 };
+
+const MEASURE_EVERY_MS = 10_000;
+const RETRY_MS = 500;
+
+/**
+ * Every statement goes by a key. A queue is empty when it is analysed and long a minute later, so plans
+ * that follow the statistics would read whole tables.
+ */
+const BY_INDEX = {
+  plan_cache_mode: "force_generic_plan",
+  enable_seqscan: "off",
+  enable_bitmapscan: "off",
+  enable_sort: "off",
+  max_parallel_workers_per_gather: 0,
+  jit: "off",
+};
+
+export interface PostgresqlProviderOptions
+  extends OwnershipOptions, Omit<PostgresqlProviderConfiguration, "type" | "place"> {
+  /** What publishes leave of `maxBytes`: one largest record. */
+  readonly reserveBytes: number;
+  readonly timers: Timers;
+  readonly amqp?: boolean;
+  readonly ingest?: readonly IngestTable[];
+  /** The provider is no longer this broker's, which stops. */
+  readonly onFatal: (failure: StorageFailure) => void;
+}
+
+interface Open extends OpenDatabase {
+  readonly writer: Writer;
+}
+
+/** A provider kept in one schema of a PostgreSQL database. It has no threads: the server does the work. */
+export class PostgresqlProvider extends DatabaseProvider<Open> {
+  readonly kind = "postgresql";
+  readonly #place: string;
+  readonly #session: SessionOptions;
+  readonly #ages = new ValueAges();
+  #ownership: Ownership | undefined;
+  #bytesOnDisk = 0;
+  #measuring: Timer | undefined;
+  /** The running transaction has had no answer for `waitMs`. */
+  #stalled = false;
+  #stopping = false;
+  #closing: Promise<void> | undefined;
+
+  constructor(private readonly options: PostgresqlProviderOptions) {
+    super(options.name, options.log);
+    this.#place = placeOf(options);
+    this.#session = {
+      silenceMs: options.statementTimeoutMs + options.leaseMs,
+      settings: { ...BY_INDEX, statement_timeout: options.statementTimeoutMs },
+    };
+  }
+
+  get unconfirmed(): boolean {
+    return this.#ownership?.lapsed !== false;
+  }
+
+  async standBy(signal: AbortSignal): Promise<void> {
+    for (let said = "", wasFit = false;; await sleep(RETRY_MS, undefined, { signal })) {
+      try {
+        await this.#claim({ signal, afterOutage: said !== "", alive: () => wasFit = true });
+        return;
+      } catch (thrown) {
+        signal.throwIfAborted();
+        const passing = thrown instanceof ConnectionLost ||
+          thrown instanceof NoPrimary && !thrown.lasting;
+        if (!passing && !wasFit) throw storageFailure(thrown, this.#place);
+        const error = errorText(thrown);
+        if (error !== said) {
+          this.options.log.error("the database of a storage provider cannot be used", {
+            provider: this.name,
+            error,
+          });
+        }
+        said = error;
+      }
+    }
+  }
+
+  async #claim(waiting: Waiting): Promise<Ownership> {
+    const checks = this.options.acknowledge === "replicated" ? [`SELECT ${HAS_STANDBY}`] : [];
+    return this.#ownership ??= await Ownership.claim(this.options, waiting, checks);
+  }
+
+  async open(specs: readonly StoreSpec[]): Promise<void> {
+    try {
+      const ownership = await this.#claim(AT_ONCE);
+      this.parts = await this.#assemble(ownership, specs);
+      ownership.onLost = ({ message }) => {
+        const failure = new OwnershipLost("failed", `storage ${this.#place}: ${message}`);
+        this.options.onFatal(failure);
+        this.opened().writes.fail(failure);
+      };
+      if (ownership.ended !== undefined) throw ownership.ended;
+      if (this.options.maxBytes === undefined) this.#measureAfter(0);
+    } catch (error) {
+      await this.#ownership?.release();
+      throw storageFailure(error, this.#place);
+    }
+  }
+
+  async #assemble(ownership: Ownership, specs: readonly StoreSpec[]): Promise<Open> {
+    const { options } = this;
+    const { maxBytes, reserveBytes, timers, log, name: provider } = options;
+    const place = this.#place;
+    const transactions = new Transactions(ownership, options.acknowledge, this.#session);
+    const patience = timers.after(
+      options.waitMs,
+      () => ownership.lose(this.#silence(transactions)),
+    );
+    const found = await openStores(transactions, specs).finally(() => patience.cancel());
+    sayUnclaimed(found.unclaimed, provider, log);
+    const states = specs.map(({ channel, kind }, i) => new ChannelState(i, channel, kind));
+    applyCounters(states, found.counters);
+    const upkeeps: Upkeep[] = [];
+    for (const table of options.ingest ?? []) upkeeps.push(await Upkeep.open(transactions, table));
+    const counting = await countUsage(
+      transactions,
+      maxBytes !== undefined,
+      upkeeps.map(({ table }) => table.name),
+    );
+    const [[[used]]] = await transactions.atLength(counting, [[USED]]);
+    const [segments, ages] = [new Segments(states, found.unsealed), this.#ages];
+    await segments.catchUp(transactions);
+    const tables = new TableWrites(upkeeps, transactions);
+    const writer = new Writer({
+      place,
+      transactions,
+      states,
+      segments,
+      ages,
+      tables,
+      maxBytes,
+      reserveBytes,
+    }, used);
+    const writes = new WriteQueue({
+      place,
+      writer: this.#writeLink(writer, transactions),
+      states,
+      publishCommit: { kind: "collecting" },
+      groupSizes: GROUP_SIZES,
+      timers,
+      committed: () => this.failing = false,
+      failed: ({ text, decided }) => decided || this.notWritten(text),
+      thrown: (error) => this.untold(error),
+    });
+    const statements = new Reads(states, segments, ages);
+    const reader = this.#readLink(statements);
+    const reads = new ReadPool({
+      place,
+      most: options.poolSize,
+      reader,
+      writer: reader,
+      another: () => Promise.resolve(this.#readLink(statements)),
+    });
+    const ingest = upkeeps.length === 0
+      ? undefined
+      : new PostgresqlIngest(upkeeps, writes, ownership, place, options.statementTimeoutMs);
+    log.info("this broker owns a PostgreSQL provider", {
+      provider,
+      place,
+      owner: ownership.owner,
+      acknowledge: options.acknowledge,
+    });
+    return { ...makeStores({ place, writes, reads }, states, found, ingest, options), writer };
+  }
+
+  /** While one transaction stays without an answer, what waits behind it is refused. */
+  #writeLink(writer: Writer, transactions: Transactions): Link<WriteRequest> {
+    const { timers, waitMs } = this.options;
+    const stall = () => {
+      const failure = storageFailure(new Error(this.#silence(transactions)), this.#place);
+      this.#stalled = true;
+      this.notWritten(failure.message);
+      this.opened().writes.refuse(failure);
+      if (this.#stopping) this.stopWaiting();
+    };
+    return {
+      ask: async (request, _, answered) => {
+        if (request.ask === "resetLog") throw new TypeError("the server keeps its log by itself");
+        const timer = timers.after(waitMs, stall);
+        const answer =
+          await (request.ask === "publish"
+            ? writer.publish(request.pack)
+            : writer.write(request.writes));
+        timer.cancel();
+        this.#stalled = false;
+        this.opened().writes.refuse(undefined);
+        answered(answer as never, this.#ownership!.ended);
+      },
+    };
+  }
+
+  #silence({ unsettled }: Transactions): string {
+    const why = unsettled === undefined
+      ? "the server is gone, or waits for a lock or for its synchronous standby"
+      : errorText(unsettled);
+    return `no commit within ${this.options.waitMs} ms: ${why}`;
+  }
+
+  #readLink(reads: Reads): Link<ReadRequest> {
+    const reader = new Reader(this.#ownership!, this.#session);
+    return {
+      ask: ({ read }, _, answered) => {
+        reads.read(reader, read)
+          .then((value) => ({ value }), (error) => ({ failure: failureOf(error, this.#place) }))
+          .then((answer) => answered(answer as never, undefined));
+      },
+    };
+  }
+
+  #measureAfter(delayMs: number): void {
+    this.#measuring = this.options.timers.after(delayMs, async () => {
+      // The pool counts a read that fails, and the last figure stands.
+      const [size] = await Promise.allSettled([
+        this.opened().reads.read<number>({ op: "bytesOnDisk" }),
+      ]);
+      if (size.status === "fulfilled") this.#bytesOnDisk = size.value;
+      if (this.#closing === undefined) this.#measureAfter(MEASURE_EVERY_MS);
+    });
+  }
+
+  protected measure(): Measured {
+    return {
+      bytes: this.options.maxBytes === undefined ? this.#bytesOnDisk : this.opened().writer.used,
+      unflushedMs: 0,
+      flushFailing: this.#stalled || this.#ownership!.seeking,
+      workers: 0,
+    };
+  }
+
+  override async restamp(step: ClockStep): Promise<void> {
+    await super.restamp(step);
+    this.#ages.forget();
+  }
+
+  stopWaiting(): void {
+    this.#stopping = true;
+    if (this.#stalled) {
+      this.#ownership!.lose("the database has not answered, and the broker is stopping");
+    }
+  }
+
+  async close(): Promise<void> {
+    await (this.#closing ??= this.#close());
+  }
+
+  abandon(): Promise<void> {
+    return this.close();
+  }
+
+  async #close(): Promise<void> {
+    const closed = storageFailure(new Error("is closed"), this.#place);
+    this.stopWaiting();
+    this.#measuring?.cancel();
+    await this.parts?.restamping.close();
+    await this.parts?.writes.drain(closed);
+    await Promise.all([this.parts?.reads.drain(closed), this.#ownership?.release()]);
+  }
+}

@@ -1,0 +1,28 @@
+import { type Connection, ConnectionLost, type SessionOptions } from "../connection.ts";
+import type { Ownership } from "../ownership.ts";
+import type { Rows, Runner, Statement } from "../statement.ts";
+
+/** A connection for one read at a time. It is made when it is needed, and a read that lost it runs again. */
+export class Reader implements Runner {
+  #connection: Connection | undefined;
+
+  constructor(private readonly ownership: Ownership, private readonly options: SessionOptions) {}
+
+  /** Ends a transaction. One whose connection is lost has ended with it. */
+  async rollBack(): Promise<void> {
+    await this.#connection?.run([["ROLLBACK"]]).catch(() => this.#connection!.close());
+  }
+
+  async run(statements: readonly Statement[]): Promise<Rows[]> {
+    for (const since = performance.now();;) {
+      if (this.#connection?.closed !== false) {
+        this.#connection = await this.ownership.connect(this.options, since);
+      }
+      try {
+        return await this.#connection.run(statements);
+      } catch (error) {
+        if (!(error instanceof ConnectionLost) || this.ownership.overdue(since)) throw error;
+      }
+    }
+  }
+}

@@ -1,0 +1,243 @@
+import { readBeyond } from "../../beyond.ts";
+import type { JobSketch, Position } from "../../contract.ts";
+import { type AmqpMessageRow, type AmqpRead, packMessages } from "../../database/amqp_messages.ts";
+import type { ChannelState } from "../../database/channel_state.ts";
+import type {
+  JobsAnswer,
+  MatchingAnswer,
+  Read,
+  StoredHold,
+  WindowAnswer,
+} from "../../database/messages.ts";
+import { TOPIC_COLUMN } from "../../database/packing.ts";
+import { SUMMARY_JOBS } from "../../index/job_ages.ts";
+import { matchesAny, type Wanted } from "../../index/selector.ts";
+import { NEVER } from "../../index/value_summary.ts";
+import { type Row, rowsOf, type Runner, type Statement, type Value } from "../statement.ts";
+import { cutAt, MESSAGE, packed, page, RECORD } from "./messages.ts";
+import { ON_DISK } from "../usage.ts";
+import { type Segments, WORK_A_READ } from "./segments.ts";
+import type { ValueAges } from "./value_ages.ts";
+import { dueValues, matchingValues } from "./values.ts";
+
+const ROWS_PER_PAGE = 1024;
+
+const STRETCH = '"offset" >= $4 AND "offset" < $5';
+const JOB = `${MESSAGE}, attempts, first_delivered, last_delivered`;
+const POSITIONS = 'SELECT reader, "offset", expiry, last_seen, beyond, channel FROM positions';
+
+const SQL = {
+  // It is read after the records: a floor only rises, so no removal in between goes unnoticed.
+  floor: "SELECT floor FROM channels WHERE name = $1",
+  window: page("records", RECORD, STRETCH),
+  chosen: page("records", RECORD, '"offset" = ANY($4)'),
+  oldest:
+    'SELECT timestamp FROM records WHERE channel = $1 AND "offset" >= $2 ORDER BY "offset" LIMIT 1',
+  position: `${POSITIONS} WHERE channel = $1 AND reader = $2`,
+  lowestPositions: `${POSITIONS} WHERE channel = $1 ORDER BY 2, 1 LIMIT $2`,
+  sessionPositions: `${POSITIONS} WHERE (channel, reader) > ($1, $2) AND left(reader, 5) = 'mqtt:'
+    ORDER BY channel, reader LIMIT ${ROWS_PER_PAGE}`,
+  hold:
+    `SELECT 0, ${MESSAGE} FROM held_publishes WHERE channel = $1 AND client = $2 AND packet = $3`,
+  holds: `SELECT channel, client, packet, held_at FROM held_publishes
+    WHERE (channel, client, packet) > ($1, $2, $3) ORDER BY 1, 2, 3 LIMIT ${ROWS_PER_PAGE}`,
+  value: `SELECT "offset", ${MESSAGE} FROM latest_values WHERE channel = $1 AND topic = $2`,
+  topics:
+    "SELECT topic FROM latest_values WHERE channel = $1 AND topic > $2 AND length(payload) > 0 ORDER BY 1 LIMIT $3",
+  jobs: page("queue_items", JOB, STRETCH),
+  overdueJobs: page(
+    "queue_items",
+    JOB,
+    `${STRETCH} AND (timestamp > 0 AND timestamp < $6 OR attempts >= $7::float8)`,
+  ),
+  jobSummary:
+    `SELECT count(*), coalesce(max("offset"), 0), coalesce(max(attempts), 0), min(nullif(timestamp, 0))
+    FROM (SELECT * FROM queue_items WHERE channel = $1 AND "offset" >= $2 AND "offset" < $3
+      ORDER BY "offset" LIMIT ${SUMMARY_JOBS}) AS stretch`,
+  worstJobs: `SELECT "offset", topic, timestamp, attempts, last_delivered FROM queue_items
+    WHERE channel = $1 ORDER BY attempts DESC, 1 LIMIT $2`,
+  amqpIndex:
+    `SELECT queue_id, seq, length(body), priority, coalesce(ttl_ms, -1), enqueued_at / 1000000, deliveries
+    FROM amqp_msg WHERE (queue_id, seq) > ($1, $2) ORDER BY 1, 2 LIMIT $3`,
+  amqpMessages:
+    "SELECT seq, exchange, rkey, props, body FROM amqp_msg WHERE queue_id = $1 AND seq = ANY($2)",
+};
+
+/**
+ * Every read of a provider. Logs and queues are read up to the `next` that the broker knows: what lies
+ * beyond it may be visible without being as safe as `acknowledge` promises.
+ */
+export class Reads {
+  constructor(
+    private readonly states: readonly ChannelState[],
+    private readonly segments: Segments,
+    private readonly ages: ValueAges,
+  ) {}
+
+  async read(runner: Runner, read: Read): Promise<unknown> {
+    if ("store" in read) return this.#ofStore(runner, this.states[read.store], read);
+    switch (read.op) {
+      case "bytesOnDisk":
+        return (await rowsOf(runner, ON_DISK))[0][0];
+      case "amqp":
+        return readAmqp(runner, read.read);
+      case "sessionPositions":
+        return (await rowsOf(runner, SQL.sessionPositions, ...read.after)).map((row) => ({
+          ...positionOf(row),
+          channel: row.at(-1),
+        }));
+      case "holds":
+        return (await rowsOf(runner, SQL.holds, ...read.after)).map(holdOf);
+      default:
+        throw new TypeError(`a PostgreSQL provider has no read ${read.op}`);
+    }
+  }
+
+  async #ofStore(
+    runner: Runner,
+    store: ChannelState,
+    read: Extract<Read, { store: number }>,
+  ): Promise<unknown> {
+    const { channel, next } = store;
+    const select = (text: string, ...values: Value[]) => rowsOf(runner, text, channel, ...values);
+    switch (read.op) {
+      case "window": {
+        const { max, maxBytes, from } = read;
+        const [rows, [[floor]]] = await runner.run([[
+          SQL.window,
+          channel,
+          max,
+          maxBytes,
+          from,
+          next,
+        ], [SQL.floor, channel]]);
+        return { floor, records: from < floor ? undefined : packed(rows) } satisfies WindowAnswer;
+      }
+      case "matching":
+        return this.#matching(runner, store, read.reads);
+      case "firstAtOrAfter":
+        return this.segments.firstAtOrAfter(runner, store, read.time, read.from);
+      case "oldest":
+        return (await select(SQL.oldest, store.floor)).map(([time]) => BigInt(time))[0];
+      case "position":
+        return (await select(SQL.position, read.reader)).map(positionOf)[0];
+      case "lowestPositions":
+        return (await select(SQL.lowestPositions, Math.min(read.max, Number.MAX_SAFE_INTEGER))).map(
+          positionOf,
+        );
+      case "hold":
+        return packed(await select(SQL.hold, read.clientId, read.packetId));
+      case "value":
+        return packed(await select(SQL.value, read.topic));
+      case "values":
+        return matchingValues(runner, channel, read);
+      case "dueValues": {
+        const begins = read.ranges[0][0] === "";
+        if (begins && !await this.ages.mayBeDue(runner, store, read)) {
+          return { values: [], left: [] };
+        }
+        return dueValues(runner, channel, read);
+      }
+      case "valueRanges":
+        // The server steps over what is not sought.
+        return { ranges: [read.range], rest: undefined };
+      case "topics": {
+        const examined: string[] = (await select(SQL.topics, read.after, read.max)).flat();
+        return {
+          topics: examined.filter((topic) => !matchesAny(read.outside, topic)),
+          after: examined[read.max - 1],
+        };
+      }
+      case "jobs":
+        return jobsOf(await select(SQL.jobs, read.max, read.maxBytes, read.from, next));
+      case "overdueJobs": {
+        const { max, from, end, before, spentAttempts } = read;
+        return jobsOf(
+          await select(
+            SQL.overdueJobs,
+            max,
+            Infinity,
+            from,
+            Math.min(end, next),
+            before,
+            spentAttempts,
+          ),
+        );
+      }
+      case "jobSummary": {
+        const [[count, last, mostAttempts, oldest]] = await select(
+          SQL.jobSummary,
+          read.from,
+          read.end,
+        );
+        return { count, last, mostAttempts, oldest: BigInt(oldest ?? NEVER) };
+      }
+      case "worstJobs":
+        return (await select(SQL.worstJobs, read.max)).map(sketchOf);
+      default:
+        return read satisfies never;
+    }
+  }
+
+  /** Answers the first of the reads, in one round trip. */
+  async #matching(
+    runner: Runner,
+    log: ChannelState,
+    reads: readonly Wanted[],
+  ): Promise<MatchingAnswer> {
+    const selects: Statement[] = [];
+    const nexts: number[] = [];
+    let work = 0;
+    for (const wanted of reads) {
+      const from = Math.max(wanted.from, log.floor);
+      const found = await this.segments.candidates(runner, log, { ...wanted, from });
+      selects.push([SQL.chosen, log.channel, wanted.max, wanted.maxBytes, found.offsets]);
+      nexts.push(found.next);
+      if ((work += found.work + found.offsets.length) >= WORK_A_READ) break;
+    }
+    const pages = await runner.run([...selects, [SQL.floor, log.channel]]);
+    const [[floor]] = pages.pop()!;
+    const taken = pages.map((rows, i) =>
+      rows.filter((row) => matchesAny(reads[i].filters, row[TOPIC_COLUMN]))
+    );
+    return {
+      floor,
+      records: packed(taken.flat()),
+      counts: taken.map(({ length }) => length),
+      nexts: pages.map(cutAt).map((cut, i) => cut === undefined ? nexts[i] : cut[0] + 1),
+    };
+  }
+}
+
+async function readAmqp(runner: Runner, read: AmqpRead): Promise<unknown> {
+  if (read.look === "index") {
+    const { after, max } = read;
+    return new Float64Array(
+      (await rowsOf(runner, SQL.amqpIndex, after.queue, after.seq, max)).flat(),
+    );
+  }
+  const rows: Row[] = await rowsOf(runner, SQL.amqpMessages, read.queue, read.seqs);
+  return packMessages(rows as AmqpMessageRow[]);
+}
+
+function positionOf([reader, offset, expiry, lastSeen, beyond]: Row): Position {
+  return { reader, offset, expiry, lastSeen: BigInt(lastSeen), ...readBeyond(beyond) };
+}
+
+function holdOf([channel, clientId, packetId, heldAt]: Row): StoredHold {
+  return { channel, clientId, packetId, heldAt: BigInt(heldAt) };
+}
+
+function sketchOf([offset, topic, storedAt, attempts, last]: Row): JobSketch {
+  return { offset, topic, storedAt: BigInt(storedAt), attempts, lastDelivered: BigInt(last) };
+}
+
+function jobsOf(rows: Row[]): JobsAnswer {
+  const histories = rows.map((row) => row.slice(-4));
+  return {
+    records: packed(rows),
+    attempts: histories.map(([attempts]) => attempts),
+    firstDelivered: histories.map(([, first]) => BigInt(first)),
+    lastDelivered: histories.map(([, , last]) => BigInt(last)),
+  };
+}

@@ -1,0 +1,82 @@
+/** Passes over ranges of the values of a latest store. */
+import { matches } from "../../../topics/filter.ts";
+import type { DueAnswer, Read, ValuePass, ValuesAnswer } from "../../database/messages.ts";
+import { TOPIC_COLUMN } from "../../database/packing.ts";
+import { after, type TopicRange } from "../../index/topic_ranges.ts";
+import type { Runner, Value } from "../statement.ts";
+import { cutAt, MESSAGE, packed, page } from "./messages.ts";
+import { EXPIRY } from "./value_ages.ts";
+
+const PASS_BYTES = 1024 * 1024;
+
+/** Past so many wildcards a LIKE pattern could cost the server more than the rows that it saves. */
+const MOST_WILDCARDS = 8;
+
+/** `$first` is where the range begins, and the next parameter its end, or NULL. */
+function inRange(first: number): string {
+  const past =
+    "(SELECT topic || chr(1) FROM latest_values WHERE channel = $1 ORDER BY topic DESC LIMIT 1)";
+  return `topic >= $${first} AND topic < coalesce($${first + 1}, ${past})`;
+}
+
+const MATCHING = page(
+  "latest_values",
+  MESSAGE,
+  `${inRange(4)} AND topic LIKE $6 AND "offset" >= $7 AND length(payload) >= $8`,
+  "topic",
+);
+
+export async function matchingValues(
+  runner: Runner,
+  channel: string,
+  read: Extract<Read, { op: "values" }>,
+): Promise<ValuesAnswer> {
+  const { filter, from, deletions, max, ranges } = read;
+  const pattern = filter.split("+").length > MOST_WILDCARDS
+    ? "%"
+    : filter.replace(/[%_\\]/g, "\\$&").replace(/\+|\/?#/g, "%");
+  const [rows] = await runner.run([[
+    MATCHING,
+    channel,
+    max,
+    PASS_BYTES,
+    ...ranges[0],
+    pattern,
+    from,
+    deletions ? 0 : 1,
+  ]]);
+  return {
+    records: packed(rows.filter((row) => matches(filter, row[TOPIC_COLUMN]))),
+    left: leftAfter(read, cutAt(rows)?.[TOPIC_COLUMN]),
+  };
+}
+
+export async function dueValues(
+  runner: Runner,
+  channel: string,
+  read: Extract<Read, { op: "dueValues" }>,
+): Promise<DueAnswer> {
+  const times: Value[] = [read.valuesBefore, read.deletionsBefore, read.expiredAt];
+  const [rows] = await runner.run([[
+    `SELECT topic, "offset" FROM latest_values WHERE channel = $1 AND ${
+      inRange(3)
+    } AND timestamp > 0
+      AND (timestamp < CASE WHEN length(payload) > 0 THEN $5::bigint ELSE $6 END OR ${EXPIRY} <= $7)
+    ORDER BY topic LIMIT $2`,
+    channel,
+    read.rows,
+    ...read.ranges[0],
+    ...times,
+  ]]);
+  return {
+    values: rows.map(([topic, offset]) => ({ topic, offset })),
+    left: leftAfter(read, rows[read.rows - 1]?.[0]),
+  };
+}
+
+function leftAfter(
+  { ranges: [[, end], ...later] }: ValuePass,
+  last: string | undefined,
+): TopicRange[] {
+  return last === undefined ? later : [[after(last), end], ...later];
+}

@@ -1,0 +1,230 @@
+/** The tables of a provider. Their names and columns are those of a SQLite file. */
+import type { Nanoseconds } from "../../platform/clock.ts";
+import { rowsOf, type Runner, type Statement } from "./statement.ts";
+
+export const SCHEMA_VERSION = 1;
+
+/** The first keys of advisory locks; the second is the number of the schema. */
+export const Lock = { Creation: 0x73616700, Owner: 0x73616701, Writer: 0x73616702 } as const;
+
+/** Keys compare as bytes: ranges of topics rely on it, and no upgrade of the system reorders an index. */
+const KEY = 'text COLLATE "C" NOT NULL';
+
+/** `size` is what a row counts against its channel's bounds, so that a removal parses no headers. */
+const MESSAGE = `topic ${KEY}, message_id text NOT NULL, timestamp bigint NOT NULL, headers text,
+  props text, payload bytea NOT NULL, retain smallint NOT NULL, bridge text, client text COLLATE "C",
+  qos smallint NOT NULL, size integer NOT NULL`;
+
+/**
+ * Rows come at one end and go at the other. By default a fifth of the table would be dead before a vacuum,
+ * and the vacuum would stop every publish while it cuts off pages that are needed again at once.
+ */
+export const FLOWING = `autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
+  autovacuum_vacuum_cost_limit = 2000, vacuum_truncate = false, toast.vacuum_truncate = false`;
+
+/** No index has a column that changes, so with room on its page an update needs no vacuum at all. */
+const REWRITTEN = `fillfactor = 70, ${FLOWING}`;
+
+type Table = readonly [columns: string, key: string, settings: string];
+
+/** What a provider keeps, and a migration moves. */
+export const TABLES: Readonly<Record<string, Table>> = {
+  // `entries`, and the bytes of a queue, are stored so that a takeover counts nothing.
+  channels: [
+    `name ${KEY}, kind text NOT NULL, next bigint NOT NULL DEFAULT 1, floor bigint NOT NULL DEFAULT 1,
+    bytes bigint NOT NULL DEFAULT 0, entries bigint NOT NULL DEFAULT 0`,
+    "name",
+    REWRITTEN,
+  ],
+  // Topics and times are found through `saguin_segments`, so a publish writes to one index only.
+  records: [
+    `channel ${KEY}, "offset" bigint, ${MESSAGE}, group_copy smallint NOT NULL, only_for text`,
+    'channel, "offset"',
+    FLOWING,
+  ],
+  latest_values: [
+    `channel ${KEY}, "offset" bigint NOT NULL, ${MESSAGE}`,
+    "channel, topic",
+    REWRITTEN,
+  ],
+  queue_items: [
+    `channel ${KEY}, "offset" bigint, attempts bigint NOT NULL DEFAULT 0,
+    first_delivered bigint NOT NULL DEFAULT 0, last_delivered bigint NOT NULL DEFAULT 0, ${MESSAGE}`,
+    'channel, "offset"',
+    REWRITTEN,
+  ],
+  positions: [
+    `channel ${KEY}, reader ${KEY}, "offset" bigint NOT NULL, expiry bigint NOT NULL,
+    last_seen bigint NOT NULL, beyond text`,
+    "channel, reader",
+    REWRITTEN,
+  ],
+  held_publishes: [
+    `channel ${KEY}, packet integer, held_at bigint NOT NULL, ${MESSAGE}`,
+    "channel, client, packet",
+    FLOWING,
+  ],
+  sessions: [
+    `client ${KEY}, expiry bigint NOT NULL, away_since bigint NOT NULL, "window" integer NOT NULL,
+    will text, will_due bigint NOT NULL, login text`,
+    "client",
+    REWRITTEN,
+  ],
+  saguin_subscriptions: [
+    `client ${KEY}, filter ${KEY}, place bigserial, options text NOT NULL`,
+    "client, filter",
+    REWRITTEN,
+  ],
+  session_inflight: [
+    `client ${KEY}, packet integer, "offset" bigint NOT NULL, qos smallint NOT NULL,
+    state text NOT NULL, share_group text`,
+    "client, packet",
+    REWRITTEN,
+  ],
+  share_groups: [`name ${KEY}, cursor bigint NOT NULL`, "name", REWRITTEN],
+  share_returned: [`share_group ${KEY}, "offset" bigint`, 'share_group, "offset"', FLOWING],
+  saguin_segments: [
+    `channel ${KEY}, segment bigint, newest bigint NOT NULL, levels bytea NOT NULL`,
+    "channel, segment",
+    FLOWING,
+  ],
+  amqp_exchange: [
+    `name ${KEY}, type text NOT NULL, auto_delete smallint NOT NULL, args bytea NOT NULL,
+    declared_by text, internal smallint NOT NULL`,
+    "name",
+    FLOWING,
+  ],
+  amqp_queue: [
+    `id bigint, name ${KEY} UNIQUE, auto_delete smallint NOT NULL, args bytea NOT NULL,
+    dropped bigint NOT NULL DEFAULT 0, declared_by text`,
+    "id",
+    REWRITTEN,
+  ],
+  amqp_bind: [
+    `exchange ${KEY}, queue_id bigint REFERENCES amqp_queue ON DELETE CASCADE, rkey ${KEY},
+    args bytea, bound_by text`,
+    "queue_id, exchange, rkey, args",
+    FLOWING,
+  ],
+  saguin_amqp_exchange_bind: [
+    `exchange ${KEY}, destination ${KEY}, rkey ${KEY}, args bytea, bound_by text`,
+    "exchange, destination, rkey, args",
+    FLOWING,
+  ],
+  // A foreign key would cost a query for each message.
+  amqp_msg: [
+    `queue_id bigint, seq bigint, exchange text NOT NULL, rkey text NOT NULL, props bytea NOT NULL,
+    body bytea NOT NULL, priority smallint NOT NULL, ttl_ms bigint, enqueued_at bigint NOT NULL,
+    deliveries bigint NOT NULL DEFAULT 0`,
+    "queue_id, seq",
+    FLOWING,
+  ],
+};
+
+export const TABLE_OF_KIND = { append: "records", latest: "latest_values", queue: "queue_items" };
+
+/** What stays with the schema. */
+const HOUSEKEEPING: Readonly<Record<string, Table>> = {
+  meta: [
+    "created_by text NOT NULL, created_at bigint NOT NULL, version integer",
+    "version",
+    FLOWING,
+  ],
+  // One row: who may write, and the number of its last transaction.
+  saguin_owner: ["owner bigint, mark bigint NOT NULL", "owner", REWRITTEN],
+  // One row, apart from the last so that a slow transaction does not hold up the sign of life.
+  saguin_lease: [
+    "owner bigint, beat bigint NOT NULL, lease_ms integer NOT NULL, holder text NOT NULL",
+    "owner",
+    REWRITTEN,
+  ],
+  // The columns that the broker has added to ingest tables. Rows up to the id `unfilled` lack their value.
+  saguin_columns: [
+    `of_table ${KEY}, name ${KEY}, definition text NOT NULL, unfilled bigint NOT NULL`,
+    "of_table, name",
+    REWRITTEN,
+  ],
+  saguin_rollups: [
+    `name ${KEY}, definition text NOT NULL, up_to bigint NOT NULL, since bigint`,
+    "name",
+    REWRITTEN,
+  ],
+  // A row for each session, so that somebody's open DELETE does not hold up the broker.
+  saguin_usage: [`name ${KEY}, session integer, bytes bigint NOT NULL`, "name, session", REWRITTEN],
+};
+
+const REST = [
+  // For the question whether a shared group has another member.
+  "CREATE INDEX saguin_group_members ON saguin_subscriptions (filter) WHERE filter ^@ '$share/'",
+  // A seek by time walks this, and not the rows with their kilobytes of hashes.
+  "CREATE INDEX saguin_segments_in_order ON saguin_segments (channel, segment, newest)",
+  // Hashes do not compress.
+  "ALTER TABLE saguin_segments ALTER levels SET STORAGE EXTERNAL",
+  `CREATE FUNCTION saguin_raise(code text, sentence text) RETURNS integer LANGUAGE plpgsql
+    AS 'BEGIN RAISE USING ERRCODE = code, MESSAGE = sentence; END'`,
+  "INSERT INTO saguin_owner VALUES (0, 0)",
+  "INSERT INTO saguin_lease VALUES (0, 0, 0, '')",
+];
+
+/** Whether the tables are there. @throws Error for those of a newer broker */
+export async function hasTables(runner: Runner): Promise<boolean> {
+  const [[there]] = await rowsOf(runner, "SELECT to_regclass('saguin_owner') IS NOT NULL");
+  if (!there) return false;
+  const [[version, creator]] = await rowsOf(runner, "SELECT version, created_by FROM meta");
+  if (version === SCHEMA_VERSION) return true;
+  throw new Error(
+    `schema version ${version} (created by saguin ${creator}); this broker reads version ` +
+      `${SCHEMA_VERSION}: start the newer saguin that wrote it`,
+  );
+}
+
+/** Creates the schema and its tables where they are missing, all or none. Two brokers may try at once. */
+export async function ensureTables(
+  runner: Runner,
+  schema: string,
+  revision: string,
+  now: Nanoseconds,
+): Promise<void> {
+  if (await hasTables(runner)) return;
+  await rowsOf(runner, `SELECT pg_advisory_lock(${Lock.Creation}, 0)`);
+  if (!await hasTables(runner)) {
+    // IF NOT EXISTS would ask for the right to create schemas, which the owner of one need not have.
+    const [usable] = await rowsOf(
+      runner,
+      "SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = $1",
+      schema,
+    );
+    if (usable?.[0] === false) {
+      throw new Error("permission denied; grant the user USAGE and CREATE on the schema");
+    }
+    const tables = Object.entries({ ...TABLES, ...HOUSEKEEPING }).map((
+      [name, [columns, key, settings]],
+    ) => `CREATE TABLE ${name} (${columns}, PRIMARY KEY (${key})) WITH (${settings})`);
+    const texts = [...usable ? [] : [`CREATE SCHEMA "${schema}"`], ...tables, ...REST];
+    await runner.run([
+      ...texts.map((text): Statement => [text]),
+      ["INSERT INTO meta VALUES ($1, $2, $3)", revision, now, SCHEMA_VERSION],
+    ]);
+  }
+  await rowsOf(runner, `SELECT pg_advisory_unlock(${Lock.Creation}, 0)`);
+}
+
+/** The columns of a table that can be written, with their types, in its order; none where there is no such table. */
+export async function columnTypes(runner: Runner, table: string): Promise<Map<string, string>> {
+  const rows = await rowsOf(
+    runner,
+    `SELECT attname, atttypid::regtype::text FROM pg_attribute
+    WHERE attrelid = to_regclass(quote_ident($1)) AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attnum`,
+    table,
+  );
+  return new Map(rows.map(([name, type]) => [name, type]));
+}
+
+export const THIS_SCHEMA = "quote_ident(current_schema())::regnamespace::oid";
+
+/** The sessions that hold one of the schema's locks. */
+export function holdersOf(lock: number): string {
+  return `FROM pg_locks WHERE locktype = 'advisory' AND granted AND classid = ${lock}
+    AND objid = ${THIS_SCHEMA} AND pid <> pg_backend_pid()
+    AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`;
+}

@@ -1,0 +1,79 @@
+/** Queries and scans as SELECTs. The server chooses the indexes. */
+import { quoted } from "../../../config/ingest_names.ts";
+import { beginsWith, type TableIndex } from "../../../config/ingest_table.ts";
+import { type IngestQuery, type IngestScan, LONGEST_CELL } from "../../ingest.ts";
+import type { Statement } from "../statement.ts";
+import { Where } from "./where.ts";
+
+/** Documents of one answer: what a query may cost the heap. */
+const MOST_BYTES = 4 * 1024 * 1024;
+
+/** The newest rows, and as the last column whether another follows. */
+export function querySelect(
+  table: string,
+  { topic, from, to, before, conditions, limit }: IngestQuery,
+): Statement {
+  const where = new Where().compare("_topic", "=", topic).compare("_received_at", ">=", from)
+    .compare("_received_at", "<", to).conditions(conditions);
+  if (before !== undefined) {
+    where.add(`(_received_at, _id) < (${where.bind(before.receivedAt)}, ${where.bind(before.id)})`);
+  }
+  const order = "ORDER BY _received_at DESC, _id DESC";
+  return [
+    `SELECT _id, _topic, _received_at, _message_id, doc, more FROM (
+      SELECT *, sum(octet_length(doc)) OVER so_far AS bytes, row_number() OVER so_far AS place,
+        lead(true, 1, false) OVER so_far AS more
+      FROM (SELECT _id, _topic, _received_at, _message_id, doc::text FROM ${quoted(table)}
+        WHERE ${where} ${order} LIMIT ${limit + 1}) AS newest
+      WINDOW so_far AS (${order})
+    ) AS page WHERE place = 1 OR bytes <= ${MOST_BYTES} ORDER BY place LIMIT ${limit}`,
+    ...where.values,
+  ];
+}
+
+export function scanSelect(
+  scan: IngestScan,
+  isText: (column: string) => boolean,
+  indexes: readonly TableIndex[],
+): Statement {
+  const [table, time] = [quoted(scan.table), quoted(scan.time)];
+  const where = new Where().add(`${time} IS NOT NULL`).compare(scan.time, ">=", scan.from)
+    .compare(scan.time, "<", scan.to).conditions(scan.conditions).matching(scan.filter);
+  for (const [column, values] of scan.among) where.among(column, values);
+  if (scan.present !== undefined) where.add(`${quoted(scan.present)} IS NOT NULL`);
+  const cells = scan.columns.map((column) =>
+    isText(column) ? `left(${quoted(column)}, ${LONGEST_CELL})` : quoted(column)
+  );
+  const rows = `${["_id", time, ...cells]} FROM ${table} t WHERE ${where}`;
+  const { newestBy } = scan;
+  if (newestBy === undefined) {
+    return [`SELECT ${rows} ${scan.time === "_id" ? "ORDER BY 1" : ""}`, ...where.values];
+  }
+  const newest = `t.${time} DESC, t._id DESC`;
+  if (newestBy.length === 0) return [`SELECT ${rows} ORDER BY ${newest} LIMIT 1`, ...where.values];
+  const index = indexes.find(({ columns }) =>
+    beginsWith(columns, newestBy) && columns[newestBy.length] === scan.time
+  );
+  const keys = (index?.columns.slice(0, newestBy.length) ?? newestBy).map(quoted);
+  const [own, group] = ["t", "g"].map((of) => keys.map((key) => `${of}.${key}`));
+  const sorted = (test: string) =>
+    `SELECT DISTINCT ON (${own}) ${rows} AND (${test}) ORDER BY ${own}, ${newest}`;
+  if (index === undefined) return [sorted("true"), ...where.values];
+  // The server does not leap from group to group in an index by itself.
+  const wanted = new Where(where.values).matching(
+    newestBy.includes("_topic") ? scan.filter : undefined,
+  );
+  for (const [column, values] of scan.among) {
+    if (newestBy.includes(column)) wanted.among(column, values);
+  }
+  const first = (test: string) =>
+    `(SELECT ${own} FROM ${table} t WHERE (${own}) IS NOT NULL AND ${test} ORDER BY ${own} LIMIT 1)`;
+  return [
+    `WITH RECURSIVE saguin_groups AS (${first("true")} UNION ALL
+      SELECT next.* FROM saguin_groups g, LATERAL ${first(`(${own}) > (${group})`)} next)
+    SELECT last.* FROM (SELECT * FROM saguin_groups WHERE ${wanted}) g,
+      LATERAL (SELECT ${rows} AND (${own}) = (${group}) ORDER BY ${newest} LIMIT 1) last
+    UNION ALL (${sorted(own.map((key) => `${key} IS NULL`).join(" OR "))})`,
+    ...where.values,
+  ];
+}

@@ -1,0 +1,168 @@
+import { typesOf } from "../../../config/ingest_table.ts";
+import type { WriteQueue } from "../../database/write_queue.ts";
+import type {
+  IndexProgress,
+  IngestAnswer,
+  IngestQuery,
+  IngestScan,
+  IngestStore,
+  IngestTable,
+  RollupChange,
+  RollupState,
+  ScannedRow,
+} from "../../ingest.ts";
+import { storageFailure } from "../failures.ts";
+import type { Ownership } from "../ownership.ts";
+import { cutAt } from "../reads/messages.ts";
+import { Reader } from "../reads/reader.ts";
+import { piecesOf, rowsOf, type Runner, type Statement } from "../statement.ts";
+import { querySelect, scanSelect } from "./selects.ts";
+import type { Upkeep } from "./upkeep.ts";
+
+const ROWS_A_PIECE = 2_000;
+
+/** Connections that answer questions. They are made when they are first needed, and serve no client. */
+const CONNECTIONS = 4;
+
+/** The ingest tables of a PostgreSQL provider as the broker knows them. */
+export class PostgresqlIngest implements IngestStore, Runner {
+  readonly tables: readonly IngestTable[];
+  readonly #idle: Reader[];
+  readonly #waiting = new Set<(reader: Reader) => void>();
+  readonly #builder: Reader;
+
+  constructor(
+    private readonly upkeeps: readonly Upkeep[],
+    private readonly writes: WriteQueue,
+    ownership: Ownership,
+    private readonly place: string,
+    private readonly timeoutMs: number,
+  ) {
+    this.tables = upkeeps.map(({ table }) => table);
+    const settings = {
+      statement_timeout: timeoutMs,
+      jit: "off",
+      idle_in_transaction_session_timeout: 10 * timeoutMs,
+    };
+    this.#idle = Array.from(
+      { length: CONNECTIONS },
+      () => new Reader(ownership, { settings, silenceMs: 2 * timeoutMs, prepare: false }),
+    );
+    this.#builder = new Reader(ownership, { settings: { statement_timeout: 0 }, prepare: false });
+  }
+
+  trim(table: number, before: number, after?: number): Promise<number> {
+    return this.writes.write("maintenance", { op: "trimIngested", table, before, after });
+  }
+
+  remove(table: string, ids: readonly number[]): Promise<number> {
+    return this.writes.write("maintenance", { op: "removeIngested", table, ids });
+  }
+
+  changeRollup(change: RollupChange): Promise<void> {
+    return this.writes.write("maintenance", { op: "changeRollup", change });
+  }
+
+  async rollupState(rollup: string): Promise<RollupState> {
+    const [[upTo, since]] = await rowsOf(
+      this,
+      "SELECT up_to, since FROM saguin_rollups WHERE name = $1",
+      rollup,
+    );
+    return { upTo, since: since ?? undefined };
+  }
+
+  async buildIndexes(): Promise<IndexProgress | undefined> {
+    if (this.upkeeps.some(({ unfilled }) => unfilled.length > 0)) {
+      return this.writes.write("maintenance", { op: "buildIndexes" });
+    }
+    return await this.upkeeps.find(({ missingIndex }) => missingIndex)?.build(this.#builder, this)
+      .catch(this.#fail);
+  }
+
+  async query(query: IngestQuery): Promise<IngestAnswer> {
+    const upkeep = this.upkeeps[query.table];
+    this.#demandFilled(upkeep, query.conditions.map(({ column }) => column));
+    const found = await rowsOf(this, ...querySelect(upkeep.table.name, query));
+    const cut = cutAt(found);
+    return {
+      rows: found.map(([id, topic, receivedAt, messageId, doc]) => ({
+        id,
+        topic,
+        receivedAt,
+        messageId,
+        doc,
+        isJson: true,
+      })),
+      next: cut && { receivedAt: cut[2], id: cut[0] },
+    };
+  }
+
+  async *scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]> {
+    const { time, columns, among, conditions, present, newestBy = [] } = scan;
+    const upkeep = this.upkeeps.find(({ table }) => table.name === scan.table);
+    const named = [
+      time,
+      ...columns,
+      ...among.keys(),
+      ...conditions.map(({ column }) => column),
+      present,
+      ...newestBy,
+    ];
+    if (upkeep !== undefined) this.#demandFilled(upkeep, named);
+    const types = upkeep && typesOf(upkeep.table);
+    const select = scanSelect(
+      scan,
+      (column) => types?.get(column) === "TEXT",
+      upkeep?.indexes ?? [],
+    );
+    const reader = await this.#take();
+    try {
+      await rowsOf(reader, "BEGIN READ ONLY");
+      yield* piecesOf(reader, ROWS_A_PIECE, ...select) as AsyncIterable<unknown> as AsyncIterable<
+        ScannedRow[]
+      >;
+    } catch (error) {
+      this.#fail(error);
+    } finally {
+      await reader.rollBack();
+      this.#giveBack(reader);
+    }
+  }
+
+  async run(statements: readonly Statement[]): ReturnType<Runner["run"]> {
+    const reader = await this.#take();
+    return reader.run(statements).catch(this.#fail).finally(() => this.#giveBack(reader));
+  }
+
+  /** An answer or a rollup from half of the rows would be wrong. */
+  #demandFilled({ table, unfilled }: Upkeep, columns: readonly unknown[]): void {
+    const column = unfilled.find((name) => columns.includes(name));
+    if (column === undefined) return;
+    this.#fail(new Error(`the new column ${column} of table ${table.name} is still being filled`));
+  }
+
+  #take(): Reader | Promise<Reader> {
+    return this.#idle.pop() ?? new Promise((resolve, reject) => {
+      const timer = setTimeout(() => {
+        this.#waiting.delete(take);
+        reject(storageFailure(new Error("every connection for questions stays busy"), this.place));
+      }, this.timeoutMs);
+      const take = (reader: Reader) => {
+        clearTimeout(timer);
+        resolve(reader);
+      };
+      this.#waiting.add(take);
+    });
+  }
+
+  #giveBack(reader: Reader): void {
+    const [next] = this.#waiting;
+    if (this.#waiting.delete(next)) next(reader);
+    else this.#idle.push(reader);
+  }
+
+  readonly #fail = (error: unknown): never => {
+    throw storageFailure(error, this.place);
+  };
+}

@@ -1,0 +1,152 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { quoted } from "../../../config/ingest_names.ts";
+import {
+  columnsOf,
+  indexesOf,
+  type IngestTable,
+  type TableIndex,
+} from "../../../config/ingest_table.ts";
+import type { IndexProgress } from "../../ingest.ts";
+import { rowsOf, type Runner, type Statement, transposed, unnest } from "../statement.ts";
+import type { Transactions } from "../transactions.ts";
+import type { Plan } from "../writes/plan.ts";
+import { cellMaker, LONGEST_INDEXED, SQL_TYPES } from "./cells.ts";
+import { changesOf, createIndex, indexName, storedIndexes } from "./schema.ts";
+
+/** A table with more rows gets its new columns filled and its indexes built while the broker serves. */
+const ROWS_AT_START = 10_000;
+const ROWS_A_PIECE = 500;
+const BYTES_A_PIECE = 2 * 1024 * 1024;
+const REPORT_EVERY_MS = 500;
+
+/** What one ingest table lacks of its configuration, and the work that makes up for it. */
+export class Upkeep {
+  /** Columns that are still empty in the rows up to `#upTo`. */
+  unfilled: readonly string[] = [];
+  /** The indexes that are in use. */
+  indexes: TableIndex[] = [];
+  #upTo = 0;
+  #building: Promise<void> | undefined;
+
+  private constructor(
+    readonly table: IngestTable,
+    private readonly lowestId: number,
+    readonly highestId: number,
+  ) {}
+
+  static async open(transactions: Transactions, table: IngestTable): Promise<Upkeep> {
+    const [[[lowest, highest]], unfilled] = await transactions.atLength(
+      await changesOf(transactions, table),
+      [
+        [`SELECT coalesce(min(_id), 0), coalesce(max(_id), 0) FROM ${quoted(table.name)}`],
+        [
+          "SELECT name, unfilled FROM saguin_columns WHERE of_table = $1 AND unfilled > 0",
+          table.name,
+        ],
+      ],
+    );
+    const upkeep = new Upkeep(table, lowest, highest);
+    upkeep.unfilled = unfilled.map(([name]) => name);
+    upkeep.#upTo = Math.max(0, ...unfilled.map(([, id]) => id));
+    upkeep.indexes = await storedIndexes(transactions, table.name);
+    if (highest - lowest > ROWS_AT_START) return upkeep;
+    while (upkeep.unfilled.length > 0) {
+      const piece = await upkeep.fill(transactions);
+      piece.value!(await transactions.transact(piece.statements));
+    }
+    for (let index; (index = upkeep.missingIndex) !== undefined; upkeep.indexes.push(index)) {
+      await transactions.atLength(upkeep.#indexing(index, ""), []);
+    }
+    return upkeep;
+  }
+
+  get missingIndex(): TableIndex | undefined {
+    return indexesOf(this.table).find(({ columns }) =>
+      !this.indexes.some((stored) => `${stored.columns}` === `${columns}`)
+    );
+  }
+
+  /** Fills the new columns of some rows, the newest first. The plan answers an `IndexProgress`. */
+  async fill(runner: Runner): Promise<Plan> {
+    const { table, unfilled, lowestId, highestId } = this;
+    const columns = columnsOf(table).filter(({ name }) => unfilled.includes(name));
+    const rows = await rowsOf(
+      runner,
+      `SELECT _id, _topic, doc::text FROM (SELECT *, sum(octet_length(doc::text))
+        OVER (ORDER BY _id DESC ROWS UNBOUNDED PRECEDING) - octet_length(doc::text) AS "before it"
+        FROM ${quoted(table.name)} WHERE _id <= $1 ORDER BY _id DESC LIMIT ${ROWS_A_PIECE}) AS piece
+      WHERE "before it" < ${BYTES_A_PIECE} ORDER BY _id DESC`,
+      this.#upTo,
+    );
+    const upTo = (rows.at(-1)?.[0] ?? 1) - 1;
+    const cells = cellMaker(table, columns);
+    const names = columns.map(({ name }) => quoted(name));
+    return {
+      statements: [
+        [
+          `UPDATE ${quoted(table.name)} t SET ${names.map((name) => `${name} = given.${name}`)}
+          FROM ${
+            unnest(1, ["bigint", ...columns.map(({ type }) => SQL_TYPES[type])])
+          } AS given (_id, ${names})
+          WHERE t._id = given._id`,
+          ...transposed(
+            rows.map(([id, topic, doc]) => [id, ...cells(topic, doc)]),
+            1 + names.length,
+          ),
+        ],
+        [
+          "UPDATE saguin_columns SET unfilled = $2 WHERE of_table = $1 AND unfilled > 0",
+          table.name,
+          upTo,
+        ],
+      ],
+      value: (): IndexProgress => {
+        this.#upTo = upTo;
+        if (upTo === 0) this.unfilled = [];
+        const done = upTo === 0 ? 1 : (highestId - upTo) / (highestId - lowestId + 2);
+        return { table: table.name, index: `values of ${unfilled}`, done };
+      },
+    };
+  }
+
+  /** Has the server build the missing index on `builder` beside the publishes, and says how far it is. */
+  async build(builder: Runner, onlooker: Runner): Promise<IndexProgress> {
+    const index = this.missingIndex!;
+    const about = { table: this.table.name, index: index.name };
+    this.#building ??= (async () => {
+      for (const statement of this.#indexing(index, "CONCURRENTLY")) await builder.run([statement]);
+    })();
+    const ended = Promise.allSettled([this.#building]);
+    if (await Promise.race([ended, sleep(REPORT_EVERY_MS, undefined, { ref: false })])) {
+      await this.#building.finally(() => this.#building = undefined);
+      this.indexes.push(index);
+      return { ...about, done: 1 };
+    }
+    const [row] = await rowsOf(
+      onlooker,
+      `SELECT CASE WHEN phase ^@ 'building index: scanning' THEN 0.5 * blocks_done / (blocks_total + 1)
+        WHEN phase ^@ 'building' THEN 0.5 + 0.4 * tuples_done / (tuples_total + 1)
+        WHEN phase ~ 'validation|snapshots' THEN 0.9 END
+      FROM pg_stat_progress_create_index WHERE relid = quote_ident($1)::regclass`,
+      about.table,
+    );
+    return { ...about, done: row?.[0] ?? 0 };
+  }
+
+  #indexing(index: TableIndex, how: string): Statement[] {
+    const { table } = this;
+    const texts = columnsOf(table).filter(({ name, type }) =>
+      type === "TEXT" && index.columns.includes(name)
+    );
+    return [
+      ...texts.map(({ name }): Statement => [
+        `UPDATE ${quoted(table.name)} SET ${quoted(name)} = NULL WHERE octet_length(${
+          quoted(name)
+        }) > ${LONGEST_INDEXED}`,
+      ]),
+      // A build that was interrupted leaves an index that is not valid.
+      [`DROP INDEX ${how} IF EXISTS ${quoted(indexName(index.name))}`],
+      createIndex(table.name, index, how),
+    ];
+  }
+}

@@ -1,0 +1,166 @@
+import { quoted } from "../../../config/ingest_names.ts";
+import { beginsWith, columnsOf } from "../../../config/ingest_table.ts";
+import { toMilliseconds } from "../../../platform/clock.ts";
+import { eraOf } from "../../../platform/stepping_clock.ts";
+import type { Write } from "../../database/messages.ts";
+import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
+import type { RollupChange } from "../../ingest.ts";
+import { documentOf } from "../../tables/document.ts";
+import { BUCKET, figureCells, figureColumns, merged, readFigures } from "../../tables/figures.ts";
+import { type Runner, type Statement, transposed, unnest } from "../statement.ts";
+import { counting, type Plan, plan } from "../writes/plan.ts";
+import type { PackedRow } from "../writes/publishes.ts";
+import { cellMaker, SQL_TYPES, storable } from "./cells.ts";
+import type { Upkeep } from "./upkeep.ts";
+import { Where } from "./where.ts";
+
+const TRIM_ROWS = 1000;
+
+/** Every write to the ingest tables and their rollups. */
+export class TableWrites {
+  /** The highest id of each table before the first row of each era of the clock. */
+  readonly #beforeEra = new Map<bigint, number[]>();
+  readonly #inserts: readonly ((rows: PackedRow[]) => Statement)[];
+
+  constructor(private readonly upkeeps: readonly Upkeep[], private readonly runner: Runner) {
+    this.#inserts = upkeeps.map(inserter);
+  }
+
+  async insert(rows: readonly PackedRow[]): Promise<Statement[]> {
+    if (rows.length === 0) return [];
+    await this.#before(eraOf(rows[0].timestamp));
+    return [...Map.groupBy(rows, (row) => row.tag)].map(([table, own]) =>
+      this.#inserts[table](own)
+    );
+  }
+
+  /** Undefined for a write that is about something else. */
+  async plan(write: Write): Promise<Plan | undefined> {
+    switch (write.op) {
+      case "trimIngested": {
+        const { table, highestId } = this.upkeeps[write.table];
+        const some = (test: string) =>
+          `ARRAY(SELECT _id FROM ${
+            quoted(table.name)
+          } WHERE ${test} ORDER BY _received_at LIMIT ${TRIM_ROWS})`;
+        return counting(
+          `DELETE FROM ${quoted(table.name)} WHERE _id = ANY(${some("_received_at < $1")} || ${
+            some("_received_at > $2 AND _id + 0 <= $3")
+          })`,
+          Math.ceil(write.before),
+          write.after && Math.floor(write.after),
+          highestId,
+        );
+      }
+      case "removeIngested":
+        return counting(`DELETE FROM ${quoted(write.table)} WHERE _id = ANY($1)`, write.ids);
+      case "changeRollup":
+        return this.#changeRollup(write.change);
+      case "buildIndexes":
+        return this.upkeeps.find(({ unfilled }) => unfilled.length > 0)!.fill(this.runner);
+      case "restampIngested": {
+        const { table, highestId } = this.upkeeps[write.table];
+        const { era, by, from } = write.step;
+        const after = Math.max(write.at, highestId);
+        const end = (await this.#before(era + 1n))[write.table];
+        const last = Math.min(end, after + RESTAMP_ROWS);
+        const update = `UPDATE ${quoted(table.name)} SET _received_at = _received_at + $1
+          WHERE _id > $2 AND _id <= $3 AND _received_at + 0 >= $4`;
+        return {
+          statements: [[update, toMilliseconds(by), after, last, toMilliseconds(from)]],
+          value: () => last < end ? last : undefined,
+        };
+      }
+    }
+  }
+
+  /** Milliseconds carry no era, so the ids of the rows tell it. */
+  async #before(era: bigint): Promise<number[]> {
+    if (!this.#beforeEra.has(era)) {
+      const ids = await this.runner.run(
+        this.upkeeps.map((
+          { table },
+        ) => [`SELECT coalesce(max(_id), 0) FROM ${quoted(table.name)}`]),
+      );
+      this.#beforeEra.set(era, ids.flat(2));
+    }
+    return this.#beforeEra.get(era)!;
+  }
+
+  async #changeRollup({ rollup, rows, replace, state }: RollupChange): Promise<Plan> {
+    const { by, values } = this.upkeeps.flatMap(({ table }) => table.rollups ?? []).find((
+      { name },
+    ) => name === rollup)!;
+    const table = quoted(rollup);
+    const columns = figureColumns(values).map(({ name }) => quoted(name));
+    const named = [BUCKET, ...by];
+    const keys = rows.map((
+      { bucket, group },
+    ) => [bucket, ...group.map((cell, i) => storable(cell, by[i] !== "_topic"))]);
+    const stored = rows.length === 0 ? [] : await this.runner.run(keys.map((key) => {
+      const where = key.reduce((where, cell, i) => where.among(named[i], [cell]), new Where());
+      return [`SELECT _id, ${columns} FROM ${table} WHERE ${where}`, ...where.values];
+    }));
+    const all = [...named.map(quoted), ...columns];
+    const insert = `INSERT INTO ${table} (${all}) VALUES (${all.map((_, i) => `$${i + 1}`)})`;
+    const update = `UPDATE ${table} SET ${
+      columns.map((column, i) => `${column} = $${i + 2}`)
+    } WHERE _id = $1`;
+    return plan(
+      ...rows.map(({ figures }, row): Statement => {
+        const [id, ...cells] = stored[row][0] ?? [];
+        if (id === undefined) return [insert, ...keys[row], ...figureCells(figures)];
+        return [
+          update,
+          id,
+          ...figureCells(
+            replace ? figures : readFigures(cells).map((old, i) => merged(old, figures[i])),
+          ),
+        ];
+      }),
+      [
+        "UPDATE saguin_rollups SET up_to = $2, since = $3 WHERE name = $1",
+        rollup,
+        state.upTo,
+        state.since,
+      ],
+    );
+  }
+}
+
+function inserter(upkeep: Upkeep): (rows: PackedRow[]) => Statement {
+  const { table } = upkeep;
+  const { unique = [] } = table;
+  const columns = columnsOf(table);
+  const cells = cellMaker(table);
+  const names = [
+    "_topic",
+    "_received_at",
+    "_message_id",
+    "doc",
+    ...columns.map(({ name }) => name),
+  ];
+  const types = ["text", "bigint", "text", "json", ...columns.map(({ type }) => SQL_TYPES[type])];
+  const insert = `INSERT INTO ${quoted(table.name)} (${names.map(quoted)})
+    SELECT * FROM ${unnest(1, types)} AS given (${names.map(quoted)})`;
+  const same = unique.map(quoted).map((name) => `t.${name} = given.${name}`).join(" AND ");
+  const insertNew = `${insert} WHERE NOT EXISTS (SELECT FROM ${
+    quoted(table.name)
+  } t WHERE ${same} OFFSET 0)`;
+  return (packed) => {
+    const rows = packed.map(({ topic, timestamp, messageId, payload }) => {
+      const { doc } = documentOf(payload);
+      return [topic, toMilliseconds(timestamp), messageId || null, doc, ...cells(topic, doc)];
+    });
+    // Without its index the search for repeats would read the whole table for each publish.
+    if (unique.length === 0 || !upkeep.indexes.some((index) => beginsWith(index.columns, unique))) {
+      return [insert, ...transposed(rows, names.length)];
+    }
+    const seen = new Set<string>();
+    const firsts = rows.filter((row) => {
+      const key = unique.map((name) => row[names.indexOf(name)]);
+      return key.includes(null) || seen.size < seen.add(JSON.stringify(key)).size;
+    });
+    return [insertNew, ...transposed(firsts, names.length)];
+  };
+}

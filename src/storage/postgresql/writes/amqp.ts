@@ -1,0 +1,192 @@
+/** Every write to the AMQP tables. */
+import {
+  type AmqpCopy,
+  type AmqpSettlement,
+  DROPPED,
+  MESSAGES_PER_REMOVAL,
+  REMOVED,
+  type StoredAmqpObjects,
+} from "../../amqp.ts";
+import type { AmqpWrite } from "../../database/amqp_messages.ts";
+import { columnsOf, type Rows, type Statement, unnest } from "../statement.ts";
+import { type Plan, plan } from "./plan.ts";
+
+const SOME = "WHERE queue_id = $1 AND seq = ANY($2)";
+
+const INSERT =
+  `INSERT INTO amqp_msg (queue_id, seq, exchange, rkey, priority, ttl_ms, enqueued_at, props, body)
+  SELECT * FROM ${
+    unnest(1, [
+      "bigint",
+      "bigint",
+      "text",
+      "text",
+      "smallint",
+      "bigint",
+      "bigint",
+      "bytea",
+      "bytea",
+    ])
+  } AS given (queue)
+  WHERE queue = ANY(ARRAY(SELECT id FROM amqp_queue WHERE id = ANY($1)))`;
+
+/** A queue that was deleted meanwhile takes nothing, and fails nobody else's row. */
+export function insertCopies(copies: readonly AmqpCopy[]): Statement[] {
+  if (copies.length === 0) return [];
+  return [[
+    INSERT,
+    ...columnsOf(
+      copies,
+      "queue",
+      "seq",
+      "exchange",
+      "routingKey",
+      "priority",
+      "ttlMs",
+      "enqueuedAt",
+    ),
+    copies.map((copy) => copy.content.subarray(0, copy.propertyBytes)),
+    copies.map((copy) => copy.content.subarray(copy.propertyBytes)),
+  ]];
+}
+
+export function deleteCopies(queue: number, seqs: readonly number[]): Statement {
+  return [`DELETE FROM amqp_msg ${SOME}`, queue, seqs];
+}
+
+/** @param hasRoom what demands room for so many bytes more */
+export function planAmqp(write: AmqpWrite, hasRoom: (bytes: number) => Statement[]): Plan {
+  switch (write.change) {
+    case "load":
+      return { statements: LOAD, value: loaded };
+    case "settle":
+      return plan(...settle(write.settlement));
+    case "clear":
+      return {
+        statements: [[
+          `DELETE FROM amqp_msg WHERE queue_id = $1 AND seq = ANY(ARRAY(
+            SELECT seq FROM amqp_msg WHERE queue_id = $1 ORDER BY seq LIMIT ${MESSAGES_PER_REMOVAL}))`,
+          write.queue,
+        ]],
+        value: ([{ count }]) => count === MESSAGES_PER_REMOVAL,
+      };
+    case "probe":
+      // The bytes are random, or the server would compress them to nothing. No queue has this number.
+      return plan(...hasRoom(write.bytes), [
+        `INSERT INTO amqp_msg SELECT -1, 0, '', '', '', string_agg(uuid_send(gen_random_uuid()), ''), 0, NULL, 0
+        FROM generate_series(0, $1::int / 16)`,
+        write.bytes,
+      ], deleteCopies(-1, [0]));
+    case "declare-exchange": {
+      const { name, type, autoDelete, args, declaredBy, internal } = write.exchange;
+      return plan(
+        ["DELETE FROM amqp_exchange WHERE name = $1", name],
+        [
+          "INSERT INTO amqp_exchange VALUES ($1, $2, $3, $4, $5, $6)",
+          name,
+          type,
+          +autoDelete,
+          args,
+          declaredBy,
+          +internal,
+        ],
+      );
+    }
+    case "delete-exchange":
+      return plan(
+        ["DELETE FROM amqp_bind WHERE exchange = $1", write.name],
+        ["DELETE FROM saguin_amqp_exchange_bind WHERE $1 IN (exchange, destination)", write.name],
+        ["DELETE FROM amqp_exchange WHERE name = $1", write.name],
+      );
+    case "declare-queue": {
+      const { id, name, autoDelete, args, declaredBy } = write.queue;
+      return plan(
+        [deleteQueue("name = $1 AND id <> $2"), name, id],
+        [
+          "INSERT INTO amqp_queue VALUES ($1, $2, $3, $4, 0, $5) ON CONFLICT (name) DO NOTHING",
+          id,
+          name,
+          +autoDelete,
+          args,
+          declaredBy,
+        ],
+      );
+    }
+    case "delete-queue":
+      return plan([deleteQueue("id = $1"), write.id]);
+    case "bind":
+    case "unbind": {
+      const { exchange, destination, routingKey, args, boundBy } = write.binding;
+      const [table, column, source] = typeof destination === "number"
+        ? ["amqp_bind", "queue_id", "SELECT $1, id, $3, $4, $5 FROM amqp_queue WHERE id = $2"]
+        : ["saguin_amqp_exchange_bind", "destination", "VALUES ($1, $2, $3, $4, $5)"];
+      const key = [exchange, destination, routingKey, args];
+      const unbind: Statement = [
+        `DELETE FROM ${table} WHERE (exchange, ${column}, rkey, args) = ($1, $2, $3, $4)`,
+        ...key,
+      ];
+      if (write.change === "unbind") return plan(unbind);
+      return plan(unbind, [`INSERT INTO ${table} ${source}`, ...key, boundBy]);
+    }
+  }
+}
+
+function deleteQueue(condition: string): string {
+  return `WITH gone AS (DELETE FROM amqp_queue WHERE ${condition} RETURNING id)
+    DELETE FROM amqp_msg WHERE queue_id = (SELECT id FROM gone)`;
+}
+
+function settle({ queues, seqs, fates, copies }: AmqpSettlement): Statement[] {
+  const alike = Map.groupBy(queues.keys(), (i) => `${queues[i]} ${fates[i]}`);
+  const statements = [...alike.values()].map((places): Statement => {
+    const [queue, fate, some] = [queues[places[0]], fates[places[0]], places.map((i) => seqs[i])];
+    if (fate === REMOVED) return deleteCopies(queue, some);
+    if (fate !== DROPPED) {
+      return [
+        `UPDATE amqp_msg SET deliveries = greatest(deliveries, $3) ${SOME}`,
+        queue,
+        some,
+        fate,
+      ];
+    }
+    return [
+      `WITH gone AS (DELETE FROM amqp_msg ${SOME} RETURNING 1)
+      UPDATE amqp_queue SET dropped = dropped + (SELECT count(*) FROM gone) WHERE id = $1`,
+      queue,
+      some,
+    ];
+  });
+  return [...statements, ...insertCopies(copies)];
+}
+
+const LOAD: Statement[] = [
+  // It leaps from queue to queue in the index, and reads no message of a queue that is there.
+  [`WITH RECURSIVE used (id) AS (SELECT min(queue_id) FROM amqp_msg UNION ALL
+      SELECT (SELECT min(queue_id) FROM amqp_msg WHERE queue_id > id) FROM used WHERE id IS NOT NULL)
+    DELETE FROM amqp_msg WHERE queue_id = ANY(ARRAY(SELECT id FROM used EXCEPT SELECT id FROM amqp_queue))`],
+  ["SELECT name, type, auto_delete = 1, internal = 1, args, declared_by FROM amqp_exchange ORDER BY name"],
+  ["SELECT id, name, auto_delete = 1, args, declared_by, dropped FROM amqp_queue ORDER BY id"],
+  ["SELECT exchange, queue_id, rkey, args, bound_by FROM amqp_bind"],
+  ["SELECT exchange, destination, rkey, args, bound_by FROM saguin_amqp_exchange_bind"],
+  ["SELECT coalesce(max((SELECT max(seq) FROM amqp_msg WHERE queue_id = id)), 0) FROM amqp_queue"],
+];
+
+function loaded(
+  [orphans, exchanges, queues, toQueues, toExchanges, [[lastSeq]]]: Rows[],
+): StoredAmqpObjects {
+  return {
+    exchanges: exchanges.map(([name, type, autoDelete, internal, args, declaredBy]) => (
+      { name, type, autoDelete, internal, args: new Uint8Array(args), declaredBy }
+    )),
+    queues: queues.map(([id, name, autoDelete, args, declaredBy, dropped]) => (
+      { id, name, autoDelete, args: new Uint8Array(args), declaredBy, dropped }
+    )),
+    bindings: [...toQueues, ...toExchanges].map((
+      [exchange, destination, routingKey, args, boundBy],
+    ) => (
+      { exchange, destination, routingKey, args: new Uint8Array(args), boundBy }
+    )),
+    lastSeq,
+    orphans: orphans.count,
+  };
+}

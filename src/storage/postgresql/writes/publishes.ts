@@ -1,0 +1,235 @@
+/** The rows of publish entries as statements: one for each channel, whatever the number of rows. */
+import type { ChannelState } from "../../database/channel_state.ts";
+import { FIRST_OF_ENTRY, RowKind } from "../../database/messages.ts";
+import { type Pack, type RowFields, Unpacker } from "../../database/packing.ts";
+import { amqpCopyOf } from "../../database/extension_packing.ts";
+import {
+  columnsOf,
+  Raised,
+  rowsOf,
+  type Runner,
+  type Statement,
+  unnest,
+  type Value,
+} from "../statement.ts";
+import { deleteCopies, insertCopies } from "./amqp.ts";
+import { forAny } from "./plan.ts";
+
+export interface PackedRow extends RowFields {
+  /** Its place in the pack. */
+  readonly place: number;
+}
+
+export function entriesOf(pack: Pack): PackedRow[][] {
+  const entries: PackedRow[][] = [];
+  for (let row = new Unpacker(pack), place = 0; row.next(); place++) {
+    if (row.kind & FIRST_OF_ENTRY || place === 0) entries.push([]);
+    entries[entries.length - 1].push({
+      place,
+      kind: row.kind & ~FIRST_OF_ENTRY,
+      flags: row.flags,
+      tag: row.tag,
+      extra: row.extra,
+      size: row.size,
+      timestamp: row.timestamp,
+      heldAt: row.heldAt,
+      messageId: row.messageId,
+      topic: row.topic,
+      headers: row.headers,
+      props: row.props,
+      bridge: row.bridge,
+      client: row.client,
+      onlyFor: row.onlyFor,
+      payload: row.payload,
+    });
+  }
+  return entries;
+}
+
+const COLUMNS =
+  "topic, message_id, timestamp, headers, props, payload, retain, bridge, client, qos, size";
+const VALUES =
+  `topic, message_id, timestamp, headers, props, substr($2::bytea, start, length), flags & 1,
+  bridge, client, flags >> 1 & 3, size`;
+
+/** `$1` is the channel; `$2` to `$14` are of `messageValues`; `$15` is a number for each row. */
+const GIVEN = `${
+  unnest(3, [
+    "int",
+    "int",
+    "text",
+    "text",
+    "bigint",
+    "int",
+    "int",
+    "text",
+    "text",
+    "text",
+    "text",
+    "text",
+    "bigint",
+  ])
+}
+  WITH ORDINALITY AS given (start, length, topic, message_id, timestamp, flags, size, headers, props,
+    bridge, client, only_for, number, place)`;
+
+/** Payloads go as one value, which the server reads faster than an array; a column of NULLs stays empty. */
+function messageValues(rows: readonly PackedRow[]): Value[] {
+  const payloads = new Uint8Array(rows.reduce((sum, row) => sum + row.payload.length, 0));
+  let end = 0;
+  const starts = rows.map(({ payload }) => {
+    payloads.set(payload, end);
+    return (end += payload.length) - payload.length + 1;
+  });
+  return [
+    payloads,
+    starts,
+    rows.map((row) => row.payload.length),
+    ...columnsOf(rows, "topic", "messageId", "timestamp", "flags", "size"),
+    ...columnsOf(rows, "headers", "props", "bridge", "client", "onlyFor")
+      .map((column) => column.some((value) => value !== null) ? column : null),
+  ];
+}
+
+/** Offsets are taken under the lock of the channel's row, which orders any number of writers. */
+const take = (more = "", condition = "") =>
+  `WITH taken AS (UPDATE channels SET next = next + $16, bytes = bytes + $17 ${more}
+    WHERE name = $1 ${condition} RETURNING next - $16 - 1 AS base)`;
+
+const INTO_RECORDS = `INSERT INTO records (channel, "offset", ${COLUMNS}, group_copy, only_for)
+  SELECT $1, base + place, ${VALUES}, flags >> 3 & 1, only_for FROM taken, ${GIVEN}`;
+
+const APPEND = `${take()} ${INTO_RECORDS}`;
+
+const LETTER = `${
+  take("", 'AND EXISTS (SELECT FROM queue_items WHERE channel = $18 AND "offset" = $19)')
+}
+  ${INTO_RECORDS} RETURNING "offset"`;
+
+const ENQUEUE = `${take(", entries = entries + $16")}
+  INSERT INTO queue_items (channel, "offset", ${COLUMNS}) SELECT $1, base + place, ${VALUES} FROM taken, ${GIVEN}`;
+
+const SET = `${
+  take(
+    ", entries = entries + cardinality($5::text[]) - (SELECT count(*) FROM latest_values WHERE channel = $1 AND topic = ANY($5))",
+  )
+}
+  INSERT INTO latest_values (channel, "offset", ${COLUMNS}) SELECT $1, base + number, ${VALUES} FROM taken, ${GIVEN}
+  ON CONFLICT (channel, topic) DO UPDATE SET ("offset", ${COLUMNS}) = (excluded.offset, ${
+  COLUMNS.replace(/\w+/g, "excluded.$&")
+})`;
+
+const UNSET =
+  `WITH gone AS (DELETE FROM latest_values WHERE channel = $1 AND topic = ANY($2) RETURNING 1)
+  UPDATE channels SET entries = entries - (SELECT count(*) FROM gone) WHERE name = $1`;
+
+const HOLD = `INSERT INTO held_publishes (channel, held_at, packet, ${COLUMNS})
+  SELECT $1, number, ($16::int[])[place], ${VALUES} FROM ${GIVEN}`;
+
+const RELEASE =
+  `WITH gone AS (DELETE FROM held_publishes WHERE channel = $1 AND client = $2 AND packet = ANY($3) RETURNING 1)
+  SELECT saguin_raise('${Raised.Refused}', 'what is released is not held') FROM gone HAVING count(*) < cardinality($3)`;
+
+function logValues(channel: string, rows: readonly PackedRow[]): Value[] {
+  return [
+    channel,
+    ...messageValues(rows),
+    null,
+    rows.length,
+    rows.reduce((sum, row) => sum + row.size, 0),
+  ];
+}
+
+export function appendRecords(channel: string, rows: readonly PackedRow[]): Statement {
+  return [APPEND, ...logValues(channel, rows)];
+}
+
+/** Appends a dead letter if its job is there, and answers its offset. */
+export function appendLetter(
+  channel: string,
+  letter: PackedRow,
+  queue: string,
+  job: number,
+): Statement {
+  return [LETTER, ...logValues(channel, [letter]), queue, job];
+}
+
+export interface PublishPlan {
+  readonly statements: Statement[];
+  /** By store, the rows that take its last offsets, in their order. */
+  readonly takers: Map<number, readonly PackedRow[]>;
+}
+
+/** Plans every row but those of ingest tables. */
+export async function planPublishes(
+  rows: readonly PackedRow[],
+  states: readonly ChannelState[],
+  runner: Runner,
+): Promise<PublishPlan> {
+  const statements: Statement[] = [];
+  const takers: PublishPlan["takers"] = new Map();
+  const of = (...kinds: number[]) => rows.filter((row) => kinds.includes(row.kind));
+  const byStore = (...kinds: number[]) => Map.groupBy(of(...kinds), (row) => row.tag);
+  for (const [store, all] of byStore(RowKind.Release)) {
+    for (const [client, own] of Map.groupBy(all, (row) => row.client ?? "")) {
+      statements.push([RELEASE, states[store].channel, client, own.map((row) => row.extra)]);
+    }
+  }
+  for (const [store, own] of byStore(RowKind.Hold)) {
+    const named = own.map((row) => ({ ...row, client: row.client ?? "" }));
+    statements.push([
+      HOLD,
+      states[store].channel,
+      ...messageValues(named),
+      ...columnsOf(own, "heldAt", "extra"),
+    ]);
+  }
+  for (
+    const [store, own] of byStore(RowKind.Append, RowKind.Enqueue, RowKind.Set, RowKind.Retain)
+  ) {
+    const { channel, kind } = states[store];
+    if (kind === "append") statements.push(appendRecords(channel, own));
+    else if (kind === "queue") statements.push([ENQUEUE, ...logValues(channel, own)]);
+    takers.set(store, kind === "latest" ? await planValues(channel, own, runner, statements) : own);
+  }
+  statements.push(...insertCopies(of(RowKind.AmqpCopy).map(amqpCopyOf)));
+  for (const [queue, own] of byStore(RowKind.AmqpDrop)) {
+    statements.push(deleteCopies(queue, own.map((row) => Number(row.heldAt))));
+  }
+  return { statements, takers };
+}
+
+/** Only the last row of each topic is written. A deletion takes an offset where there is a value. */
+async function planValues(
+  channel: string,
+  rows: readonly PackedRow[],
+  runner: Runner,
+  statements: Statement[],
+): Promise<PackedRow[]> {
+  const deletions = rows.filter((row) => row.kind === RowKind.Set && row.payload.length === 0);
+  const stored = deletions.length === 0 ? [] : await rowsOf(
+    runner,
+    "SELECT topic FROM latest_values WHERE channel = $1 AND topic = ANY($2) AND length(payload) > 0",
+    channel,
+    deletions.map((row) => row.topic),
+  );
+  const valued = new Set<string>(stored.flat());
+  const takers: PackedRow[] = [];
+  const last = new Map<string, number>();
+  const removed: string[] = [];
+  for (const row of rows) {
+    const had = valued.delete(row.topic);
+    if (row.payload.length > 0) valued.add(row.topic);
+    if (row.payload.length === 0 && row.kind === RowKind.Retain) {
+      last.delete(row.topic);
+      removed.push(row.topic);
+    } else if (row.payload.length > 0 || had) last.set(row.topic, takers.push(row));
+  }
+  const numbers = [...last.values()];
+  const values = messageValues(numbers.map((number) => takers[number - 1]));
+  statements.push(
+    ...forAny(removed, UNSET, channel, removed),
+    ...forAny(takers, SET, channel, ...values, numbers, takers.length, 0),
+  );
+  return takers;
+}

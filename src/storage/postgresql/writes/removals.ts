@@ -1,0 +1,101 @@
+/**
+ * Removals, each small enough for publishes to go between two. Every look at a log starts from its floor:
+ * below it the index is full of rows that wait for the vacuum.
+ */
+import { ERASED_SIZE, ERASED_TOPIC } from "../../erased.ts";
+import { TABLE_OF_KIND } from "../schema.ts";
+import type { ChannelState } from "../../database/channel_state.ts";
+import { SEGMENT_RECORDS } from "../../index/segment.ts";
+import type { Offset } from "../../record.ts";
+import { columnsOf, type Statement, unnest, type Value } from "../statement.ts";
+import type { Plan } from "./plan.ts";
+
+const TRIM_ROWS = 2000;
+
+const FROM_FLOOR = 'channel = $1 AND "offset" >= (SELECT floor FROM channels WHERE name = $1)';
+
+const RAISE_FLOOR = `WITH raised AS (UPDATE channels SET floor = coalesce(
+    (SELECT "offset" FROM records WHERE ${FROM_FLOOR} ORDER BY 1 LIMIT 1), next) WHERE name = $1 RETURNING floor)
+  DELETE FROM saguin_segments WHERE channel = $1 AND segment < (SELECT floor / ${SEGMENT_RECORDS} FROM raised)`;
+
+const COUNTED = {
+  append: "bytes = bytes - freed",
+  latest: "entries = entries - removed",
+  queue: "bytes = bytes - freed, entries = entries - removed",
+};
+
+/** Answers `Removed`. `$1` of the condition is the channel. */
+function removal(
+  { channel, kind, index }: ChannelState,
+  condition: string,
+  ...values: Value[]
+): Required<Plan> {
+  const [table, counters] = [TABLE_OF_KIND[kind], COUNTED[kind]];
+  const statements: Statement[] = [[
+    `WITH gone AS (DELETE FROM ${table} WHERE channel = $1 AND ${condition} RETURNING size)
+    UPDATE channels SET ${counters} FROM (SELECT count(*), coalesce(sum(size), 0) FROM gone) AS sums (removed, freed)
+    WHERE name = $1 RETURNING removed, freed`,
+    channel,
+    ...values,
+  ]];
+  if (kind === "append") statements.push([RAISE_FLOOR, channel]);
+  return { statements, stores: [index], value: ([[[removed, freed]]]) => ({ removed, freed }) };
+}
+
+export function removeOffsets(store: ChannelState, offsets: readonly Offset[]): Plan {
+  return removal(store, '"offset" = ANY($2)', offsets);
+}
+
+export function removeValues(
+  store: ChannelState,
+  values: readonly { topic: string; offset: Offset }[],
+): Plan {
+  const same = `((topic, "offset") IN (SELECT * FROM ${unnest(2, ["text", "bigint"])})) IS TRUE`;
+  return removal(
+    store,
+    `topic = ANY($2::text[]) AND ${same}`,
+    ...columnsOf(values, "topic", "offset"),
+  );
+}
+
+export function erase({ channel, index }: ChannelState, offsets: readonly Offset[]): Plan {
+  const chosen = 'WHERE channel = $1 AND "offset" = ANY($2)';
+  const update =
+    `WITH emptied AS (UPDATE records SET topic = $3, size = $4, message_id = '', headers = NULL,
+      props = NULL, payload = '', bridge = NULL, client = NULL ${chosen})
+    UPDATE channels SET bytes = bytes - (SELECT coalesce(sum(size - $4), 0) FROM records ${chosen}) WHERE name = $1`;
+  return { statements: [[update, channel, offsets, ERASED_TOPIC, ERASED_SIZE]], stores: [index] };
+}
+
+/** The first records of a log that meet a condition, each with the bytes of those before it. */
+const oldest = (condition: string) =>
+  `(SELECT "offset", timestamp, sum(size) OVER (ORDER BY "offset" ROWS UNBOUNDED PRECEDING) - size AS earlier
+    FROM records WHERE ${FROM_FLOOR} AND ${condition} ORDER BY 1 LIMIT ${TRIM_ROWS}) AS oldest`;
+
+/** Removes from the oldest record up to the first that must stay. */
+export function trim(log: ChannelState, before: bigint, maxBytes: number | undefined): Plan {
+  const stays =
+    "(timestamp = 0 OR timestamp >= $2) AND (SELECT bytes FROM channels WHERE name = $1) - earlier <= $3";
+  const end = `SELECT coalesce(min("offset") FILTER (WHERE ${stays}), max("offset") + 1) FROM ${
+    oldest("true")
+  }`;
+  return {
+    ...removal(
+      log,
+      `${FROM_FLOOR} AND "offset" < (${end})`,
+      before,
+      Math.floor(maxBytes ?? Number.MAX_SAFE_INTEGER),
+    ),
+    value: ([[[removed, freed]]]) => ({ removed, freed, more: removed === TRIM_ROWS }),
+  };
+}
+
+/** The broadcast log gives up its oldest messages for another write, sparing those on a session's wire. */
+export function makeRoom(log: ChannelState, bytes: number): Plan {
+  const spare = oldest('"offset" NOT IN (SELECT "offset" FROM session_inflight)');
+  return removal(
+    log,
+    `"offset" = ANY(ARRAY(SELECT "offset" FROM ${spare} WHERE earlier < $2))`,
+    bytes,
+  );
+}

@@ -1,0 +1,73 @@
+import { readBeyond } from "../../beyond.ts";
+import { BROADCAST_LOG } from "../../contract.ts";
+import type { LoadedSessions } from "../../database/messages.ts";
+import { parseWill, storedLogin } from "../../database/session_text.ts";
+import { Raised, type Rows } from "../statement.ts";
+import type { Plan } from "./plan.ts";
+
+const LOG = `channel = '${BROADCAST_LOG}'`;
+
+/** OFFSET keeps each a look into an index, whatever the planner believes of tables that it has not seen. */
+const cursor = (columns: string) =>
+  `(SELECT ${columns} FROM positions WHERE ${LOG} AND reader = 'mqtt:' || t.client OFFSET 0)`;
+const noSession = (client: string) =>
+  `NOT EXISTS (SELECT FROM sessions WHERE client = ${client} OFFSET 0)`;
+
+/** What is kept of sessions, after what a crash or another provider left half is put right. */
+export function planLoad(now: bigint): Plan {
+  return {
+    statements: [
+      [`DELETE FROM sessions t WHERE NOT EXISTS ${cursor("")}`],
+      [`DELETE FROM positions WHERE ${LOG} AND reader ^@ 'mqtt:' AND ${
+        noSession("substr(reader, 6)")
+      }`],
+      [`DELETE FROM session_inflight t WHERE ${noSession("t.client")}`],
+      [`DELETE FROM saguin_subscriptions t WHERE ${noSession("t.client")}`],
+      ["UPDATE sessions SET away_since = $1 WHERE away_since = 0", now],
+      [`SELECT saguin_raise('${Raised.Refused}', format(
+          'session "%s" has message %s in flight, which the broadcast log never held', client, "offset"))
+        FROM session_inflight WHERE "offset" >= (SELECT next FROM channels WHERE name = '${BROADCAST_LOG}')`],
+      [`DELETE FROM session_inflight t WHERE share_group IS NULL AND "offset" < ${
+        cursor('"offset"')
+      }
+        OR (SELECT 1 FROM records WHERE ${LOG} AND "offset" = t.offset) IS NULL`],
+      [`SELECT client, expiry, away_since, "window", will, will_due, login, c.*
+        FROM sessions t, LATERAL ${cursor('"offset", beyond')} c ORDER BY client`],
+      ["SELECT client, filter, options FROM saguin_subscriptions ORDER BY place"],
+      [`SELECT client, packet, "offset", qos, state, coalesce(share_group, '') FROM session_inflight ORDER BY 3, 2`],
+      [`SELECT name, cursor, ARRAY(SELECT "offset" FROM share_returned WHERE share_group = name ORDER BY 1)
+        FROM share_groups ORDER BY name`],
+    ],
+    value: (results) => loaded(results.slice(-4)),
+  };
+}
+
+function loaded([sessions, subscriptions, inFlight, groups]: Rows[]): LoadedSessions {
+  const filters = Map.groupBy(subscriptions, ([client]) => client);
+  const wires = Map.groupBy(inFlight, ([client]) => client);
+  return {
+    sessions: sessions.map((
+      [clientId, expiry, awaySince, window, will, willDue, login, cursor, beyond],
+    ) => ({
+      record: {
+        clientId,
+        expiry,
+        awaySince: BigInt(awaySince),
+        subscriptions: (filters.get(clientId) ?? []).map(([, filter, options]) => ({
+          filter,
+          ...JSON.parse(options),
+        })),
+        will: parseWill(will),
+        ...login !== null && { login: storedLogin(clientId, login) },
+        willDue: BigInt(willDue),
+        window,
+      },
+      cursor,
+      ...readBeyond(beyond),
+      inFlight: (wires.get(clientId) ?? []).map(([, packetId, offset, qos, state, group]) => (
+        { packetId, offset, qos, state, group }
+      )),
+    })),
+    groups: groups.map(([name, cursor, returned]) => ({ name, cursor, returned })),
+  };
+}

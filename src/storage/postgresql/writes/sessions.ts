@@ -1,0 +1,224 @@
+/** The statements over sessions, their in-flight tables, their positions and the shared groups. */
+import { beyondText } from "../../beyond.ts";
+import {
+  BROADCAST_LOG,
+  type GroupImage,
+  type Position,
+  sessionReader,
+  type SessionRecord,
+  type StoredSubscription,
+  type WindowChange,
+} from "../../contract.ts";
+import type { Write } from "../../database/messages.ts";
+import { optionsOf, willText } from "../../database/session_text.ts";
+import { columnsOf, demand, Raised, type Statement, unnest, type Value } from "../statement.ts";
+import { forAny } from "./plan.ts";
+
+type SessionWrite = Extract<
+  Write,
+  { op: "beginSession" | "saveSession" | "resubscribe" | "endSession" | "changeWindow" }
+>;
+
+const savePositionFrom = (source: string) =>
+  `INSERT INTO positions (channel, reader, "offset", last_seen, beyond, expiry) ${source}
+  ON CONFLICT (channel, reader) DO UPDATE SET "offset" = $3, last_seen = $4, beyond = $5, expiry = excluded.expiry`;
+
+const SQL = {
+  savePosition: savePositionFrom("VALUES ($1, $2, $3, $4, $5, $6)"),
+  saveCursor: savePositionFrom(
+    "VALUES ($1, $2, $3, $4, $5, (SELECT expiry FROM sessions WHERE client = $6))",
+  ),
+  // A client that came back with a smaller window still has on its wire what the larger one let out.
+  save: `INSERT INTO sessions VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (client) DO UPDATE
+    SET expiry = $2, away_since = $3, will = $5, will_due = $6, login = $7,
+      "window" = greatest($4, (SELECT count(*) FROM session_inflight WHERE client = $1))`,
+  subscribe: `INSERT INTO saguin_subscriptions AS s (client, filter, options) SELECT $1, * FROM ${
+    unnest(2, ["text", "text"])
+  }
+    ON CONFLICT (client, filter) DO UPDATE SET options = excluded.options WHERE s.options <> excluded.options`,
+  // A session that comes and goes with the filters it had keeps their rows.
+  dropChanged: `DELETE FROM saguin_subscriptions WHERE client = $1
+    AND $2::text[] <> ARRAY(SELECT filter FROM saguin_subscriptions WHERE client = $1 ORDER BY place)`,
+  heldAlone:
+    `ARRAY(SELECT filter FROM saguin_subscriptions own WHERE client = $1 AND left(filter, 7) = '$share/'
+    AND NOT EXISTS (SELECT FROM saguin_subscriptions other WHERE filter = own.filter AND filter ^@ '$share/'
+      AND client <> $1 AND (SELECT expiry FROM sessions WHERE client = other.client) > 0 OFFSET 0))`,
+  found:
+    `WITH founded AS (INSERT INTO share_groups VALUES ($1, $2) ON CONFLICT DO NOTHING RETURNING name)
+    INSERT INTO share_returned SELECT name, unnest($3::bigint[]) FROM founded ON CONFLICT DO NOTHING`,
+  giveBack: `INSERT INTO share_returned SELECT * FROM ${
+    unnest(1, ["text", "bigint"])
+  } ON CONFLICT DO NOTHING`,
+  put: `INSERT INTO session_inflight SELECT $1, packet, at, qos, state, nullif(name, '')
+    FROM ${
+    unnest(2, ["int", "bigint", "int", "text", "text"])
+  } AS given (packet, at, qos, state, name)
+    ON CONFLICT (client, packet) DO UPDATE SET "offset" = excluded.offset, qos = excluded.qos,
+      state = excluded.state, share_group = excluded.share_group`,
+  drop: `DELETE FROM session_inflight WHERE client = $1 AND packet = ANY($2::int[])
+    AND ((packet, "offset") IN (SELECT * FROM ${unnest(2, ["int", "bigint"])})) IS TRUE`,
+  dropAll: "DELETE FROM session_inflight WHERE client = $1",
+  fits:
+    `(SELECT count(*) FROM session_inflight WHERE client = $1) <= (SELECT "window" FROM sessions WHERE client = $1)`,
+};
+
+export function savePosition(
+  channel: string,
+  { reader, offset, lastSeen, beyond, expiry }: Position,
+): Statement {
+  return [SQL.savePosition, channel, reader, offset, lastSeen, beyondText(beyond), expiry];
+}
+
+export function dropPosition(channel: string, reader: string): Statement {
+  return ["DELETE FROM positions WHERE channel = $1 AND reader = $2", channel, reader];
+}
+
+export function sessionStatements(write: SessionWrite): Statement[] {
+  switch (write.op) {
+    case "beginSession": {
+      const { record, cursor: offset, now: lastSeen } = write;
+      const { clientId, expiry } = record;
+      return [
+        [SQL.dropAll, clientId],
+        [endGroups(SQL.heldAlone), clientId],
+        ...save(record),
+        ...changeGroups(write.groups, []),
+        savePosition(BROADCAST_LOG, { reader: sessionReader(clientId), offset, expiry, lastSeen }),
+      ];
+    }
+    case "saveSession":
+      return [
+        isHeld(write.record.clientId),
+        ...save(write.record),
+        ...changeGroups(write.found, write.end),
+      ];
+    case "resubscribe": {
+      const { clientId, put, drop, found, end } = write.change;
+      return [
+        isHeld(clientId),
+        ...forAny(
+          drop,
+          "DELETE FROM saguin_subscriptions WHERE client = $1 AND filter = ANY($2)",
+          clientId,
+          drop,
+        ),
+        ...subscribe(clientId, put),
+        ...changeGroups(found, end),
+      ];
+    }
+    case "endSession": {
+      const { clientId, returned, end } = write;
+      return [
+        ["DELETE FROM sessions WHERE client = $1", clientId],
+        ["DELETE FROM saguin_subscriptions WHERE client = $1", clientId],
+        [SQL.dropAll, clientId],
+        dropPosition(BROADCAST_LOG, sessionReader(clientId)),
+        ...forAny(returned, SQL.giveBack, ...columnsOf(returned, "group", "offset")),
+        ...changeGroups([], end),
+      ];
+    }
+    case "changeWindow":
+      return changeWindow(write.change, write.now);
+  }
+}
+
+function isHeld(clientId: string): Statement {
+  return demand(
+    Raised.Refused,
+    `session "${clientId}" is not held`,
+    "EXISTS (SELECT FROM sessions WHERE client = $1)",
+    clientId,
+  );
+}
+
+function save(record: SessionRecord): Statement[] {
+  const { clientId, expiry, awaySince, window, will, willDue, login, subscriptions } = record;
+  return [
+    [
+      SQL.save,
+      clientId,
+      expiry,
+      awaySince,
+      window,
+      will && willText(will),
+      willDue,
+      JSON.stringify(login),
+    ],
+    [SQL.dropChanged, clientId, subscriptions.map(({ filter }) => filter)],
+    ...subscribe(clientId, subscriptions),
+  ];
+}
+
+function subscribe(clientId: string, put: readonly StoredSubscription[]): Statement[] {
+  const options = new Map(put.map((each) => [each.filter, optionsOf(each)]));
+  return forAny(put, SQL.subscribe, clientId, [...options.keys()], [...options.values()]);
+}
+
+function endGroups(names: string): string {
+  return `WITH gone AS (DELETE FROM share_groups WHERE name = ANY(${names}))
+    DELETE FROM share_returned WHERE share_group = ANY(${names})`;
+}
+
+function changeGroups(found: readonly GroupImage[], end: readonly string[]): Statement[] {
+  return [
+    ...found.map(({ name, cursor, returned }): Statement => [SQL.found, name, cursor, returned]),
+    ...forAny(end, endGroups("$1"), end),
+  ];
+}
+
+function changeWindow(change: WindowChange, now: bigint): Statement[] {
+  const { clientId, drop, cursor, groups = [], taken = [] } = change;
+  const put = [...new Map(change.put.map((row) => [row.packetId, row])).values()];
+  const statements = [
+    isHeld(clientId),
+    ...forAny(drop, SQL.drop, clientId, ...columnsOf(drop, "packetId", "offset")),
+    ...forAny(
+      put,
+      SQL.put,
+      clientId,
+      ...columnsOf(put, "packetId", "offset", "qos", "state", "group"),
+    ),
+    ...forAny(
+      put,
+      ...demand(Raised.Refused, `the window of session "${clientId}" is full`, SQL.fits, clientId),
+    ),
+    ...groups.map(({ name, cursor }) =>
+      mustFind(
+        `shared group "${name}" has no cursor`,
+        "UPDATE share_groups SET cursor = greatest(cursor, $2) WHERE name = $1",
+        name,
+        cursor,
+      )
+    ),
+    ...taken.map(({ group, offset }) =>
+      mustFind(
+        `delivery ${offset} was not returned to shared group "${group}"`,
+        'DELETE FROM share_returned WHERE share_group = $1 AND "offset" = $2',
+        group,
+        offset,
+      )
+    ),
+  ];
+  if (cursor === undefined) return statements;
+  const reader = sessionReader(clientId);
+  return [...statements, [
+    SQL.saveCursor,
+    BROADCAST_LOG,
+    reader,
+    cursor,
+    now,
+    beyondText(change.beyond),
+    clientId,
+  ]];
+}
+
+/** A change that is refused where it finds no row. */
+function mustFind(sentence: string, change: string, ...values: Value[]): Statement {
+  const [check, ...all] = demand(
+    Raised.Refused,
+    sentence,
+    "EXISTS (SELECT FROM changed)",
+    ...values,
+  );
+  return [`WITH changed AS (${change} RETURNING 1) ${check}`, ...all];
+}

@@ -1,0 +1,52 @@
+/** Moves stored stamps with a step of the clock, a piece at a time. */
+import type { ClockStep } from "../../../platform/stepping_clock.ts";
+import type { ChannelState } from "../../database/channel_state.ts";
+import { restampSql, STAMP_COLUMNS, type StampedTable } from "../../database/stamp_columns.ts";
+import { SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
+import type { Statement } from "../statement.ts";
+import type { Plan } from "./plan.ts";
+
+const PAGES_A_PIECE = 64;
+
+/** Rows move between pages while the table is walked, so a last piece looks at all of it. */
+const LAST_PIECE = -1;
+
+export function restampTable(table: StampedTable, step: ClockStep, page: number): Plan {
+  const updates = STAMP_COLUMNS[table].map((column) => restampSql(table, column, step));
+  if (page === LAST_PIECE) return { statements: updates.map((update) => [update]) };
+  const end = page + PAGES_A_PIECE;
+  return {
+    statements: [
+      [`SELECT pg_relation_size('${table}') / current_setting('block_size')::int`],
+      ...updates.map((
+        update,
+      ): Statement => [`${update} AND ctid >= $1 AND ctid < $2`, `(${page},0)`, `(${end},0)`]),
+    ],
+    value: ([[[pages]]]) => end < pages ? end : LAST_PIECE,
+  };
+}
+
+export function restampRecords(
+  { channel, floor, next }: ChannelState,
+  step: ClockStep,
+  at: number,
+): Plan {
+  const from = Math.max(at, floor);
+  const segment = segmentOf(from);
+  const end = (segment + 1) * SEGMENT_RECORDS;
+  const stretch = 'channel = $1 AND "offset" >= $2 AND "offset" < $3';
+  return {
+    statements: [
+      [`${restampSql("records", "timestamp", step)} AND ${stretch}`, channel, from, end],
+      [
+        `UPDATE saguin_segments SET newest = (SELECT coalesce(max(timestamp), 0) FROM records WHERE ${stretch})
+        WHERE channel = $1 AND segment = $4`,
+        channel,
+        end - SEGMENT_RECORDS,
+        end,
+        segment,
+      ],
+    ],
+    value: () => end < next ? end : undefined,
+  };
+}

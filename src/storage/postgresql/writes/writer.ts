@@ -1,0 +1,179 @@
+import { BROADCAST_LOG, type Removed } from "../../contract.ts";
+import type { ChannelState } from "../../database/channel_state.ts";
+import {
+  type Failure,
+  type Outcome,
+  type PublishAnswer,
+  RowKind,
+  type Write,
+  type WriteAnswer,
+} from "../../database/messages.ts";
+import type { Pack } from "../../database/packing.ts";
+import { mayUseReserve } from "../../database/reserve.ts";
+import { sqlState } from "../connection.ts";
+import { failureOf, isFaultOfRow } from "../failures.ts";
+import type { Segments } from "../reads/segments.ts";
+import type { ValueAges } from "../reads/value_ages.ts";
+import { Raised, type Rows, type Statement } from "../statement.ts";
+import type { TableWrites } from "../tables/writes.ts";
+import type { Transactions } from "../transactions.ts";
+import { USED, within } from "../usage.ts";
+import type { Plan } from "./plan.ts";
+import { entriesOf, type PackedRow, planPublishes } from "./publishes.ts";
+import { makeRoom } from "./removals.ts";
+import { planWrite } from "./writes.ts";
+
+/** What the log is asked to give for writes other than publishes, which are small. */
+const ROOM_FOR_WRITES = 64 * 1024;
+
+/** `Counters` of the stores `$1`, whose names are `$2`. */
+export const COUNTERS_SQL =
+  `SELECT ($1::int[])[array_position($2::text[], name)], next, floor, bytes, entries
+  FROM channels WHERE name = ANY($2)`;
+
+export interface WriterParts {
+  readonly place: string;
+  readonly transactions: Transactions;
+  readonly states: readonly ChannelState[];
+  readonly segments: Segments;
+  readonly tables: TableWrites;
+  readonly ages: ValueAges;
+  readonly maxBytes: number | undefined;
+  readonly reserveBytes: number;
+}
+
+/**
+ * Carries out the groups of a provider's write queue, one at a time. A group is one transaction; where the
+ * server refuses it for one of its rows, that row is looked for by halves.
+ */
+export class Writer {
+  /** Of the transactions of the running group, in their order. */
+  #counters: number[] = [];
+
+  /** @param used bytes that count against `max_bytes`, as of the last transaction */
+  constructor(private readonly parts: WriterParts, public used: number) {}
+
+  async publish(pack: Pack): Promise<PublishAnswer> {
+    const counters = this.#counters = [];
+    const entries = entriesOf(pack);
+    const offsets = new Float64Array(pack.rows);
+    const failures = new Map<number, Failure>();
+    const attempt = async (some: PackedRow[][], room: number): Promise<void> => {
+      const releases = some.filter(([first]) => first.kind === RowKind.Release).length;
+      try {
+        await this.#publish(some.flat(), offsets, releases === some.length);
+      } catch (error) {
+        const full = sqlState(error) === Raised.Full;
+        if (full && await this.#makeRoom(room)) return attempt(some, 2 * room);
+        if (some.length > 1 && (isFaultOfRow(error) || full && releases > 0)) {
+          for (const half of halves(some)) await attempt(half, room);
+          return;
+        }
+        const failure = failureOf(error, this.parts.place);
+        for (const [first] of some) failures.set(first.place, failure);
+      }
+    };
+    await attempt(entries, pack.buffer.byteLength);
+    if (failures.size < entries.length) return { offsets, failures, counters };
+    return { failure: failures.get(0), failures, counters };
+  }
+
+  async #publish(
+    rows: readonly PackedRow[],
+    offsets: Float64Array,
+    reserve: boolean,
+  ): Promise<void> {
+    const { transactions, states, segments, ages, tables } = this.parts;
+    const { statements, takers } = await planPublishes(rows, states, transactions);
+    statements.push(...await tables.insert(rows.filter((row) => row.kind === RowKind.Ingest)));
+    const stores = [...takers.keys()];
+    const sealing = await segments.seal(transactions, stores);
+    const results = await transactions.send(
+      [...statements, ...sealing.statements, ...this.#bound(reserve)],
+      this.#readings(stores),
+    );
+    sealing.committed();
+    this.#note(results);
+    for (const [store, next] of results[0]) {
+      const own = takers.get(store)!;
+      own.forEach((row, i) => offsets[row.place] = next - own.length + i);
+      ages.add(store, own);
+    }
+  }
+
+  async write(writes: readonly Write[]): Promise<WriteAnswer> {
+    const counters = this.#counters = [];
+    return { outcomes: await this.#together(writes, true), counters };
+  }
+
+  async #together(writes: readonly Write[], mayMakeRoom: boolean): Promise<Outcome[]> {
+    const { states, place, tables } = this.parts;
+    try {
+      const hasRoom = (bytes: number) => this.#bound(false, bytes);
+      const plans: Plan[] = [];
+      for (const write of writes) {
+        plans.push(await tables.plan(write) ?? planWrite(write, states, hasRoom));
+      }
+      return (await this.#run(plans, writes.every(mayUseReserve))).map((value) => ({ value }));
+    } catch (error) {
+      const full = sqlState(error) === Raised.Full;
+      if (full && mayMakeRoom && await this.#makeRoom(ROOM_FOR_WRITES)) {
+        return this.#together(writes, false);
+      }
+      if (writes.length === 1 || !full && !isFaultOfRow(error)) {
+        return writes.map(() => ({ failure: failureOf(error, place) }));
+      }
+      const [first, second] = halves(writes);
+      return [...await this.#together(first, false), ...await this.#together(second, false)];
+    }
+  }
+
+  async #run(plans: readonly Plan[], reserve: boolean): Promise<unknown[]> {
+    const { transactions } = this.parts;
+    const statements = [...plans.flatMap((plan) => plan.statements), ...this.#bound(reserve)];
+    const readings = this.#readings(plans.flatMap((plan) => plan.stores ?? []));
+    const results = plans.some((plan) => plan.value !== undefined)
+      ? await transactions.transact([...statements, ...readings])
+      : await transactions.send(statements, readings);
+    this.#note(results.slice(-readings.length));
+    return plans.map((plan) => {
+      const own = results.splice(0, plan.statements.length);
+      return plan.value?.(own);
+    });
+  }
+
+  /** Takes room from the broadcast log. False when it has none to give. */
+  async #makeRoom(bytes: number): Promise<boolean> {
+    const log = this.parts.states.find(({ channel }) => channel === BROADCAST_LOG);
+    if (log === undefined || log.floor === log.next) return false;
+    // Where this fails, the write that needed the room answers with its own error.
+    const [outcome] = await Promise.allSettled([this.#run([makeRoom(log, bytes)], true)]);
+    return outcome.status === "fulfilled" && (outcome.value[0] as Removed).removed > 0;
+  }
+
+  /** What does not grow passes however full the provider is. */
+  #bound(reserve: boolean, more = 0): Statement[] {
+    const { maxBytes, reserveBytes } = this.parts;
+    if (maxBytes === undefined) return [];
+    return [within(Math.max(this.used, maxBytes - (reserve ? 0 : reserveBytes)) - more)];
+  }
+
+  #readings(stores: readonly number[]): Statement[] {
+    const { states, maxBytes } = this.parts;
+    const counters: Statement = [
+      COUNTERS_SQL,
+      stores,
+      stores.map((store) => states[store].channel),
+    ];
+    return maxBytes === undefined ? [counters] : [counters, [USED]];
+  }
+
+  #note([counters, used]: Rows[]): void {
+    this.#counters.push(...counters.flat());
+    if (used !== undefined) this.used = used[0][0];
+  }
+}
+
+function halves<T>(items: readonly T[]): T[][] {
+  return [items.slice(0, items.length >> 1), items.slice(items.length >> 1)];
+}

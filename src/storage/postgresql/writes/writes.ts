@@ -1,0 +1,83 @@
+import type { ChannelState } from "../../database/channel_state.ts";
+import type { Write } from "../../database/messages.ts";
+import type { Statement } from "../statement.ts";
+import { planAmqp } from "./amqp.ts";
+import { type Plan, plan } from "./plan.ts";
+import { appendLetter, entriesOf } from "./publishes.ts";
+import { erase, removeOffsets, removeValues, trim } from "./removals.ts";
+import { planLoad } from "./session_load.ts";
+import { dropPosition, savePosition, sessionStatements } from "./sessions.ts";
+import { restampRecords, restampTable } from "./stamps.ts";
+
+const DROP_HOLD = "DELETE FROM held_publishes WHERE channel = $1 AND client = $2 AND packet = $3";
+
+const ATTEMPT = `UPDATE queue_items SET attempts = $3, last_delivered = $4,
+  first_delivered = coalesce(nullif(first_delivered, 0), $4) WHERE channel = $1 AND "offset" = $2`;
+
+/** Every write that is not a publish. @param hasRoom what demands room for so many bytes more */
+export function planWrite(
+  write: Write,
+  states: readonly ChannelState[],
+  hasRoom: (bytes: number) => Statement[],
+): Plan {
+  switch (write.op) {
+    case "savePosition":
+      return plan(savePosition(states[write.store].channel, write.position));
+    case "dropPosition":
+      return whetherFound(dropPosition(states[write.store].channel, write.reader));
+    case "dropPositions":
+      return howMany(write.rows.map(({ channel, reader }) => dropPosition(channel, reader)));
+    case "abandonHold":
+      return whetherFound([DROP_HOLD, states[write.store].channel, write.clientId, write.packetId]);
+    case "dropHolds":
+      return howMany(write.rows.map((row) => [DROP_HOLD, row.channel, row.clientId, row.packetId]));
+    case "recordAttempt":
+      return plan([ATTEMPT, states[write.store].channel, write.offset, write.attempts, write.at]);
+    case "removeJob":
+      return { ...removeOffsets(states[write.store], [write.offset]), value: undefined };
+    case "deadLetter": {
+      const [[letter]] = entriesOf(write.letter);
+      const queue = states[write.store];
+      return {
+        statements: [
+          appendLetter(states[letter.tag].channel, letter, queue.channel, write.offset),
+          ...removeOffsets(queue, [write.offset]).statements,
+        ],
+        stores: [write.store, letter.tag],
+        value: ([appended]) => appended[0]?.[0],
+      };
+    }
+    case "trimRecords":
+      return trim(states[write.store], write.before, write.maxBytes);
+    case "removeRecords":
+      return removeOffsets(states[write.store], write.offsets);
+    case "eraseRecords":
+      return erase(states[write.store], write.offsets);
+    case "removeValues":
+      return removeValues(states[write.store], write.values);
+    case "restampTable":
+      return restampTable(write.table, write.step, write.at);
+    case "restampRecords":
+      return restampRecords(states[write.store], write.step, write.at);
+    case "amqp":
+      return planAmqp(write.write, hasRoom);
+    case "loadSessions":
+      return planLoad(write.now);
+    case "beginSession":
+    case "saveSession":
+    case "resubscribe":
+    case "endSession":
+    case "changeWindow":
+      return plan(...sessionStatements(write));
+    default:
+      throw new TypeError(`a PostgreSQL provider has no write ${write.op}`);
+  }
+}
+
+function whetherFound(statement: Statement): Plan {
+  return { statements: [statement], value: ([{ count }]) => count === 1 };
+}
+
+function howMany(statements: Statement[]): Plan {
+  return { statements, value: (results) => results.reduce((sum, { count }) => sum + count, 0) };
+}

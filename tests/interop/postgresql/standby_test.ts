@@ -1,0 +1,132 @@
+import assert from "node:assert/strict";
+import { cutOff } from "../../crash/publisher.ts";
+import { appended, message, submit, window } from "../../storage/conformance/subject.ts";
+import { CAMPAIGN } from "../../support/campaign.ts";
+import { left, published, subscribed, taken } from "../../support/clients.ts";
+import { freePort } from "../../support/ports.ts";
+import { until, within } from "../../support/wait.ts";
+import { WireClient } from "../../support/wire.ts";
+import { Program } from "../recipes/program.ts";
+import { health, Load, member, serving } from "./support/plant.ts";
+import { serverOfFile, versions } from "./support/server.ts";
+import { openProvider } from "./support/subject.ts";
+
+const server = await serverOfFile(versions(CAMPAIGN).at(-1));
+
+const KEPT = { clientId: "kept", cleanStart: false, properties: { sessionExpiry: 3_600 } };
+
+function connectedThrough(port: number, options = {}): Promise<WireClient> {
+  return until(
+    "a CONNACK",
+    () =>
+      WireClient.connected(port, options).catch((error) =>
+        assert.ok(cutOff(error), error) as undefined
+      ),
+  );
+}
+
+Deno.test("Q5 unread messages, a QoS 2 hold and the Wills of a dead broker's clients are the standby's; a stop hands over", async () => {
+  const parts = { url: server.url, providerKeys: `schema: ${server.schema()}\nlease: 2m` };
+  await using one = await member(parts);
+  await serving(one);
+  await using two = await member(parts);
+  const away = await WireClient.connected(one.port, KEPT);
+  await subscribed(away, "news/#");
+  await away.publish({ topic: "news/held", payload: "b", qos: 2, packetId: 7 });
+  await away.expectPubrec(7);
+  await left(away);
+  using device = await WireClient.connected(one.port, {
+    clientId: "device",
+    will: { topic: "news/will", payload: "gone", qos: 1 },
+  });
+  await published(device, "news/unread", "a");
+  assert.equal(await health(two), "503 standby");
+  await one.kill();
+  using back = await connectedThrough(two.port, KEPT);
+  await taken(back, "news/unread", "a");
+  await taken(back, "news/will", "gone");
+  await back.pubrel(7);
+  await back.expectPubcomp(7);
+  await taken(back, "news/held", "b");
+  await one.startAgain();
+  assert.equal((await two.stop()).code, 0);
+  await serving(one);
+  await two.startAgain();
+  assert.equal((await two.stop()).code, 0, "a standby stops when it is told to");
+});
+
+Deno.test("Q4 Q5 an owner that stood still past its lease writes and acknowledges nothing, and HAProxy moves its clients", async () => {
+  const schema = server.schema();
+  await using one = await member({ url: server.url, providerKeys: `schema: ${schema}\nlease: 5s` });
+  await serving(one);
+  await using two = await member({ url: server.url, providerKeys: `schema: ${schema}\nlease: 2m` });
+  const front = { port: freePort(), amqp: freePort() };
+  const text = Deno.readTextFileSync(
+    new URL("../../../fixtures/haproxy-standby.cfg", import.meta.url),
+  )
+    .replace(
+      /192\.0\.2\.(\d):1883 check port 9883/g,
+      (_, n) => `127.0.0.1:${[one, two][n - 1].port} check port ${[one, two][n - 1].operations}`,
+    )
+    .replace(/192\.0\.2\.(\d):5672/g, (_, n) => `127.0.0.1:${[one, two][n - 1].amqp}`)
+    .replace("bind :1883", `bind 127.0.0.1:${front.port}`).replace(
+      "bind :5672",
+      `bind 127.0.0.1:${front.amqp}`,
+    );
+  assert.doesNotMatch(text, /192\.0\.2/);
+  Deno.writeTextFileSync(`${one.directory}/haproxy.cfg`, text);
+  await using proxy = new Program("/usr/sbin/haproxy", "-db", "-f", `${one.directory}/haproxy.cfg`);
+  await proxy.until("the standby to be left out", () => /amqp\/two is DOWN/.test(proxy.output));
+  using direct = await WireClient.connected(one.port, { clientId: "direct" });
+  const load = new Load();
+  await load.begin(front, 8);
+  one.signal("SIGSTOP");
+  await load.end();
+  await proxy.until("the takeover", () => /amqp\/two is UP/.test(proxy.output));
+  for (const [i, topic] of ["nobody/stale", "crash/stale", "jobs/stale"].entries()) {
+    await direct.publish({ topic, payload: "stale", qos: 1, packetId: i + 1 });
+  }
+  const counts = () =>
+    server.sql(
+      schema,
+      "SELECT name, next, (SELECT count(*) FROM amqp_msg) FROM channels ORDER BY 1",
+    );
+  const before = await counts();
+  one.signal("SIGCONT");
+  for (
+    let packet = await direct.next();
+    packet.type !== "disconnect";
+    packet = await direct.next()
+  ) {
+    assert.ok(packet.type === "puback" && packet.reasonCode === 0x83, JSON.stringify(packet));
+  }
+  await one.line(/another broker has taken over/);
+  assert.equal((await within("its end", one.ended)).code, 1);
+  assert.deepEqual(await counts(), before);
+  await load.begin(front, 8);
+  await load.end();
+  await load.check(server, schema);
+});
+
+Deno.test("Q6 with acknowledge: replicated, nothing is acknowledged or delivered that no replica has", async () => {
+  await using replica = await server.replica();
+  await server.set("synchronous_standby_names", "*");
+  await using opened = await openProvider(server, { acknowledge: "replicated", waitMs: 4_000 });
+  const events = opened.provider.append("events");
+  const publish = (text: string) => submit(opened.provider, [appended(events, message("t", text))]);
+  await publish("a");
+  await replica.crash();
+  let outcome: unknown;
+  publish("b").then((offsets) => outcome = offsets);
+  // The server reports a commit whose wait was cancelled as a success.
+  const cancel =
+    "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = 'saguin'";
+  await until("the commit to wait", async () => (await opened.sql(cancel)).length > 0);
+  assert.equal(await publish("c"), "failed");
+  assert.deepEqual([outcome, await window(events, 1)], [undefined, "1:a"]);
+  await replica.startAgain();
+  assert.deepEqual(await until("its outcome", () => outcome), [2]);
+  await server.set("synchronous_standby_names", "");
+  assert.equal(await publish("d"), "failed");
+  assert.match(opened.lines.at(-1)!, /has no synchronous standby/);
+});

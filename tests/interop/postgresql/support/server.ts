@@ -1,0 +1,181 @@
+/** A real PostgreSQL on loopback, as an unprivileged user, in a folder of its own. */
+import assert from "node:assert/strict";
+import { type PostgresqlUrl, readUrl } from "../../../../src/config/postgresql_url.ts";
+import { Connection, type Target } from "../../../../src/storage/postgresql/connection.ts";
+import { type Row, rowsOf, type Statement } from "../../../../src/storage/postgresql/statement.ts";
+import { freePort } from "../../../support/ports.ts";
+import { until } from "../../../support/wait.ts";
+
+const ROOT = new URL("../../../../", import.meta.url).pathname;
+const NOBODY = 65534;
+export const PASSWORD = "s3cret-word";
+
+/** Debian's in CI, the oldest and the newest in a campaign. SAGUIN_POSTGRESQL names others of conda-forge. */
+export function versions(campaign = 1): string[] {
+  return Deno.env.get("SAGUIN_POSTGRESQL")?.split(",") ??
+    (campaign > 1 ? ["14", "18"] : ["debian"]);
+}
+
+export function targetOf(url: string, schema = "saguin"): Target {
+  return { url: readUrl(url) as PostgresqlUrl, schema, passwordFile: undefined };
+}
+
+/** For the user of brokers, who may create schemas and is no superuser. */
+export function urlOf(...servers: { readonly port: number }[]): string {
+  return `postgresql://saguin:${PASSWORD}@${
+    servers.map(({ port }) => `127.0.0.1:${port}`)
+  }/postgres`;
+}
+
+async function output(command: Deno.Command): Promise<string> {
+  const { success, stdout, stderr } = await command.output();
+  assert.ok(success, new TextDecoder().decode(stderr));
+  return new TextDecoder().decode(stdout);
+}
+
+export class Server implements AsyncDisposable {
+  readonly port = freePort();
+  readonly url = urlOf(this);
+  /** It is not below the clone, where the server's user may not reach. */
+  readonly folder = Deno.makeTempDirSync({ dir: "/var/tmp", prefix: "saguin-postgresql-" });
+  #programs = "";
+  #child: Deno.ChildProcess | undefined;
+  #schemas = 0;
+
+  private constructor(private readonly settings: string) {
+    if (Deno.uid() === 0) Deno.chownSync(this.folder, NOBODY, NOBODY);
+  }
+
+  /** A kill loses nothing that the system was given, so tests need no fsync. */
+  static async start(version = versions()[0], settings = "fsync = off"): Promise<Server> {
+    const server = new Server(settings);
+    server.#programs = await programsOf(version, server.folder);
+    await server.run("initdb", "-N", "-Upostgres", "-EUTF8", "--locale=C", "-Atrust", "data");
+    Deno.writeTextFileSync(
+      `${server.folder}/data/pg_hba.conf`,
+      "host all,replication postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n",
+    );
+    await server.startAgain();
+    await server.sql("public", `CREATE USER saguin PASSWORD '${PASSWORD}'`);
+    await server.sql("public", "GRANT CREATE ON DATABASE postgres TO saguin");
+    return server;
+  }
+
+  async replica(): Promise<Server> {
+    const replica = new Server(this.settings);
+    replica.#programs = this.#programs;
+    await replica.run(
+      "pg_basebackup",
+      "-NR",
+      "-cfast",
+      "-h127.0.0.1",
+      `-p${this.port}`,
+      "-Upostgres",
+      "-Ddata",
+    );
+    await replica.startAgain();
+    return replica;
+  }
+
+  async startAgain(): Promise<void> {
+    Deno.writeTextFileSync(
+      `${this.folder}/data/postgresql.conf`,
+      `port = ${this.port}\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = ''\n` +
+        `dynamic_shared_memory_type = mmap\nlogging_collector = on\n${this.settings}\n`,
+    );
+    this.#child = this.#command("postgres", ["-Ddata"], "null").spawn();
+    await until(
+      `the server in ${this.folder}`,
+      () => this.sql("public", "SELECT 1").catch(() => false),
+      60_000,
+      50,
+    );
+  }
+
+  /** A schema that no other test of this server has. */
+  schema(): string {
+    return `test_${++this.#schemas}`;
+  }
+
+  /** A session of the superuser. */
+  session(schema: string): Promise<Connection> {
+    const target = targetOf(
+      `postgresql://postgres@127.0.0.1:${this.port}/postgres?application_name=test&sslmode=disable`,
+      schema,
+    );
+    return Connection.open(target.url.servers[0], target);
+  }
+
+  async sql(schema: string, ...statement: Statement): Promise<Row[]> {
+    const session = await this.session(schema);
+    return [...await rowsOf(session, ...statement).finally(() => session.end())];
+  }
+
+  async set(name: string, value: string): Promise<void> {
+    await this.sql("public", `ALTER SYSTEM SET ${name} = '${value}'`);
+    await this.sql("public", "SELECT pg_reload_conf()");
+    await until(name, async () => (await this.sql("public", `SHOW ${name}`))[0][0] === value);
+  }
+
+  run(program: string, ...args: string[]): Promise<string> {
+    return output(this.#command(program, args, "piped"));
+  }
+
+  /** Every process of the server dies at once, as with its machine. */
+  async kill(): Promise<void> {
+    const child = this.#child!;
+    this.#child = undefined;
+    child.kill("SIGSTOP");
+    await output(
+      new Deno.Command("sh", { args: ["-c", 'kill -KILL $(pgrep -P "$0") "$0"', `${child.pid}`] }),
+    );
+    await child.status;
+  }
+
+  /** Ends it without a checkpoint, so that the next start is a recovery. */
+  async crash(): Promise<void> {
+    this.#child?.kill("SIGQUIT");
+    await this.#child?.status;
+    this.#child = undefined;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.crash();
+    await Deno.remove(this.folder, { recursive: true });
+  }
+
+  #command(program: string, args: string[], streams: "piped" | "null"): Deno.Command {
+    const user = Deno.uid() === 0
+      ? [`--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups"]
+      : [];
+    return new Deno.Command("/usr/bin/setpriv", {
+      args: [...user, "--pdeathsig=QUIT", `${this.#programs}/${program}`, ...args],
+      cwd: this.folder,
+      clearEnv: true,
+      env: { TZ: "GMT", HOME: this.folder, PATH: "/usr/bin:/bin" },
+      stdin: "null",
+      stdout: streams,
+      stderr: streams,
+    });
+  }
+}
+
+async function programsOf(version: string, folder: string): Promise<string> {
+  if (version === "debian") {
+    const installed = [...Deno.readDirSync("/usr/lib/postgresql")].map(({ name }) => Number(name));
+    return `/usr/lib/postgresql/${Math.max(...installed)}/bin`;
+  }
+  const copy =
+    'tests/interop/install/postgresql.sh "$0" && cp -a ".interop/postgresql/$0" "$1" && chmod -R a+rX "$1"';
+  await output(
+    new Deno.Command("sh", { args: ["-c", copy, version, `${folder}/programs`], cwd: ROOT }),
+  );
+  return `${folder}/programs/bin`;
+}
+
+/** One server for the tests of a file. */
+export async function serverOfFile(version?: string): Promise<Server> {
+  const server = await Server.start(version);
+  Deno.test.afterAll(() => server[Symbol.asyncDispose]());
+  return server;
+}
