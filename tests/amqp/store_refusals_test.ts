@@ -29,7 +29,7 @@ Deno.test("a failed removal of settled messages is tried again without anybody a
   await client.send(amqp.ack(1, 1));
   const passing = (done: () => boolean) => () => house.time.pass(200).then(done);
   const failures = () =>
-    house.house.lines("cannot remove settled AMQP messages; it is tried again");
+    house.house.lines("cannot store acknowledgements; they are tried again every interval");
   await until("the failure", passing(() => failures().length === 1));
   house.execute("DROP TRIGGER stuck");
   await until("the row to go", passing(() => house.rows("SELECT 1 FROM amqp_msg").length === 0));

@@ -1,6 +1,8 @@
 /** The keys of AMQP: what they resolve to, and what is refused. */
 import assert from "node:assert/strict";
 import { accepted, broker, findings, load } from "./support.ts";
+import { SCHEMA } from "../../src/config/table/schema.ts";
+import { documentWith } from "./samples.ts";
 
 const DOOR = ["amqp:", "  listen:", "    tcp:", "      address: 127.0.0.1:5672"];
 
@@ -100,4 +102,9 @@ Deno.test("C3 a memory provider cannot keep AMQP", () => {
 Deno.test("an AMQP block without a door is refused", () => {
   const [finding] = findings(load(amqp("vhost: /")));
   assert.ok(finding?.includes("opens no door"), finding);
+});
+
+Deno.test("actions of operators need a password file", () => {
+  const key = SCHEMA.find(({ path }) => path === "broker.operations.actions")!;
+  assert.match(findings(load(documentWith(key, "true", undefined, {}))).join(), /lets nobody act/);
 });

@@ -32,6 +32,7 @@ Object.assign(BESIDE, {
   "broker.amqp.listen.tcp.allow_anonymous": { password_file: "/p" },
   "broker.mqtt.listen.unix.allow_anonymous": { password_file: "/p" },
   "broker.mqtt.allow_anonymous": { password_file: "/p" },
+  "broker.operations.actions": { password_file: "/p" },
   "broker.mqtt.acl_file": { password_file: "/p" },
 });
 
