@@ -292,6 +292,10 @@ overBoth(
     await written(house, "brief/mine", "1", "2");
     const { store } = house.broker.routes.channel("brief")!;
     await until("retention", () => house.time.pass(5_000).then(() => store.floor() === 3));
+    await until("the position of the quiet group", async () => {
+      await house.time.pass(200);
+      return store.kind === "append" && (await store.position("group:g/brief/quiet"))?.offset === 3;
+    });
     await house.restart();
     for (const level of ["mine", "quiet"]) {
       await written(house, `brief/${level}`, "3");
