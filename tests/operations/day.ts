@@ -220,7 +220,7 @@ export async function aDay(): Promise<Day> {
     configurationText(place, {
       channels: CHANNELS,
       broker: doors,
-      ingest: "routes:\n  - {filter: st/#, table: states}",
+      ingest: "routes:\n  - {filter: st/#, table: states, columns: {payload: REAL}}",
     })
   );
   const where = { hostname: "127.0.0.1", port };

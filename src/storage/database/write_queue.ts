@@ -38,6 +38,8 @@ export interface WriteQueueOptions {
   readonly writer: Link<WriteRequest>;
   readonly states: readonly ChannelState[];
   readonly publishCommit: PublishCommit;
+  /** In the place of the usual bound. */
+  readonly entriesPerGroup?: number;
   /** Shared with a writer that can give way: not 0 while a publish turn waits. */
   readonly publishWaits?: Int32Array;
   /** Entries of one collecting transaction, and writes of one of sessions, where a round trip is dear. */

@@ -29,6 +29,9 @@ import { SqliteIngest } from "./ingest_store.ts";
 /** A file this close to its bound is full because of it; the page count known here lags a little. */
 const PAGES_NEAR_BOUND = 2048;
 
+/** A commit writes a page of each index for each device, so a backlog is cheaper in large groups. */
+const ENTRIES_WITH_INDEXES = 2048;
+
 /** Each is started when a question has to wait. */
 const QUESTION_WORKERS = 2;
 
@@ -225,6 +228,8 @@ export class SqliteProvider extends DatabaseProvider<Open> {
       writer,
       states,
       publishCommit: options.publishCommit,
+      ...options.ingest?.some(({ index }) => index.length > 0) &&
+        { entriesPerGroup: ENTRIES_WITH_INDEXES },
       publishWaits,
       timers,
       committed: () => {

@@ -7,6 +7,7 @@ import type { TableWrite } from "../../database/ingest_messages.ts";
 import { buildIndexes } from "./index_building.ts";
 import { isInSchema } from "./index_list.ts";
 import { changeRollup } from "./rollup_rows.ts";
+import { eraOf } from "../../../platform/stepping_clock.ts";
 import { pragma } from "../workers/connection.ts";
 import { quoted } from "../../../config/ingest_names.ts";
 import type { Unpacker } from "../../database/packing.ts";
@@ -17,12 +18,22 @@ const TRIM_ROWS = 1000;
 /** Each index has a page in use for each device, and SQLite's 2 MiB do not hold those of one commit. */
 const CACHE_KIB = 16 * 1024;
 
+/** Rows of one INSERT. A statement sets up every column and index, which is half of what a lone row costs. */
+const ROWS_AT_ONCE = 32;
+
+type Published = Pick<Unpacker, "tag" | "topic" | "timestamp" | "messageId" | "payload">;
+type Values = [topic: string, receivedAt: number, messageId: string | null, doc: string];
+
 const NANOSECONDS_PER_MS = 1_000_000n;
 
 /** Every write to the ingest tables. The transaction is the caller's. */
 export class IngestRows {
   readonly stamps: IngestStamps;
   readonly #inserts: readonly StatementSync[];
+  readonly #batchInserts: readonly StatementSync[];
+  /** Rows that are not inserted yet, by table. */
+  readonly #queued: readonly Values[][];
+  #era: bigint | undefined;
   readonly #trims: readonly StatementSync[];
   /** Undefined after work on indexes, until that has been committed or undone. */
   #repeats: readonly (StatementSync | undefined)[] | undefined;
@@ -33,13 +44,22 @@ export class IngestRows {
   ) {
     this.stamps = new IngestStamps(database, tables);
     pragma(database, `cache_size=-${CACHE_KIB}`);
-    // One row of VALUES: any other form makes SQLite copy every page it touches to a statement journal.
+    // A statement of several rows keeps a copy of each page that it changes, otherwise in a file.
+    pragma(database, "temp_store=MEMORY");
+    const into = (name: string) =>
+      `INSERT INTO ${quoted(name)} (_topic, _received_at, _message_id, doc)`;
+    const batch = new Array(ROWS_AT_ONCE).fill("(?, ?, ?, ?)");
     this.#inserts = tables.map(({ name }) =>
+      database.prepare(`${into(name)} VALUES (?1, ?2, ?3, iif(?5, ?4, ${asJson("?4")}))`)
+    );
+    this.#batchInserts = tables.map(({ name }) =>
       database.prepare(
-        `INSERT INTO ${quoted(name)} (_topic, _received_at, _message_id, doc) VALUES ` +
-          "(?1, ?2, ?3, iif(?5 OR json_valid(?4), ?4, json_object('payload', ?4)))",
+        `${into(name)} SELECT column1, column2, column3, ${
+          asJson("column4")
+        } FROM (VALUES ${batch})`,
       )
     );
+    this.#queued = tables.map(() => []);
     this.#trims = tables.map(({ name }) =>
       database.prepare(
         `DELETE FROM ${quoted(name)} WHERE _id IN (SELECT _id FROM ${quoted(name)} ` +
@@ -48,20 +68,44 @@ export class IngestRows {
     );
   }
 
-  /** Writes a row of a publish entry. */
-  publish(row: Pick<Unpacker, "tag" | "topic" | "timestamp" | "messageId" | "payload">): void {
-    const { tag, topic, timestamp, messageId, payload } = row;
-    this.stamps.note(timestamp);
-    const receivedAt = timestamp / NANOSECONDS_PER_MS;
-    const id = messageId === "" ? null : messageId;
-    const { doc, text } = documentOf(payload);
-    const { lastInsertRowid } = this.#inserts[tag].run(
-      topic,
-      receivedAt,
-      id,
-      doc,
-      Number(text === undefined),
-    );
+  /** Writes a row at once. */
+  publish(row: Published): void {
+    const { doc, text } = documentOf(row.payload);
+    this.#insert(row.tag, this.#valuesOf(row, doc), text === undefined);
+  }
+
+  /** Writes a row by the next `flush`, which comes before the commit. */
+  queue(row: Published): void {
+    const { tag, payload } = row;
+    if (this.tables[tag].unique !== undefined) return this.publish(row);
+    const queued = this.#queued[tag];
+    if (queued.push(this.#valuesOf(row, documentOf(payload).doc)) < ROWS_AT_ONCE) return;
+    this.#batchInserts[tag].run(...([] as Values[number][]).concat(...queued.splice(0)));
+  }
+
+  flush(): void {
+    for (const [tag, queued] of this.#queued.entries()) {
+      for (const values of queued.splice(0)) this.#insert(tag, values, false);
+    }
+  }
+
+  /** Forgets what was not inserted, after a failure. */
+  drop(): void {
+    for (const queued of this.#queued) queued.length = 0;
+  }
+
+  #valuesOf({ topic, timestamp, messageId }: Published, doc: string): Values {
+    if (eraOf(timestamp) !== this.#era) {
+      // The ids tell which rows came before a step of the clock.
+      this.flush();
+      this.stamps.note(timestamp);
+      this.#era = eraOf(timestamp);
+    }
+    return [topic, Number(timestamp / NANOSECONDS_PER_MS), messageId || null, doc];
+  }
+
+  #insert(tag: number, values: Values, madeHere: boolean): void {
+    const { lastInsertRowid } = this.#inserts[tag].run(...values, Number(madeHere));
     this.#repeats ??= this.tables.map((table) => this.#repeatFinder(table));
     if (this.#repeats[tag]?.get(lastInsertRowid)) {
       this.#remove(this.tables[tag].name, [Number(lastInsertRowid)]);
@@ -111,4 +155,9 @@ export class IngestRows {
     const old = Number(this.#trims[table].run(before).changes);
     return old > 0 || after === undefined ? old : this.stamps.trimFuture(table, after);
   }
+}
+
+/** What the runtime takes for JSON and SQLite does not is kept as text. */
+function asJson(doc: string): string {
+  return `iif(json_valid(${doc}), ${doc}, json_object('payload', ${doc}))`;
 }

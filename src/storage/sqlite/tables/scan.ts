@@ -206,11 +206,11 @@ class Walk {
   }
 
   #value(name: string, where: Where, order: string, skip: number): Value | undefined {
-    const sql =
-      `SELECT ${name} AS value FROM ${this.#source} ${where} ORDER BY 1 ${order} LIMIT 1 OFFSET ?+0`;
+    const sql = `SELECT iif(instr(${name}, char(0)), CAST(${name} AS BLOB), ${name}) AS value ` +
+      `FROM ${this.#source} ${where} ORDER BY ${name} ${order} LIMIT 1 OFFSET ?+0`;
     const values = [...where.values, skip];
     const value = this.#get(sql, values)?.value;
-    // JSON can spell half a surrogate pair, which does not come back from JavaScript as it went.
+    // JSON can spell a NUL or half a surrogate pair, and only bytes bring those back as they are.
     if (typeof value !== "string" || !value.includes("\ufffd") || name === '"_topic"') return value;
     return this.#get(`SELECT CAST(value AS BLOB) AS value FROM (${sql})`, values)!.value;
   }

@@ -46,7 +46,9 @@ export function planOf(
         newestBy.every((column) => leading.includes(column) || among.get(column)?.length === 1);
       const bounded = along === time && (scan.from ?? scan.to) !== undefined;
       const read = newestOnly ? strands : rows * (bounded ? KEPT_BY_A_RANGE : 1);
-      const cost = strands * COST_OF_A_STRAND + read * perRow;
+      // Along another column than a time, many entries are equal and have to be counted through.
+      const counting = along === time || along === "_id" ? 1 : 2;
+      const cost = strands * COST_OF_A_STRAND + read * perRow * counting;
       if (cost < least) [least, best] = [cost, { index, leading, along, newestOnly }];
       if (among.has(along)) rows /= VALUES_OF_A_COLUMN;
       else if (along !== time && (isText(along) || scan.columns.includes(along))) {

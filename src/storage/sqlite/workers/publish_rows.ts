@@ -73,7 +73,7 @@ export class PublishRows {
       return 0;
     }
     if (kind === RowKind.Ingest) {
-      this.ingest!.publish(row);
+      this.ingest!.queue(row);
       return 0;
     }
     const channel = this.channels.at(row.tag);
@@ -201,8 +201,9 @@ export class PublishRows {
     return offset;
   }
 
-  /** Inserts what `append` queued. */
+  /** Inserts what was queued. */
   flush(): void {
+    this.ingest?.flush();
     const all = this.#pending;
     if (all.length === 0) return;
     this.#pending = [];
@@ -213,6 +214,7 @@ export class PublishRows {
 
   /** Forgets what was not inserted, after a failure. */
   drop(): void {
+    this.ingest?.drop();
     this.#pending = [];
   }
 }

@@ -1,0 +1,140 @@
+/**
+ * Ingest tables: how fast questions are answered over HTTP, and what a table costs a publish.
+ *
+ *     make bench ARGS="--only questions --rows 3000000"
+ */
+import { Buffer } from "node:buffer";
+import { DatabaseSync } from "node:sqlite";
+import { parseArgs } from "node:util";
+import { BrokerProcess, configurationText, type Place } from "../tests/support/broker_process.ts";
+import { freePort } from "../tests/support/ports.ts";
+import { median, processorSeconds, table, whole } from "./support/measure.ts";
+import { connectPacket, PubackCounter, publishPacket } from "./support/packets.ts";
+import { readings } from "./support/readings.ts";
+
+const { values } = parseArgs({
+  options: {
+    only: { type: "string", default: "questions,ingest" },
+    rows: { type: "string", default: "3000000" },
+    smoke: { type: "boolean", default: false },
+  },
+});
+const ROWS = values.smoke ? 10_000 : Number(values.rows);
+const PUBLISHES = values.smoke ? 2_000 : 100_000;
+const CONNECTIONS = 8;
+
+const QUESTIONS = {
+  "last value of each device": "last?by=device&values=value",
+  "one device's day": "series?device=device-7&values=value&from=2026-01-02&to=2026-01-03",
+  "hourly averages of one device, a month":
+    "series?device=device-7&every=1h&figures=avg&from=2026-01-01&to=2026-02-01",
+};
+
+/** @param index undefined for the channel alone */
+function configuration(port: number, index: string | undefined) {
+  return (place: Place) =>
+    configurationText(place, {
+      broker: `operations: {listen: {tcp: {address: 127.0.0.1:${port}}}}`,
+      channels: "plant: {type: append}",
+      ingest: index &&
+        "routes:\n- {filter: plant/#, table: readings, levels: {site: 2, device: 3}, " +
+          `columns: {ts: TIMESTAMP, value: REAL}, index: ${index}}`,
+    });
+}
+
+/** The indexes are made after the rows, which is several times faster. */
+function fill(path: string, rows: number): void {
+  using database = new DatabaseSync(path);
+  const indexes = database.prepare(
+    "SELECT name, sql FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'readings'",
+  ).all();
+  database.exec("PRAGMA journal_mode=MEMORY; PRAGMA synchronous=OFF; BEGIN");
+  for (const { name } of indexes) database.exec(`DROP INDEX ${name}`);
+  const insert = database.prepare(
+    "INSERT INTO readings (_topic, _received_at, doc) VALUES (?, ?, ?)",
+  );
+  for (const { topic, at, payload } of readings().take(rows)) insert.run(topic, at, payload);
+  database.exec(`${indexes.map(({ sql }) => sql).join(";")}; COMMIT`);
+}
+
+async function questions(rows: number): Promise<string[]> {
+  const port = freePort();
+  await using broker = await BrokerProcess.start(configuration(port, "[[device, ts, value]]"));
+  await broker.stop();
+  fill(broker.database, rows);
+  await broker.startAgain();
+  const cells = [];
+  for (const question of Object.values(QUESTIONS)) {
+    const ask = async () =>
+      (await fetch(`http://127.0.0.1:${port}/v1/operations/ingest/readings/${question}`)).json();
+    const { returned } = await ask();
+    const [times, before] = [[] as number[], processorSeconds(broker.pid)];
+    while (times.length < 21) {
+      const began = performance.now();
+      await ask();
+      times.push(performance.now() - began);
+    }
+    const spent = (processorSeconds(broker.pid) - before) / times.length * 1000;
+    cells.push(`${median(times).toFixed(1)} ms (${whole(spent)}), ${returned} rows`);
+  }
+  return cells;
+}
+
+async function publishAll(
+  port: number,
+  number: number,
+  packets: Uint8Array[],
+  window: number,
+): Promise<void> {
+  using socket = await Deno.connect({ hostname: "127.0.0.1", port });
+  socket.setNoDelay(true);
+  const [writer, buffer, pubacks] = [
+    socket.writable.getWriter(),
+    new Uint8Array(16_384),
+    new PubackCounter(),
+  ];
+  await writer.write(connectPacket({ level: 4, clientId: `gateway-${number}` }));
+  await socket.read(buffer);
+  for (let sent = 0, acknowledged = 0; acknowledged < packets.length;) {
+    await writer.write(Buffer.concat(packets.slice(sent, sent = acknowledged + window)));
+    const read = await socket.read(buffer);
+    if (read === null) throw new Error("the broker closed a connection");
+    acknowledged += pubacks.take(buffer, read);
+  }
+}
+
+async function ingest(index: string | undefined, window: number): Promise<string> {
+  await using broker = await BrokerProcess.start(configuration(freePort(), index));
+  const packets = Array.from({ length: CONNECTIONS }, (): Uint8Array[] => []);
+  readings().take(PUBLISHES).forEach(({ topic, payload }, i) => {
+    const own = packets[i % CONNECTIONS];
+    own.push(publishPacket(4, topic, own.length % 65_535 + 1, Buffer.from(payload)));
+  });
+  const [began, before] = [performance.now(), processorSeconds(broker.pid)];
+  await Promise.all(packets.map((own, i) => publishAll(broker.port, i, own, window)));
+  const spent = (processorSeconds(broker.pid) - before) / PUBLISHES * 1e6;
+  return `${whole(PUBLISHES / (performance.now() - began) * 1000)} (${whole(spent)})`;
+}
+
+if (values.only.includes("questions")) {
+  const [tenth, all] = [await questions(ROWS / 10), await questions(ROWS)];
+  console.log(table(
+    ["median (ms of processor)", `${whole(ROWS / 10)} readings`, `${whole(ROWS)} readings`],
+    Object.keys(QUESTIONS).map((name, i) => [name, tenth[i], all[i]]),
+  ));
+}
+if (values.only.includes("ingest")) {
+  const windows = values.smoke ? [64] : [64, 1000];
+  const rows = [];
+  for (const index of [undefined, "[[device, ts, value]]", "[[device, ts, value], ts, value]"]) {
+    const row = [index ?? "the channel alone"];
+    for (const window of windows) row.push(await ingest(index, window));
+    rows.push(row);
+  }
+  console.log(
+    table([
+      "publishes a second (µs of processor)",
+      ...windows.map((window) => `window ${window}`),
+    ], rows),
+  );
+}

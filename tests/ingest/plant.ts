@@ -1,0 +1,105 @@
+/** The executable with ingest tables and an operator who may act. */
+import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
+import { hashPassword, writeHash } from "../../src/auth/hash.ts";
+import {
+  BrokerProcess,
+  configurationText,
+  type Parts,
+  type Place,
+  temporaryPlace,
+} from "../support/broker_process.ts";
+import { freePort } from "../support/ports.ts";
+import { until } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
+
+export type Row = Record<string, string | number | null>;
+export type Reading = readonly [topic: string, payload: string | Uint8Array | object];
+
+/** A route into `readings` for `plant/<site>/<device>`, with further keys. */
+export function readings(keys = ""): string {
+  return "routes:\n- {filter: plant/#, table: readings, levels: {site: 2, device: 3}, " +
+    `columns: {ts: TIMESTAMP, value: REAL, note: TEXT}, ${keys}}`;
+}
+
+export class Plant implements AsyncDisposable {
+  broker!: BrokerProcess;
+  readonly #port = freePort();
+
+  static async start(parts: Parts): Promise<Plant> {
+    const [plant, place] = [new Plant(), temporaryPlace()];
+    const hash = writeHash(await hashPassword(new TextEncoder().encode("secret")));
+    Deno.writeTextFileSync(
+      `${place.directory}/operators`,
+      `operator:${hash}\npanel:${hash}:/v1/operations/ingest/readings\n`,
+      { mode: 0o600 },
+    );
+    plant.broker = await BrokerProcess.start(plant.#text(parts), place);
+    return plant;
+  }
+
+  configure(parts: Parts): void {
+    this.broker.configure(this.#text(parts));
+  }
+
+  #text(parts: Parts): (place: Place) => string {
+    return (place) =>
+      configurationText(place, {
+        ...parts,
+        broker: `operations: {actions: true, password_file: ${place.directory}/operators, ` +
+          `listen: {tcp: {address: 127.0.0.1:${this.#port}}}}`,
+      });
+  }
+
+  async publish(all: readonly Reading[], retain = false): Promise<void> {
+    using client = await WireClient.connected(this.broker.port);
+    for (const [i, [topic, value]] of all.entries()) {
+      const payload = typeof value === "string" || value instanceof Uint8Array
+        ? value
+        : JSON.stringify(value);
+      await client.publish({ topic, payload, qos: 1, packetId: i + 1, retain });
+    }
+    for (const i of all.keys()) await client.expectPuback(i + 1);
+  }
+
+  async request(
+    path: string,
+    method = "GET",
+    user = "operator",
+  ): Promise<{ status: number; body: string }> {
+    const response = await fetch(new URL(path, `http://127.0.0.1:${this.#port}/v1/operations/`), {
+      method,
+      headers: { authorization: `Basic ${btoa(`${user}:secret`)}` },
+    });
+    return { status: response.status, body: await response.text() };
+  }
+
+  async ask(question: string, table = "readings"): Promise<{ source: string; rows: Row[] }> {
+    const { status, body } = await this.request(`ingest/${table}/${question}`);
+    assert.equal(status, 200, `${question}: ${body}`);
+    return JSON.parse(body);
+  }
+
+  sql(statement: string): Row[] {
+    using database = new DatabaseSync(this.broker.database, { timeout: 20_000 });
+    return database.prepare(statement).all().map((row) => ({ ...row }) as Row);
+  }
+
+  /** Rows of twelve devices, a second apart, written as another program would. */
+  fill(rows: number): void {
+    this.sql(
+      `WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${rows}) ` +
+        "INSERT INTO readings (_topic, _received_at, doc) SELECT 'plant/a/d' || (i % 12), i, " +
+        "json_object('ts', 1767225600 + i, 'value', nullif(i % 97, 0) / 2.0) FROM n",
+    );
+  }
+
+  async rolledUp(): Promise<void> {
+    const behind = "SELECT 1 FROM saguin_rollups WHERE up_to < (SELECT max(_id) FROM readings)";
+    await until("the rollups", () => this.sql(behind).length === 0, undefined, 100);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.broker[Symbol.asyncDispose]();
+  }
+}
