@@ -2,9 +2,9 @@
 import type { Broker } from "../broker/broker.ts";
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
 import type { Board } from "./board.ts";
-import { FAR_BEHIND } from "./lists/clients.ts";
+import { FAR_BEHIND, isClogged } from "./lists/clients.ts";
 import { visitAll } from "./lists/listing.ts";
-import { queuedFor, type Survey } from "./survey.ts";
+import { type Survey } from "./survey.ts";
 import { isLosing, totalsBody } from "./v1/overview.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
 
@@ -60,6 +60,11 @@ export async function problems(board: Board): Promise<Problem[]> {
 }
 
 function* ofStorage(board: Board): Iterable<Problem> {
+  for (const { name, unconfirmed } of board.parts.broker.providers.values()) {
+    if (unconfirmed) {
+      yield critical("storage", name, `The database of storage ${name} does not answer`);
+    }
+  }
   for (const row of board.providers()) {
     const {
       provider: name,
@@ -162,17 +167,18 @@ function* ofAmqp(amqp: AmqpView): Iterable<Problem> {
     yield warning(
       "no_consumer",
       queue,
-      `AMQP queue ${queue} has ${some(ready, "message")} and no consumer`,
+      `AMQP queue “${queue}” has ${some(ready, "message")} and no consumer`,
     );
   }
 }
 
 async function ofSlowClients(
-  { sessions, channels, context: { clock } }: Broker,
+  broker: Broker,
 ): Promise<Problem[]> {
+  const { sessions, channels, context: { clock } } = broker;
   const slow = new Set<object>();
   await visitAll(sessions.values(), clock, (session) => {
-    if (session.link !== undefined && queuedFor(session) > FAR_BEHIND) slow.add(session);
+    if (isClogged(session, broker)) slow.add(session);
   });
   const consumers = channels.values().flatMap((each) =>
     each.kind === "append" ? each.consumers.values() : []
@@ -182,9 +188,7 @@ async function ofSlowClients(
       slow.add(session);
     }
   });
-  const text = `${some(slow.size, "client is", "clients are")} slow: over ${
-    some(FAR_BEHIND, "message")
-  } behind`;
+  const text = `${some(slow.size, "client is", "clients are")} slow, and far behind`;
   return slow.size === 0 ? [] : [warning("slow", "", text)];
 }
 

@@ -74,14 +74,16 @@ export class Board {
     return this.#before = survey;
   }
 
-  async channels(queues: boolean): Promise<object[]> {
-    return (await this.survey()).channels.filter(({ type }) => queues === (type === "queue")).map((
-      channel,
-    ) =>
-      Object.assign(channelRow(channel), {
-        per_second: this.#rates.get(channel.name) ?? null,
-        open_dead_letters: channel.type === "queue" ? channel.openLetters : undefined,
-      })
+  async channels(onlyQueues: boolean): Promise<object[]> {
+    return (await this.survey()).channels.filter(({ type }) => !onlyQueues || type === "queue").map(
+      (
+        channel,
+      ) =>
+        Object.assign(channelRow(channel), {
+          per_second: this.#rates.get(channel.name) ?? null,
+          ...channel.type === "queue" &&
+            { records: channel.depth, open_dead_letters: channel.openLetters },
+        }),
     );
   }
 

@@ -29,8 +29,8 @@ export interface JobRows extends RecordStore {
   worst(max: number): Promise<readonly JobSketch[]>;
   /** Rewrites a job's delivery history. `firstDelivered` is kept where the job has one already. */
   recordAttempt(offset: Offset, attempts: number, at: Nanoseconds): Promise<void>;
-  /** Deletes a job; bytes and depth go down with it. */
-  remove(offset: Offset): Promise<void>;
+  /** Deletes a job; bytes and depth go down with it. False: it was gone already. */
+  remove(offset: Offset): Promise<boolean>;
   /** Undefined when there is no such job. */
   deadLetter(
     offset: Offset,

@@ -385,8 +385,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   async discard(offset: Offset): Promise<boolean> {
-    const remove = () => this.rows.remove(offset).then(() => true);
-    return await this.#takeOut(offset, undefined, remove) ?? false;
+    return await this.#takeOut(offset, undefined, () => this.rows.remove(offset)) ?? false;
   }
 
   /** Runs the write that removes a job, unless it is out with a worker under another lease. */

@@ -71,6 +71,14 @@ export class Browser implements AsyncDisposable {
     return this.#ask("click", { selector });
   }
 
+  hover(selector: string): Promise<void> {
+    return this.#ask("hover", { selector });
+  }
+
+  scheme(colorScheme: "light" | "dark"): Promise<void> {
+    return this.#ask("scheme", { colorScheme });
+  }
+
   fill(selector: string, text: string): Promise<void> {
     return this.#ask("fill", { selector, text });
   }

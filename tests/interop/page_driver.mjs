@@ -46,6 +46,8 @@ const commands = {
     return await matching.innerText();
   },
   click: ({ selector }) => page.locator(selector).first().click(),
+  hover: ({ selector }) => page.locator(selector).first().hover(),
+  scheme: (media) => page.emulateMedia(media),
   fill: ({ selector, text }) => page.locator(selector).fill(text),
   press: ({ key }) => page.keyboard.press(key),
   evaluate: ({ expression }) => page.evaluate(expression),

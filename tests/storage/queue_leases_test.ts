@@ -79,9 +79,9 @@ class GatedRows implements JobRows {
     }
     return this.#answer(undefined);
   }
-  remove(offset: Offset): Promise<void> {
+  remove(offset: Offset): Promise<boolean> {
     if (!this.failing) this.jobs = this.jobs.filter((job) => job.offset !== offset);
-    return this.#answer(undefined);
+    return this.#answer(true);
   }
   deadLetter(offset: Offset, letter: Message): Promise<StoredRecord | undefined> {
     if (!this.failing) this.jobs = this.jobs.filter((job) => job.offset !== offset);

@@ -292,11 +292,11 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
     return this.#opened || !this.#running;
   }
 
-  refusedLogin(user: string, why: string): void {
+  refusedLogin(user: string, why: string, detail: string): void {
     const { listener } = this.context;
     this.host.refusals.add(
       { address: this.address, claimedUser: user },
-      refuse(Reply.AccessRefused, why),
+      refuse(Reply.AccessRefused, detail),
     );
     this.host.log.warn("refused an AMQP login", { user, listener, address: this.address, why });
   }
@@ -360,7 +360,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
     if (!this.#running) return;
     const text = replyText(refusal);
     this.host.counters.refused.add(refusal.code);
-    // A refused login is kept with its cause, which the client is not told.
+    // A refused login is kept already, since not every client is told of it.
     if (this.#opened || refusal.code !== Reply.AccessRefused) {
       this.host.refusals.add(this, refusal, method);
     }

@@ -28,7 +28,7 @@ export interface HandshakeEvents {
   /** The connection is over, or on its way: nothing more is said. */
   readonly over: boolean;
   tuned(tuned: TuneOffer): void;
-  refusedLogin(user: string, why: string): void;
+  refusedLogin(user: string, why: string, detail: string): void;
   /** open was accepted; open-ok is written. */
   opened(): void;
 }
@@ -112,16 +112,16 @@ export class Handshake {
       return events.write("connection.tune", { channelMax, frameMax, heartbeat });
     }
     const { user } = credentials;
-    events.refusedLogin(user, outcome.why);
-    if (outcome.why === "wrong" && !this.capabilities.authenticationFailureClose) {
-      await new Promise<void>((resolve) => options.timers.after(WRONG_PASSWORD_MS, resolve));
-      return events.cut();
-    }
     const detail = outcome.why === "wrong"
       ? `login refused for user '${user}'`
       : outcome.why === "denied"
       ? `user '${user}' may not connect to AMQP`
       : "too many logins wait to be checked; try again";
+    events.refusedLogin(user, outcome.why, detail);
+    if (outcome.why === "wrong" && !this.capabilities.authenticationFailureClose) {
+      await new Promise<void>((resolve) => options.timers.after(WRONG_PASSWORD_MS, resolve));
+      return events.cut();
+    }
     events.raise(refuse(Reply.AccessRefused, detail), method.method);
   }
 

@@ -100,8 +100,7 @@ export class History {
 
   #sample({ takenAt, counters, gauges }: Reading): Sample {
     const values = { ...gauges };
-    const before = this.#before;
-    if (before === undefined || takenAt <= before.takenAt) return { takenAt, values };
+    const before = this.#before ?? { takenAt, counters };
     for (const [name, count] of Object.entries(counters)) {
       const rate = 1_000 * (count - before.counters[name]) /
         Math.max(1_000, takenAt - before.takenAt);

@@ -6,9 +6,17 @@ import { sessionReader } from "../../storage/contract.ts";
 import { clientOfReader } from "../../storage/readers.ts";
 import { queuedFor } from "../survey.ts";
 import { visitAll } from "./listing.ts";
+import type { Session } from "../../broker/session/session.ts";
 
 /** A connected client that is owed more than so many messages counts as slow. */
 export const FAR_BEHIND = 1_000;
+
+/** Many broadcasts wait for a connected client, or so many bytes that it is about to lose some. */
+export function isClogged(session: Session, { context }: Broker): boolean {
+  return session.link !== undefined &&
+    (queuedFor(session) > FAR_BEHIND ||
+      session.outbox.waitingBytes > context.limits.sessionQueueBytes / 4);
+}
 
 /** Where each reader stands: as its consumer knows it, and otherwise as it is stored. */
 function* positionsIn({ store, consumers }: AppendChannel, { sessions }: Broker) {
@@ -54,7 +62,7 @@ export async function sessionRows(broker: Broker): Promise<Iterable<object>> {
   return [...broker.sessions.values()].values().map((session) => {
     const { clientId, user, link, subscriptions, outbox, lifetime } = session;
     const [waiting, behind] = [queuedFor(session), behindOf.get(session) ?? 0];
-    const slow = link !== undefined && Math.max(waiting, behind) > FAR_BEHIND;
+    const slow = behind > FAR_BEHIND || isClogged(session, broker);
     return {
       client_id: clientId,
       user,

@@ -51,3 +51,8 @@ export function payloadText({ payload, payload_encoding: encoding, payload_cut: 
   const text = encoding === "text" ? payload : `hex ${Array.from(atob(payload), hex).join(" ")}`;
   return cut ? `${text}…` : text || "(empty)";
 }
+
+/** The longer the broker worked on an answer, the longer its route rests. */
+export function restAfter(tookMs = 0) {
+  return Math.min(200 * tookMs, 10_000 + 20 * tookMs);
+}

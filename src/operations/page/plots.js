@@ -87,7 +87,7 @@ function runsOf({ times, step_ms: step }, values) {
   const runs = [];
   times.forEach((time, i) => {
     if (values[i] === null) return;
-    if (i === 0 || values[i - 1] === null || time - times[i - 1] > 2 * step) runs.push([]);
+    if (runs.length === 0 || time - times[runs.at(-1).at(-1)] > 1.5 * step) runs.push([]);
     runs.at(-1).push(i);
   });
   return runs;
@@ -144,7 +144,7 @@ function plot(name, history) {
       h("strong", null, as(value)),
       time && h("span", null, `at ${clockTime(time)}`),
     ),
-    h("div.scale", null, as(top)),
+    h("div.scale.top", null, as(top)),
     h(
       "svg",
       {

@@ -1,8 +1,7 @@
 // What the page knows: where the reader is, which stands in the address, and what the routes answered.
+import { restAfter } from "./figures.js";
 
 const EVERY_MS = 2_000;
-/** A route rests this many times as long as the broker worked on its answer. */
-const REST = 100;
 
 export const state = {
   paused: false,
@@ -107,7 +106,7 @@ async function read(each) {
     });
     Object.assign(each, { before: each.body, body, error: undefined, heardAt: Date.now() });
     each.dueAt = performance.now() +
-      Math.max(each.everyMs, body.loading ? 0 : REST * (body.took_ms ?? 0));
+      Math.max(each.everyMs, body.loading ? 0 : restAfter(body.took_ms));
   } catch (error) {
     // A refusal is a line in the broker's log each time.
     const refused = error.status === 401 || error.status === 403;

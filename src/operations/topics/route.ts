@@ -135,10 +135,17 @@ export class TopicsRoute {
 }
 
 async function* storedMessages(
-  { publisher, channels }: Broker,
+  { publisher, routes }: Broker,
 ): AsyncIterable<readonly StoredRecord[]> {
-  for (const store of [publisher.destinations.retained, ...channels.map(({ store }) => store)]) {
+  const channels = [...routes.placements()].filter(({ deadLetter }) => !deadLetter);
+  for (
+    const store of [
+      publisher.destinations.retained,
+      ...channels.map(({ channel }) => channel.store),
+    ]
+  ) {
     if (store.kind === "latest") {
+      if (store.size() === 0) continue;
       const scan = store.scan("#", 0, false);
       for (let values; (values = await scan.next(BATCH)).length > 0;) yield values;
     } else if (store.kind === "append") {

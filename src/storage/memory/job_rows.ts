@@ -138,7 +138,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     return Promise.resolve();
   }
 
-  remove(offset: Offset): Promise<void> {
+  remove(offset: Offset): Promise<boolean> {
     const job = this.#jobs.remove(offset);
     if (job !== undefined) {
       const bytes = recordSize(job.message);
@@ -146,7 +146,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
       this.count.adjust(-messageCharge(job.message, bytes));
       this.ages.changed(offset);
     }
-    return Promise.resolve();
+    return Promise.resolve(job !== undefined);
   }
 
   /** The job leaves the queue and then enters the log, within one turn. */

@@ -105,10 +105,10 @@ const GROUPS = {
 
 const LOST = {
   id: "lost",
-  title: "Passed by retention",
+  title: "Gaps that readers have met",
   route: "position-lost/list",
   key: (row) => `${row.channel} ${row.reader}`,
-  empty: "No reader has come to a gap since the start.",
+  empty: "No reader has asked for a record that retention had taken, since the start.",
   columns: [
     words("reader", "Reader"),
     words("channel", "Channel"),

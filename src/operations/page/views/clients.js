@@ -21,7 +21,7 @@ const CLIENTS = {
     words("user", "User"),
     words("remote", "Address"),
     figure("away_since_ms", "Left", { as: ago }),
-    figure("waiting", "Waiting messages", { on: "phone" }),
+    figure("waiting", "Waiting messages"),
     figure("behind", "Records behind"),
     figure("unacknowledged", "Unacknowledged", { on: "details" }),
     figure("subscriptions", "Subscriptions", { on: "details" }),

@@ -48,6 +48,8 @@ export function overviewView() {
     h(
       "section",
       { "aria-label": "Needs attention" },
+      (state.gone || statusFeed().body?.problems.length !== 0) &&
+        h("h2.title", null, "Needs attention"),
       h("ul.panel", { id: "problems" }, problemLines()),
     ),
     plotSection([
@@ -115,7 +117,7 @@ const BRIDGES = {
   empty: "No bridge is configured.",
   columns: [
     words("name", "Bridge"),
-    words("peer", "Peer"),
+    words("peer", "Peer", { kind: "sentence" }),
     words("state", "State", {
       on: "phone",
       width: "narrow",
@@ -125,7 +127,10 @@ const BRIDGES = {
           row.reason ? "bad" : row.connected && "good",
         ),
     }),
-    figure(undefined, "For", { show: (row) => duration(row.state_seconds) }),
+    figure(undefined, "In this state for", {
+      on: "details",
+      show: (row) => duration(row.state_seconds),
+    }),
     words("reason", "Reason", {
       kind: "sentence",
       width: "wide",

@@ -82,7 +82,7 @@ function wholeMessage(route, query, row) {
 /** The buttons for one message, or without a row for all `total` of them. */
 function messageButtons({ noun, retry, purge }, queue, row, total) {
   const body = row ? { queue, id: row.id } : { queue, all: true };
-  const one = row && `${noun} ${row.id} of ${queue}`;
+  const one = row && `${noun} ${row.id} (${row.topic}) of ${queue}`;
   return [
     retry && row?.state !== "waiting" && actionButton({
       ...retry,

@@ -46,9 +46,11 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
     this.ages.changed(offset);
   }
 
-  async remove(offset: Offset): Promise<void> {
-    await this.parts.writes.write("relief", { op: "removeJob", store: this.state.index, offset });
+  async remove(offset: Offset): Promise<boolean> {
+    const write = { op: "removeJob", store: this.state.index, offset } as const;
+    const removed = await this.parts.writes.write<boolean>("relief", write);
     this.ages.changed(offset);
+    return removed;
   }
 
   async deadLetter(

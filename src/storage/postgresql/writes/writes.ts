@@ -8,6 +8,7 @@ import { erase, removeOffsets, removeValues, trim } from "./removals.ts";
 import { planLoad } from "./session_load.ts";
 import { dropPosition, savePosition, sessionStatements } from "./sessions.ts";
 import { restampRecords, restampTable } from "./stamps.ts";
+import type { Removed } from "../../contract.ts";
 
 const DROP_HOLD = "DELETE FROM held_publishes WHERE channel = $1 AND client = $2 AND packet = $3";
 
@@ -33,8 +34,10 @@ export function planWrite(
       return howMany(write.rows.map((row) => [DROP_HOLD, row.channel, row.clientId, row.packetId]));
     case "recordAttempt":
       return plan([ATTEMPT, states[write.store].channel, write.offset, write.attempts, write.at]);
-    case "removeJob":
-      return { ...removeOffsets(states[write.store], [write.offset]), value: undefined };
+    case "removeJob": {
+      const removal = removeOffsets(states[write.store], [write.offset]);
+      return { ...removal, value: (results) => (removal.value!(results) as Removed).removed > 0 };
+    }
     case "deadLetter": {
       const [[letter]] = entriesOf(write.letter);
       const queue = states[write.store];
