@@ -26,8 +26,8 @@ export class Plant implements AsyncDisposable {
   broker!: BrokerProcess;
   readonly #port = freePort();
 
-  static async start(parts: Parts): Promise<Plant> {
-    const [plant, place] = [new Plant(), temporaryPlace()];
+  static async start(parts: Parts, database?: string): Promise<Plant> {
+    const [plant, place] = [new Plant(), { ...temporaryPlace(), ...database && { database } }];
     const hash = writeHash(await hashPassword(new TextEncoder().encode("secret")));
     Deno.writeTextFileSync(
       `${place.directory}/operators`,

@@ -13,7 +13,9 @@ export function grantAccess(filePath: string, { fileMode, fileGroup }: FileAcces
   try {
     const group = fileGroup === undefined ? undefined : groupId(fileGroup);
     for (const path of [filePath, `${filePath}-wal`, `${filePath}-shm`]) {
-      if (group !== undefined) Deno.chownSync(path, null, group);
+      if (group !== undefined && Deno.statSync(path).gid !== group) {
+        Deno.chownSync(path, null, group);
+      }
       if (fileMode !== undefined) Deno.chmodSync(path, fileMode);
     }
   } catch (error) {
