@@ -8,6 +8,7 @@ import { History, type Reading } from "./history/history.ts";
 import { type Survey, Surveyor } from "./survey.ts";
 import { channelRow, owed, providerRow, totalsBody } from "./v1/overview.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
+import { TopicsRoute } from "./topics/route.ts";
 
 const FRESH_MS = 1_000;
 
@@ -26,6 +27,8 @@ export interface BoardParts {
 export class Board {
   readonly surveyor: Surveyor;
   readonly history: History;
+  /** Without actions nobody may see payloads, so none is copied. */
+  readonly topics: TopicsRoute | undefined;
   readonly #disks: Disks;
   #survey: Promise<Survey> | undefined;
   #surveyedAt = 0;
@@ -36,6 +39,7 @@ export class Board {
   constructor(readonly parts: BoardParts) {
     const { broker, configuration } = parts;
     this.surveyor = new Surveyor(broker, configuration);
+    this.topics = configuration.operations?.actions ? new TopicsRoute(broker) : undefined;
     this.#disks = new Disks(configuration);
     this.history = new History(broker.context, this.#mostLasting(), () => {
       this.changed();

@@ -75,7 +75,7 @@ export function routesOf(
     broker.context.log,
     clock,
   );
-  const { tables, data } = new TableRoutes(broker, parts.ingest, actions);
+  const { tables, data } = new TableRoutes(broker, parts.ingest, actions, board.topics);
   return new Map<string, Route>([
     ["/", { methods: ["GET", "HEAD"], answer: () => page }],
     ["/health", {

@@ -244,3 +244,17 @@ Deno.test("05 17.7 what AMQP refuses stands among the last refusals, each once",
     async () => /Publishes of 1 client/.test(JSON.stringify(await plant.read("overview/status"))),
   );
 });
+
+Deno.test("05 17.3, 05 17.9 deleted data leaves the tree, and is not offered again", async () => {
+  await using plant = await Plant.open({ provider: "memory" });
+  await plant.failJobs(2);
+  for (const topic of ["shop/1", "shop/__dlq/1"]) {
+    assert.equal(
+      (await ask(plant.where, `/v1/operations/data?topic=${topic}`, by("ada"), "DELETE")).status,
+      200,
+    );
+  }
+  assert.deepEqual(await plant.column("topics?below=shop", "topic"), ["shop/2"]);
+  assert.deepEqual(await plant.act("retry-dead-letters", ALL), [200, 1]);
+  await plant.has(LETTERS, 0);
+});

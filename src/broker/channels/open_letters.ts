@@ -12,6 +12,7 @@ import {
 import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 import { jobTopic } from "../../topics/deadletter.ts";
 import type { AppendChannel } from "./append.ts";
+import { ERASED_TOPIC } from "../../storage/erased.ts";
 
 /** Letters, and their bytes, that are read or moved at once. */
 const BATCH = 256;
@@ -113,7 +114,8 @@ export class OpenLetters {
   async #enqueue(letters: readonly StoredRecord[], done: (count: number) => void): Promise<void> {
     const { store } = this.queue;
     const timestamp = this.clock.wall();
-    const jobs = letters.map(({ message }): MessageRow => (
+    const whole = letters.filter(({ message }) => message.topic !== ERASED_TOPIC);
+    const jobs = whole.map(({ message }): MessageRow => (
       { kind: "enqueue", store, message: { ...this.jobOf(message), timestamp }, offset: 0 }
     ));
     try {

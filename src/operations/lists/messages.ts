@@ -149,9 +149,9 @@ export function lettersOf({ letters }: QueueChannel): Retriable {
           const headers = new Map(message.headers);
           return {
             id: offset,
-            state: headers.get("saguin-dlq-reason") ?? "",
+            state: headers.get("saguin-dlq-reason") ?? "erased",
             by: "",
-            attempts: Number(headers.get("saguin-dlq-attempts")),
+            attempts: Number(headers.get("saguin-dlq-attempts") ?? 0),
             atMs: Date.parse(headers.get("saguin-dlq-at") ?? ""),
             ...contentOf(letters.jobOf(message)),
           };

@@ -7,7 +7,6 @@ import { problems } from "../attention.ts";
 import type { Board } from "../board.ts";
 import { type HttpRequest, jsonResponse, Refused } from "../http/message.ts";
 import type { Route } from "../router.ts";
-import { TopicsRoute } from "../topics/route.ts";
 import { amqpQueueNamed, queueNamed } from "../v1/actions.ts";
 import { groupRows } from "../v1/groups.ts";
 import { lossRow } from "../v1/position_lost.ts";
@@ -27,7 +26,6 @@ export function pageAnswers(
 ): Answers {
   const { broker, configuration, amqp, bridges } = board.parts;
   const { clock } = broker.context;
-  const topics = gate.on ? new TopicsRoute(broker) : undefined;
   return {
     ...lists(board),
     "me": (_request, _rest, _operator, caller) =>
@@ -64,7 +62,7 @@ export function pageAnswers(
       );
     },
     "topics": (request, _rest, _operator, caller) => {
-      if (gate.look(request, caller)) return topics!.answer(request.query);
+      if (gate.look(request, caller)) return board.topics!.answer(request.query);
       throw new Refused(
         403,
         "topics and their values need broker.operations.actions: true and a password",

@@ -67,7 +67,11 @@ function askFirst({ name, label, body, question, consequence, done, danger }) {
         body: JSON.stringify(body),
       });
       if (state.dialog === dialog) state.dialog = undefined;
-      notify(done(answer.done));
+      notify(
+        answer.running
+          ? `${exact(answer.done)} done so far; the broker goes on with it.`
+          : done(answer.done),
+      );
     } catch (error) {
       failure = failureText(error);
       state.dialog = dialog;

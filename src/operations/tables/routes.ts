@@ -20,6 +20,7 @@ import type { Route } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
 import { BadParameter, readChoice, readFilter, readQuestion, single } from "./parameters.ts";
 import { readQuery, rowsResponse } from "./rows.ts";
+import type { TopicsRoute } from "../topics/route.ts";
 
 /** A deletion that takes longer goes on after its request is answered. */
 const ANSWER_WITHIN_MS = 20_000;
@@ -30,6 +31,7 @@ export class TableRoutes {
     private readonly broker: Broker,
     private readonly ingest: Ingest | undefined,
     private readonly actions: Actions,
+    private readonly topics: TopicsRoute | undefined,
   ) {}
 
   /** `<table>`, `<table>/last` and `<table>/series`. */
@@ -110,6 +112,7 @@ export class TableRoutes {
         rows: 0,
         figures: 0,
       };
+      await this.topics?.forget(filter);
       for (const table of ingest?.store.tables.keys() ?? []) {
         const { rows, figures } = await ingest!.upkeep.erase(table, { ...EVERY_ROW, filter });
         gone.rows += rows;

@@ -8,6 +8,7 @@ import { type HttpResponse, Refused } from "../http/message.ts";
 import { Listing, visitAll } from "../lists/listing.ts";
 import { payloadFields } from "../lists/payload.ts";
 import { type SeenTopic, SeenTopics } from "./seen.ts";
+import { ERASED_TOPIC } from "../../storage/erased.ts";
 
 const SHAPE = {
   texts: ["topic"],
@@ -72,6 +73,11 @@ export class TopicsRoute {
         ...payloadFields(own.buffer.subarray(0, own.bytes), own.bytes),
       },
     }));
+  }
+
+  /** Their data was deleted on request. */
+  forget(filter: string): Promise<void> {
+    return this.#seen.drop(({ topic }) => matches(filter, topic));
   }
 
   #search(listing: Listing<Branch>, prefix: string, filter: string): Promise<void> {
@@ -152,7 +158,7 @@ async function* storedMessages(
       for (let end = store.next(), from = Math.max(store.floor(), end - BATCH); from < end;) {
         const read = await store.readFrom(from, end - from, BATCH_BYTES);
         if (read.belowFloor || read.records.length === 0) break;
-        yield read.records;
+        yield read.records.filter(({ message }) => message.topic !== ERASED_TOPIC);
         from += read.records.length;
       }
     }

@@ -112,8 +112,13 @@ export class SeenTopics {
     const { now } = this;
     if (now - this.#sweptAt < 60) return;
     this.#sweptAt = now;
-    void visitAll(this.topics.values(), this.on.clock, ({ topic, at, buffer }) => {
-      if (now - at < SILENT_SECONDS) return;
+    void this.drop(({ at }) => now - at >= SILENT_SECONDS);
+  }
+
+  drop(which: (seen: SeenTopic) => boolean): Promise<void> {
+    return visitAll(this.topics.values(), this.on.clock, (seen) => {
+      if (!which(seen)) return;
+      const { topic, buffer } = seen;
       this.topics.delete(topic);
       this.#charged -= TOPIC_BYTES + topic.length + buffer.length;
     });

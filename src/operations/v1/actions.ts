@@ -16,6 +16,9 @@ import { jobsOf, lettersOf } from "../lists/messages.ts";
 import type { Route } from "../router.ts";
 import type { Mending } from "../views.ts";
 
+/** The listener would cut a longer request, and a browser then sends it again. */
+const ANSWER_WITHIN_MS = 20_000;
+
 type Body = Readonly<Record<string, unknown>>;
 
 interface Action {
@@ -26,9 +29,9 @@ interface Action {
 
 export function actionRoutes(board: Board, gate: Actions): [string, Route][] {
   return Object.entries(actionsOf(board.parts)).map(([name, action]) => {
-    const answer: Route["answer"] = (request, _rest, operator) =>
-      gate.run(request, operator, async (logged) => {
-        let done = 0;
+    const answer: Route["answer"] = (request, _rest, operator) => {
+      let done = 0;
+      const work = gate.run(request, operator, async (logged) => {
         try {
           const body = await bodyOf(request, action.keys);
           for (const [key, value] of Object.entries(body)) logged[key] = String(value);
@@ -41,6 +44,14 @@ export function actionRoutes(board: Board, gate: Actions): [string, Route][] {
           board.changed();
         }
       });
+      return new Promise((resolve, reject) => {
+        const timer = board.parts.broker.context.timers.after(
+          ANSWER_WITHIN_MS,
+          () => resolve(jsonResponse(202, { done, running: true })),
+        );
+        work.then(resolve, reject).finally(() => timer.cancel());
+      });
+    };
     return [`${ACTIONS}/${name}`, { methods: ["POST"], answer }];
   });
 }

@@ -1,0 +1,27 @@
+import assert from "node:assert/strict";
+import { Plant } from "../../operations/plant.ts";
+import { until } from "../../support/wait.ts";
+import { serverOfFile } from "./support/server.ts";
+import { findingsIn } from "./support/subject.ts";
+
+const server = await serverOfFile();
+
+Deno.test("05 17.3, 05 17.10 actions and the history on PostgreSQL", async () => {
+  await using plant = await Plant.open({ url: server.url });
+  await plant.failJobs(4);
+  await (await plant.rejectMessages(2)).close();
+  for (const id of [1, 3]) {
+    assert.deepEqual(await plant.act("retry-dead-letters", { queue: "welds", id }), [200, 1]);
+  }
+  assert.deepEqual(await plant.act("retry-amqp", { queue: "failed", all: true }), [200, 2]);
+  await plant.broker.stop();
+  assert.deepEqual(await findingsIn(server, "saguin"), []);
+  await plant.broker.startAgain();
+  await until(
+    "the first run's history",
+    async () => (await plant.read("overview/history")).series.jobs[0] === 0,
+  );
+  assert.deepEqual(await plant.column("queues/welds?list=dead-letters", "id"), [2, 4]);
+  assert.deepEqual(await plant.column("amqp-messages?queue=orders", "payload"), ["m1", "m2"]);
+  assert.deepEqual(await plant.act("purge-jobs", { queue: "welds", all: true }), [200, 2]);
+});
