@@ -5,7 +5,7 @@ import { AmqpClient } from "../amqp/support/client.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { BrokerProcess, configurationText, temporaryPlace } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
-import { nothingMore, taken } from "../support/clients.ts";
+import { nothingMore, publishedTwice, subscribed, taken } from "../support/clients.ts";
 import { Guarded, SECRET } from "../support/guarded.ts";
 import { freePort } from "../support/ports.ts";
 import { WireClient } from "../support/wire.ts";
@@ -265,3 +265,23 @@ users: {boss: [all], hub: [hub]}`,
     for (const client of [hub, member]) await taken(client, `${first}/open`);
   }
 });
+
+for (const [topic, qos] of [["log/a", 2], ["plain/a", 1]] as const) {
+  Deno.test(`R1 what a removed user had of a group over ${topic} goes to the other members`, async () => {
+    await using guarded = await Guarded.start({
+      users: ["u", "boss"],
+      acl: `${ROLES}  log: [{channel: log, allow: [read, write]}]\nusers: {"*": [all, log]}\n`,
+    }, {
+      channels: "log: {type: append, filter: log/#}",
+    });
+    const filter = `$share/g:ordered/${topic}`;
+    using removed = await guarded.client("u", KEPT);
+    await subscribed(removed, filter, qos);
+    using boss = await guarded.client("boss", KEPT);
+    await publishedTwice(boss, topic, "open");
+    await removed.expectPublish(topic, "open");
+    await subscribed(boss, filter, qos);
+    await guarded.reload({ users: ["boss"] });
+    await taken(boss, topic, "open");
+  });
+}

@@ -1,5 +1,7 @@
 import { errorText } from "../../platform/log.ts";
 import { inSlices, type Steps } from "../../platform/steps.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
+import { GroupReader } from "../channels/group_reader.ts";
 import type { Context } from "../context.ts";
 import { Reason } from "../reason.ts";
 import type { Session } from "../session/session.ts";
@@ -62,7 +64,7 @@ export class Withdrawals {
       session.outbox.hangUp({ code: Reason.NotAuthorized, reason });
       counts.connections++;
     }
-    if (unkept) {
+    if (unkept || (lapse?.userRemains === false && session.durable && holdsUpGroup(session))) {
       counts.sessions++;
       inTurn(async () => session.link ?? await sessions.endings.end(session));
     } else if (rules?.denies("share")) {
@@ -81,4 +83,11 @@ export class Withdrawals {
     }
     log.warn("ended what leaned on rights that were taken away", counts);
   }
+}
+
+/** It has deliveries that other members of a group get only when the session ends. */
+function holdsUpGroup(session: Session): boolean {
+  const handed = logReaders.of(session)?.window.handed() ?? [];
+  return handed.some(({ group }) => group.size > 1) ||
+    session.outbox.window.entries().some(({ source }) => source instanceof GroupReader);
 }
