@@ -1,3 +1,4 @@
+import { Fifo } from "../../platform/fifo.ts";
 import { InOrder, type Place } from "../../platform/in_order.ts";
 import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 import type { Session } from "../session/session.ts";
@@ -27,6 +28,8 @@ interface Newcomer {
  *    accepted after it comes live, and nothing is both.
  * 4. Nobody waits for `publish_commit_interval` but who is to be acknowledged. There a QoS 0 publish is
  *    delivered ahead of its write, and what it or a subscription has to follow is committed at once.
+ * 5. The stores are handed broadcasts in that order too. Nothing passes a retained QoS 2 publish that
+ *    waits for one provider before it goes to the next.
  */
 export class PublishOrder {
   readonly #order = new InOrder<string | symbol>();
@@ -37,6 +40,8 @@ export class PublishOrder {
   #told = 0;
   #end: Offset = 0;
   readonly #lingering: readonly Provider[];
+  #barred = false;
+  readonly #behindBar = new Fifo<() => void>();
 
   constructor(providers: readonly Provider[]) {
     this.#lingering = providers.filter(({ hurry }) => hurry !== undefined);
@@ -48,6 +53,24 @@ export class PublishOrder {
 
   hurry(): void {
     for (const provider of this.#lingering) provider.hurry!();
+  }
+
+  /** Runs what hands a broadcast to its stores: at once, or in order when the bar is lifted. */
+  handOver(submit: () => void): void {
+    if (this.#barred || this.#behindBar.length > 0) this.#behindBar.push(submit);
+    else submit();
+  }
+
+  /** Nothing is handed over until `liftBar`. */
+  bar(): void {
+    this.#barred = true;
+    this.hurry();
+  }
+
+  liftBar(): void {
+    this.#barred = false;
+    while (!this.#barred && this.#behindBar.length > 0) this.#behindBar.shift()!();
+    this.hurry();
   }
 
   /** A retained value goes ahead of its write. Returns what hears its offset, or 0 of a refusal. */

@@ -107,6 +107,7 @@ abstract class LoggedPublication {
   readonly #written: Provider[] = [];
   /** Submits the part that waits for all others. */
   #last: (() => void) | undefined;
+  #afterLast: (() => void) | undefined;
 
   constructor(
     protected readonly publisher: Pipeline,
@@ -147,7 +148,6 @@ abstract class LoggedPublication {
       if (part.home !== release?.provider) enter();
       else {
         this.#last = () => {
-          this.#last = undefined;
           enter();
           release.submitted();
         };
@@ -155,6 +155,13 @@ abstract class LoggedPublication {
     }
     if (!logged) this.#logAlone(logHome!, logRow!);
     this.#done(undefined);
+  }
+
+  /** False when every part is with its provider. Otherwise `then` runs when the last one is, or never will be. */
+  protected onceSubmitted(then: () => void): boolean {
+    if (this.#last === undefined) return false;
+    this.#afterLast = then;
+    return true;
   }
 
   /** What the publish cannot do without, by provider. */
@@ -220,7 +227,14 @@ abstract class LoggedPublication {
   #done(failure: StorageFailure | undefined): void {
     this.#failure ??= failure;
     if (--this.#pending > 0) return;
-    if (this.#last !== undefined && this.#failure === undefined) return this.#last();
+    const last = this.#last;
+    if (last !== undefined) {
+      this.#last = undefined;
+      const goesOn = this.#failure === undefined;
+      if (goesOn) last();
+      this.#afterLast?.();
+      if (goesOn) return;
+    }
     const { publisher, message } = this;
     if (this.#failure !== undefined) {
       const { topic, clientId } = message;
@@ -289,11 +303,16 @@ export class BroadcastPublication extends LoggedPublication {
     const stores = release !== undefined || this.logRow !== undefined || this.copies.length > 0;
     const { order } = this.publisher.destinations.broadcast;
     const place = this.#place = order.publish(this.message, stores);
-    if (place === undefined || !order.goesAhead(this.message)) return super.submit(release);
+    if (place === undefined) return super.submit(release);
+    const submit = () => {
+      super.submit(release);
+      if (this.message.retain && this.onceSubmitted(() => order.liftBar())) order.bar();
+    };
+    if (!order.goesAhead(this.message)) return order.handOver(submit);
     this.#ahead = true;
     if (this.message.retain) this.#valueWritten = order.writing();
     const owned = ownedMessage(this.message);
-    super.submit(release);
+    order.handOver(submit);
     let waits = !this.#unmatched;
     place(() => {
       waits = false;
