@@ -279,10 +279,9 @@ export class MqttConnection implements Requester, PacketTaker {
 
   async #disconnect(packet: DisconnectPacket): Promise<void> {
     this.arrival.ending();
-    await this.pacing.allAnswered();
-    if (!this.reading) return;
     const session = this.#session!;
     if (packet.sessionExpiry !== undefined && packet.sessionExpiry > 0 && !session.durable) {
+      await this.pacing.allAnswered();
       return this.end({
         code: Reason.ProtocolError,
         reason:
@@ -294,6 +293,9 @@ export class MqttConnection implements Requester, PacketTaker {
       expiry: packet.sessionExpiry,
       will: packet.reasonCode !== Reason.Success,
     };
+    this.#broker.sessions.departures.announced(session, this, this.#departure);
+    await this.pacing.allAnswered();
+    if (!this.reading) return;
     await this.output.flushed();
     this.#state = "closing";
   }

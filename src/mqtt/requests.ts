@@ -231,8 +231,14 @@ export class Requests {
 
   // ---------------------------------------------------------------------- subscribe and unsubscribe
 
+  /** Resolves when the publishes before are answered. They wait for no commit interval. */
+  #behindPublishes(): Promise<void> {
+    if (this.answers.outstanding > 0) this.broker.publisher.destinations.broadcast.order.hurry();
+    return this.pacing.allAnswered();
+  }
+
   async subscribe(packet: SubscribePacket): Promise<void> {
-    await this.pacing.allAnswered();
+    await this.#behindPublishes();
     if (!this.link.open) return;
     try {
       await this.broker.subscribe(this.session, {
@@ -255,7 +261,7 @@ export class Requests {
   }
 
   async unsubscribe(packet: UnsubscribePacket): Promise<void> {
-    await this.pacing.allAnswered();
+    await this.#behindPublishes();
     if (!this.link.open) return;
     const codes = await this.broker.unsubscribe(this.session, packet.filters);
     if (!this.link.open) return;

@@ -36,18 +36,26 @@ export class Departures {
   ) {}
 
   /**
+   * A DISCONNECT was read. It withdraws the Will at once, since the client may be back before the publishes
+   * in front of it are stored.
+   */
+  announced(session: Session, link: ClientLink, how: Departure): void {
+    if (session.link === link && how.kind === "clean" && !how.will) {
+      this.parts.wills.discard(session);
+    }
+  }
+
+  /**
    * The connection `link` ended. Resolves when what that changes is stored; a connection that
    * no longer owns the session changes nothing.
    */
   async disconnected(session: Session, link: ClientLink, how: Departure): Promise<void> {
     if (session.link !== link) return;
+    this.announced(session, link, how);
     this.detach(session);
     const { wills } = this.parts;
-    if (how.kind === "clean") {
-      if (!how.will) wills.discard(session);
-      if (how.expiry !== undefined && session.durable) {
-        session.lifetime.expiry = this.grantedExpiry(how.expiry);
-      }
+    if (how.kind === "clean" && how.expiry !== undefined && session.durable) {
+      session.lifetime.expiry = this.grantedExpiry(how.expiry);
     }
     if (!session.durable) {
       this.#sayShortenedDelay(session);

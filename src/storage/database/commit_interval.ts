@@ -27,8 +27,9 @@ export class CommitInterval {
   ) {}
 
   add({ rows: [row] }: PublishEntry): void {
-    if (row === undefined || !("message" in row) || !("retain" in row.message)) return;
-    const { retain, qos, clientId } = row.message;
+    const carrier = row?.kind === "hold" ? row.hold : row;
+    if (carrier === undefined || !("message" in carrier) || !("retain" in carrier.message)) return;
+    const { retain, qos, clientId } = carrier.message;
     if (!retain || qos === 0) return;
     if (this.#answered?.get(clientId) === 1) this.#over = true;
     this.#announced.set(clientId, (this.#announced.get(clientId) ?? 0) + 1);
