@@ -104,3 +104,24 @@ overBoth(
     client.close();
   },
 );
+
+overBoth(
+  "D11.18 a power cut that outlasts retention ends no session whose reader had everything",
+  { channels: CHANNELS + "\n  retention_period: 1h" },
+  async (house) => {
+    using writer = await house.client();
+    using reader = (await durable(house, "reader")).client;
+    await subscribed(reader, "log/mine");
+    for (const payload of ["1", "2"]) {
+      await published(writer, "log/elsewhere", payload);
+      await house.time.pass(30_000);
+      await house.settled();
+    }
+    await using later = await house.killed(2 * 3_600_000);
+    assert.equal(log(later).store.floor(), log(later).end);
+    const { client, present } = await durable(later, "reader");
+    client.close();
+    assert.ok(present);
+  },
+  ["sqlite"],
+);

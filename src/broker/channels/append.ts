@@ -15,12 +15,15 @@ import { SubscriptionTree } from "../../topics/tree.ts";
 import { AppendConsumer } from "./append_consumer.ts";
 import { Tail } from "../tail.ts";
 import type { Passing } from "../losses.ts";
+import { PositionRounds } from "./position_rounds.ts";
 
 /** Hears of a new record; without one, of records that it has to look for with its cursor. */
 export type Watcher = (record: StoredRecord | undefined) => void;
 
 export interface AppendPolicy {
   readonly start: "floor" | "tail";
+  readonly retentionPeriodMs?: number;
+  readonly retentionBytes?: number;
 }
 
 /** An `append` channel at work: its log, the newest records in hand, and who reads it. */
@@ -34,6 +37,7 @@ export class AppendChannel {
   positionsLost = 0;
   readonly tail = new Tail();
   readonly #consumers = new Map<Session, AppendConsumer>();
+  readonly #rounds: PositionRounds | undefined;
   readonly #watchers = new Map<Watcher, ((floor: Offset) => void) | undefined>();
   #watched: SubscriptionTree<Watcher, Watcher> | undefined;
   /** The floor that consumers were last told of. */
@@ -52,6 +56,8 @@ export class AppendChannel {
     private readonly subscribers: (topic: string) => readonly Session[],
   ) {
     this.#end = store.next();
+    if (policy.retentionPeriodMs === undefined && policy.retentionBytes === undefined) return;
+    this.#rounds = new PositionRounds(this.#consumers, context.timers, policy.retentionPeriodMs);
   }
 
   /** The offset after the newest record that consumers were told of. */
@@ -75,6 +81,7 @@ export class AppendChannel {
     }
     this.#end = offset + 1;
     if (this.#consumers.size === 0 && this.#watchers.size === 0) return;
+    this.#rounds?.recorded();
     const record = this.tail.push(offset, message);
     const bytes = recordSize(record.message);
     for (const session of this.subscribers(message.topic)) {

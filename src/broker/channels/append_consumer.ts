@@ -29,7 +29,7 @@ interface ConsumedChannel extends ReadChannel {
  *
  * A consumer that has everything follows: it stands at the channel's end without being told of records
  * that its filters do not match. What it stepped over that way is stored with its next acknowledgement,
- * when its connection ends, or when retention comes near (`trimmed`): one that was killed before reads
+ * when its connection ends, or in its turn (`PositionRounds`): one that was killed before reads
  * the same records again and steps over them again.
  */
 export class AppendConsumer implements Source, Flushable {
@@ -143,7 +143,11 @@ export class AppendConsumer implements Source, Flushable {
 
   /** Retention removed what is below `floor`. */
   trimmed(floor: Offset): void {
-    if (this.#following && this.#saved.offset < floor) this.touch();
+    if (this.#saved.offset < floor) this.storeFollowing();
+  }
+
+  storeFollowing(): void {
+    if (this.#following && this.#saved.offset < this.position) this.touch();
   }
 
   /**
@@ -227,7 +231,7 @@ export class AppendConsumer implements Source, Flushable {
       this.#acknowledged.note(record.offset);
       this.#stepTo(record.offset + 1);
     } else {
-      const entry = this.session.outbox.send(this, record.offset, this.#era, delivery, bytes);
+      const entry = this.session.outbox.sendRecord(this, record.offset, this.#era, delivery, bytes);
       if (entry === undefined) return this.#tooLarge(record);
       this.#sent(entry);
       this.#next = record.offset + 1;

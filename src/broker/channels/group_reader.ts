@@ -251,10 +251,7 @@ export class GroupReader implements Feed, WindowSource, Flushable {
       this.#done(offset);
       return true;
     }
-    // A client remembers the identifier of an open QoS 2 exchange over a restart of the broker, and would
-    // take another record under it for a repeat.
-    const packetId = delivery.qos === 2 ? outbox.window.idOf(offset) : undefined;
-    outbox.send(this, offset, this.#era, delivery, bytes, packetId);
+    outbox.sendRecord(this, offset, this.#era, delivery, bytes);
     lane.holder = open.holder = member.session;
     lane.out++;
     return true;

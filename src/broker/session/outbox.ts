@@ -236,6 +236,21 @@ export class Outbox implements Taker {
     return entry;
   }
 
+  /**
+   * As `send`, for a record of an append channel, whose identifier is not stored. A client remembers that of
+   * an open QoS 2 exchange over a restart of the broker, and would take another record under it for a repeat.
+   */
+  sendRecord(
+    source: WindowSource,
+    offset: Offset,
+    era: number,
+    delivery: Delivery,
+    bytes: number,
+  ): WindowEntry | undefined {
+    const packetId = delivery.qos === 2 ? this.window.idOf(offset) : undefined;
+    return this.send(source, offset, era, delivery, bytes, packetId);
+  }
+
   /** As `send`, but nothing leaves before `sendStored`: the identifier is stored first. */
   prepare(
     source: WindowSource,
