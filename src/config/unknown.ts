@@ -23,7 +23,10 @@ export function meantKey(key: string, schema: SchemaNode): string | undefined {
   if (nearest !== undefined || key.length < 3) return nearest;
   const part = key.toLowerCase();
   const longer = known.filter((name) => name.startsWith(`${part}_`) || name.endsWith(`_${part}`));
-  return longer.length === 1 ? longer[0] : undefined;
+  const likely = longer.length === 1
+    ? longer
+    : longer.filter((name) => schema.children.get(name)!.key?.required);
+  return likely.length === 1 ? likely[0] : undefined;
 }
 
 function knownKeys(schema: SchemaNode): string[] {

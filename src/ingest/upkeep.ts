@@ -40,7 +40,9 @@ export class Upkeep {
   }
 
   start(): void {
-    if (this.store.tables.some((table) => indexesOf(table).length > 0)) void this.#buildIndexes();
+    if (this.store.unfilled || this.store.tables.some((table) => indexesOf(table).length > 0)) {
+      void this.#buildIndexes();
+    }
     this.rollups.forEach((kept, table) => kept.length > 0 && this.#keepRollups(table, 0));
   }
 

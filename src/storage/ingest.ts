@@ -147,6 +147,8 @@ export interface IngestStore {
   remove(table: string, ids: readonly number[]): Promise<number>;
   rollupState(rollup: string): Promise<RollupState>;
   changeRollup(change: RollupChange): Promise<void>;
+  /** A new column lacks its values in older rows, and `buildIndexes` fills them in. */
+  readonly unfilled?: boolean;
   /** Does a piece of the work on indexes that the start left for later; undefined when none is left. */
   buildIndexes(): Promise<IndexProgress | undefined>;
 }

@@ -62,7 +62,9 @@ export function transposed(rows: readonly (readonly Scalar[])[], width: number):
 
 /** `unnest` of parameters from `$first` on. */
 export function unnest(first: number, types: readonly string[]): string {
-  return `unnest(${types.map((type, i) => `$${first + i}::${type}[]`).join(", ")})`;
+  // The library would take a parameter of a JSON type for a value to encode.
+  const casts = types.map((type) => type === "json" ? "text[]::json" : type);
+  return `unnest(${casts.map((type, i) => `$${first + i}::${type}[]`).join(", ")})`;
 }
 
 const ESCAPED = /["\\]/;

@@ -46,8 +46,8 @@ Deno.test("Q5 unread messages, a QoS 2 hold and the Wills of a dead broker's cli
   await taken(back, "news/unread", "a");
   await taken(back, "news/will", "gone");
   await back.pubrel(7);
-  await back.expectPubcomp(7);
   await taken(back, "news/held", "b");
+  await back.expectPubcomp(7);
   await one.startAgain();
   assert.equal((await two.stop()).code, 0);
   await serving(one);

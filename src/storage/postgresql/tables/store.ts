@@ -72,8 +72,12 @@ export class PostgresqlIngest implements IngestStore, Runner {
     return { upTo, since: since ?? undefined };
   }
 
+  get unfilled(): boolean {
+    return this.upkeeps.some(({ unfilled }) => unfilled.length > 0);
+  }
+
   async buildIndexes(): Promise<IndexProgress | undefined> {
-    if (this.upkeeps.some(({ unfilled }) => unfilled.length > 0)) {
+    if (this.unfilled) {
       return this.writes.write("maintenance", { op: "buildIndexes" });
     }
     return await this.upkeeps.find(({ missingIndex }) => missingIndex)?.build(this.#builder, this)
