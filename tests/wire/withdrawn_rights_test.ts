@@ -285,3 +285,19 @@ for (const [topic, qos] of [["log/a", 2], ["plain/a", 1]] as const) {
     await taken(boss, topic, "open");
   });
 }
+
+Deno.test("R7 whoever may read nothing of a channel does not move a group past its records", async () => {
+  await using guarded = await Guarded.start({
+    users: ["boss", "guest"],
+    acl: `wide_filters: narrow
+roles: {all: [{channel: log, allow: [read, write]}], home: [{topic: home/#, allow: [read]}]}
+users: {boss: [all], guest: [home]}`,
+  });
+  using boss = await guarded.client("boss");
+  using guest = await guarded.client("guest");
+  await guarded.subscribe(guest, "$share/g/#");
+  await guarded.publish(boss, "log/a", "kept");
+  await nothingMore(guest);
+  await guarded.subscribe(boss, "$share/g/#");
+  await taken(boss, "log/a", "kept");
+});

@@ -234,8 +234,11 @@ export class GroupReader implements Feed, WindowSource, Flushable {
         : session.outbox.fits(bytes);
     });
     if (member === undefined) {
+      // Anybody may join where filters are narrowed, but only a reader of the channel may pass a record.
       const narrowedAway = ({ session }: Member) =>
-        session.access?.rules.narrows && !session.mayRead(message.topic, this.channel.name);
+        session.access?.rules.narrows &&
+        session.access.rules.verbs(this.channel.name).includes("read") &&
+        !session.mayRead(message.topic, this.channel.name);
       if (members.all.length > 0 && members.all.every(narrowedAway)) {
         this.#done(offset);
         return true;
