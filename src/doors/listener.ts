@@ -14,6 +14,9 @@ import type { ClientTrust } from "./client_trust.ts";
  */
 const BACKLOG = 16_384;
 
+/** A storm is admitted in groups, which share their commits and reads. The rate stays the same. */
+const SHORTEST_WAIT_MS = 100;
+
 /** How long accepting rests when the process is out of descriptors. */
 const EXHAUSTED_MS = 100;
 
@@ -141,7 +144,7 @@ export class Listener {
     while (!this.#closed) {
       const wait = rate?.next() ?? 0;
       if (wait > 0) {
-        await pause(wait);
+        await pause(Math.max(wait, SHORTEST_WAIT_MS));
         continue;
       }
       let accepted: Accepted;
