@@ -80,7 +80,13 @@ export function timeColumnOf(table: IngestTable): string {
 export function indexesOf({ name, index, unique }: IngestTable): TableIndex[] {
   const lists: (readonly string[])[] = index.map((keys) => [keys].flat().map(columnName));
   if (unique !== undefined && !lists.some((list) => beginsWith(list, unique))) lists.push(unique);
-  return lists.map((columns) => ({ name: columnIndex(name, columns.join("__")), columns }));
+  // An index that a longer one begins with adds nothing, and SQLite would prefer it and read the documents.
+  const isNeeded = (list: readonly string[]) =>
+    !lists.some((other) => `${other}`.startsWith(`${list},`));
+  return lists.filter(isNeeded).map((columns) => ({
+    name: columnIndex(name, columns.join("__")),
+    columns,
+  }));
 }
 
 /** Whether an index begins with these columns, in any order. */

@@ -65,7 +65,7 @@ Deno.test("N11, N16 the broker serves while it builds an index, goes on after a 
   const { broker } = plant;
   await broker.stop();
   plant.fill(40_000);
-  plant.configure({ ingest: readings("index: [[device, ts, value], value]") });
+  plant.configure({ ingest: readings("index: [device, [device, ts, value], value]") });
   await broker.startAgain();
   await broker.line(/building an index.*index=readings__device__ts__value percent=\d+/);
   await plant.publish([["plant/a/new", { ts: 5, value: 1 }]]);
