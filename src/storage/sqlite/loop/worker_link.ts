@@ -1,5 +1,7 @@
 import type { Say } from "../file_messages.ts";
-
+import type { PackedPublishes } from "../../database/messages.ts";
+import { Mailbox } from "../mailbox.ts";
+import { post } from "../post.ts";
 import { Fifo } from "../../../platform/fifo.ts";
 
 /**
@@ -9,11 +11,15 @@ import { Fifo } from "../../../platform/fifo.ts";
 export class WorkerLink<Request> {
   readonly #waiting = new Fifo<(answer: unknown, death: Error | undefined) => void>();
   #death: Error | undefined;
+  /** A writer sends its own with its first publish group. */
+  #mailbox: Mailbox | undefined;
+  #posted = 0;
 
   /** @param died called once, after the waiting handlers were, when the worker ended by itself */
   constructor(private readonly worker: Worker, died: (cause: Error) => void, say?: Say) {
     worker.onmessage = ({ data }) => {
       if (data.said !== undefined) say?.(data.said, data.fields);
+      else if (data.mailbox !== undefined) this.#mailbox = new Mailbox(data.mailbox);
       else this.#waiting.shift()?.(data, undefined);
     };
     worker.onmessageerror = () => this.#die(new Error("a message could not be read"), died);
@@ -40,7 +46,12 @@ export class WorkerLink<Request> {
       return;
     }
     this.#waiting.push(answered as (answer: unknown, death: Error | undefined) => void);
-    this.worker.postMessage(request, transfer);
+    const { ask, pack } = request as PackedPublishes;
+    // Behind another request a group could overtake it.
+    if (ask === "publish" && this.outstanding === 1 && this.#mailbox?.put(pack)) return;
+    this.#posted++;
+    this.#mailbox?.posted(this.#posted);
+    post(this.worker, request, transfer);
   }
 
   /** Ends the worker; nothing is asked any more. */

@@ -1,14 +1,19 @@
 import { Keeper } from "./keeper.ts";
 import { Reader } from "./reader.ts";
 import type { Say } from "../file_messages.ts";
+import { Mailbox } from "../mailbox.ts";
+import { type Port, post } from "../post.ts";
 import { roleOf } from "../worker_name.ts";
 import { Writer } from "./writer.ts";
 
+/** How long the writer waits at its mailbox before it goes back to its event loop. */
+const LINGER_MS = 5;
+const GROUPS_A_TURN = 256;
+
 /** The part of a worker's global scope that this module uses. */
-interface WorkerScope {
+interface WorkerScope extends Port {
   readonly name: string;
   onmessage: ((event: MessageEvent) => void) | null;
-  postMessage(message: unknown, transfer: Transferable[]): void;
 }
 
 /**
@@ -20,27 +25,40 @@ interface WorkerScope {
 export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   const scope = globalThis as unknown as WorkerScope;
   const role = roleOf(scope.name);
-  const say: Say = (said, fields) => scope.postMessage({ said, fields }, []);
+  const say: Say = (said, fields) => scope.postMessage({ said, fields });
   const part = role === "writer"
     ? new Writer(undefined, say)
     : role === "reader"
     ? new Reader()
     : new Keeper();
   const handle = (request: unknown) => part.handle(request as never);
+  let mailbox: Mailbox | undefined;
+  let received = 0;
   const answerTo = ({ data }: MessageEvent) => {
-    const answer = handle(data);
-    scope.postMessage(answer, buffersOf(answer));
+    received++;
+    let answer = handle(data);
+    if (data.ask !== "publish") return post(scope, answer, buffersOf(answer));
+    if (mailbox === undefined) {
+      mailbox = new Mailbox();
+      scope.postMessage({ mailbox: mailbox.memory });
+    }
+    // The runtime frees memory in turns of the event loop, so the writer returns to it now and then.
+    for (let left = GROUPS_A_TURN; left > 0; left--) {
+      mailbox.open();
+      scope.postMessage(answer);
+      const pack = mailbox.take(received, LINGER_MS);
+      if (pack === undefined) return;
+      answer = handle({ ask: "publish", pack });
+    }
+    scope.postMessage(answer);
   };
   scope.onmessage = answerTo;
   for (const event of early) answerTo(event);
 }
 
-/** Below this a buffer is copied: handing it over costs more. */
-const HANDED_OVER_BYTES = 16 * 1024;
-
-/** The buffers of records that are handed over to the loop instead of being copied. */
+/** The buffers of records that may be handed over to the loop instead of being copied. */
 function buffersOf(answer: unknown): Transferable[] {
   const value = (answer as { value?: { records?: { buffer?: ArrayBuffer } } }).value;
   const buffer = value?.records?.buffer;
-  return buffer !== undefined && buffer.byteLength >= HANDED_OVER_BYTES ? [buffer] : [];
+  return buffer !== undefined ? [buffer] : [];
 }
