@@ -3,21 +3,14 @@ import type { AmqpRows } from "./amqp_rows.ts";
 import type { IngestRows } from "../tables/rows.ts";
 import { RowKind } from "../../database/messages.ts";
 import type { Unpacker } from "../../database/packing.ts";
+import { RecordInserts } from "./record_inserts.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 
 type Value = string | number | bigint | null | Uint8Array;
 
-const RECORD_COLUMNS = "channel, offset, topic, message_id, timestamp, headers, props, payload, " +
-  "retain, bridge, client, qos, group_copy, only_for";
-const RECORD_VALUES = 14;
-
-/** Records of one INSERT: calling into SQLite once for eight costs a quarter less than eight calls. */
-const ROWS_AT_ONCE = 8;
-
 /** Writes the rows of publish entries, taking offsets as it goes. The transaction is the caller's. */
 export class PublishRows {
-  #insertRecord: StatementSync;
-  #insertRecords: StatementSync;
+  readonly #records: RecordInserts;
   #updateValue: StatementSync;
   #insertValue: StatementSync;
   #deleteValue: StatementSync;
@@ -25,8 +18,6 @@ export class PublishRows {
   #insertJob: StatementSync;
   #insertHold: StatementSync;
   #deleteHold: StatementSync;
-  /** Arguments of records not inserted yet. */
-  #pending: Value[] = [];
   /** Set where the AMQP tables are kept in this file. */
   amqp: AmqpRows | undefined;
   /** Set where this file has ingest tables. */
@@ -34,12 +25,7 @@ export class PublishRows {
 
   constructor(database: DatabaseSync, private readonly channels: StoredChannels) {
     const slots = (count: number) => "(" + new Array(count).fill("?").join(", ") + ")";
-    const one = slots(RECORD_VALUES);
-    const insert = `INSERT INTO records (${RECORD_COLUMNS}) VALUES `;
-    this.#insertRecord = database.prepare(insert + one);
-    this.#insertRecords = database.prepare(
-      insert + new Array(ROWS_AT_ONCE).fill(one).join(", "),
-    );
+    this.#records = new RecordInserts(database);
     const update = "UPDATE latest_values SET offset = ?, message_id = ?, timestamp = ?, " +
       "headers = ?, props = ?, payload = ?, retain = ?, bridge = ?, client = ?, qos = ? " +
       "WHERE channel = ? AND topic = ?";
@@ -121,27 +107,7 @@ export class PublishRows {
     const offset = channel.next++;
     channel.bytes += row.size;
     if (channel.segmented) channel.forming.add(offset, row.topic, row.timestamp);
-    this.#pending.push(
-      channel.name,
-      offset,
-      row.topic,
-      row.messageId,
-      row.timestamp,
-      row.headers,
-      row.props,
-      row.payload,
-      row.retain,
-      row.bridge,
-      row.client,
-      row.qos,
-      row.groupCopy,
-      row.onlyFor,
-    );
-    if (this.#pending.length === ROWS_AT_ONCE * RECORD_VALUES) {
-      const all = this.#pending;
-      this.#pending = [];
-      this.#insertRecords.run(...all);
-    }
+    this.#records.add(channel.name, offset, row);
     return offset;
   }
 
@@ -204,17 +170,12 @@ export class PublishRows {
   /** Inserts what was queued. */
   flush(): void {
     this.ingest?.flush();
-    const all = this.#pending;
-    if (all.length === 0) return;
-    this.#pending = [];
-    for (let at = 0; at < all.length; at += RECORD_VALUES) {
-      this.#insertRecord.run(...all.slice(at, at + RECORD_VALUES));
-    }
+    this.#records.flush();
   }
 
   /** Forgets what was not inserted, after a failure. */
   drop(): void {
     this.ingest?.drop();
-    this.#pending = [];
+    this.#records.drop();
   }
 }
