@@ -44,6 +44,8 @@ export interface WriteQueueOptions {
   readonly publishWaits?: Int32Array;
   /** Entries of one collecting transaction, and writes of one of sessions, where a round trip is dear. */
   readonly groupSizes?: { readonly entries: number; readonly writes: number };
+  /** The writer takes a second publish group while it commits one, and so never waits for the loop. */
+  readonly runsAhead?: boolean;
   readonly timers: Timers;
   /** A transaction has committed; runs in the turn of its answer, before anybody hears of it. */
   committed(): void;
@@ -57,7 +59,7 @@ export interface WriteQueueOptions {
 }
 
 /**
- * What a provider's writer does next. Everything here runs on the event loop; the writer gets one
+ * What a provider's writer does next. Everything here runs on the event loop; the writer does one
  * request at a time, whole, and what arrives while it commits is the next group.
  *
  * ```
@@ -72,7 +74,9 @@ export class WriteQueue {
   #ungrouped = new Fifo<QueuedWrite & { readonly alone: boolean }>();
   readonly sessions = new SessionTurns();
 
-  #running = false;
+  /** Requests with the writer. */
+  #running = 0;
+  #lastAsked: WriteRequest["ask"] | undefined;
   #pumpIsDue = false;
   #lastTurn: "publish" | "session" = "session";
   #publishesRanLast = false;
@@ -222,7 +226,7 @@ export class WriteQueue {
 
   /** All that is submitted in this turn of the loop joins one group. */
   #pumpSoon(): void {
-    if (this.#pumpIsDue || this.#running) return;
+    if (this.#pumpIsDue || this.#running > 0 && !this.#mayRunAhead()) return;
     this.#pumpIsDue = true;
     queueMicrotask(() => {
       this.#pumpIsDue = false;
@@ -231,7 +235,7 @@ export class WriteQueue {
   }
 
   #pump(): void {
-    if (this.#running) return;
+    if (this.#running > 0 && !this.#mayRunAhead()) return;
     if (this.#resets.length > 0) return this.#runReset();
     const publish = this.#publishTurnWaits();
     const session = this.sessions.waiting > 0;
@@ -242,6 +246,15 @@ export class WriteQueue {
       this.#lastTurn = "session";
       this.#runSessionTurn();
     } else this.#idle();
+  }
+
+  /** A group that is worth a commit waits at the writer, unless something else waits for a turn. */
+  #mayRunAhead(): boolean {
+    return this.#running === 1 && this.#lastAsked === "publish" &&
+      this.options.runsAhead === true &&
+      this.options.publishCommit.kind === "collecting" &&
+      this.#publishes.length >= (this.options.entriesPerGroup ?? ENTRIES_PER_GROUP / 2) &&
+      this.#resets.length + this.#ungrouped.length + this.sessions.waiting === 0;
   }
 
   #idle(): void {
@@ -403,9 +416,10 @@ export class WriteQueue {
     transfer: Transferable[],
     answered: (answer: A | undefined) => void,
   ): void {
-    this.#running = true;
+    this.#running++;
+    this.#lastAsked = request.ask;
     this.options.writer.ask<A>(request, transfer, (answer, death) => {
-      this.#running = false;
+      this.#running--;
       if (death !== undefined) this.#closed ??= this.#deathOf(death);
       answered(death === undefined ? answer : undefined);
     });

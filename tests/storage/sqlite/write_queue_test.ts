@@ -31,7 +31,11 @@ class Rig {
   settled: string[] = [];
   #next = 1;
 
-  constructor(publishCommit: PublishCommit = { kind: "collecting" }, answerable?: Answerable) {
+  constructor(
+    publishCommit: PublishCommit = { kind: "collecting" },
+    answerable?: Answerable,
+    runsAhead = false,
+  ) {
     const writer = {
       ask: (request: WriterRequest, _: Transferable[], answered: Answered) => {
         this.requests.push(request);
@@ -47,6 +51,7 @@ class Rig {
       timers: this.timers,
       committed() {},
       answerable,
+      runsAhead,
       looked() {},
       failed() {},
       thrown(error) {
@@ -105,7 +110,7 @@ class Rig {
 
   /** Answers the running request as a commit of everything, or of the first `ran` writes. */
   async commit(ran = Infinity): Promise<void> {
-    const request = this.requests.at(-1)!;
+    const request = this.requests.at(-this.#answers.length)!;
     let answer: PublishAnswer | WriteAnswer;
     if (request.ask === "publish") {
       const offsets = new Float64Array(request.pack.rows).map(() => this.#next++);
@@ -480,4 +485,25 @@ Deno.test("D20.1 a release is heard of before the publishes that one flush answe
   assert.deepEqual(heard, []);
   for (const then of waiting) then(undefined);
   assert.deepEqual(heard, ["release", "a@2"]);
+});
+
+Deno.test("one large group waits at the writer, but never before a session's write", async () => {
+  const rig = new Rig(undefined, undefined, true);
+  let published = 0;
+  const requestsAfter = async (count: number) => {
+    for (let i = 0; i < count; i++) rig.publish(String(++published));
+    await turn();
+    return rig.requests.length;
+  };
+  assert.equal(await requestsAfter(1), 1);
+  assert.equal(await requestsAfter(127), 1);
+  assert.equal(await requestsAfter(1), 2);
+  assert.equal(await requestsAfter(200), 2);
+  void rig.write("answering", "late");
+  await rig.commit();
+  assert.deepEqual(rig.settled, ["1@1"]);
+  await rig.commit();
+  assert.equal(rig.asked, "write late");
+  while (rig.running) await rig.commit();
+  assert.deepEqual(rig.settled, Array.from({ length: published }, (_, i) => `${i + 1}@${i + 1}`));
 });

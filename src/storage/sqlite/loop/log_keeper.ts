@@ -36,6 +36,8 @@ export interface LogKeeperOptions {
  */
 export class LogKeeper {
   #copiedAtFrames = 0;
+  /** As the writer last saw them. The keeper knows only those that were there when its pass began. */
+  #frames = 0;
   #resetAfterFrames: number;
   #notFullBefore = -Infinity;
   #failing = false;
@@ -47,6 +49,7 @@ export class LogKeeper {
   }
 
   looked({ logFrames }: Sizes): void {
+    this.#frames = logFrames;
     if (logFrames < this.#copiedAtFrames) this.#started();
     if (this.#busy || this.#closed) return;
     if (logFrames >= this.#resetAfterFrames) this.#copy(1, true);
@@ -107,7 +110,7 @@ export class LogKeeper {
     this.#failing = false;
     this.#copiedAtFrames = copied;
     if (!thenReset) return;
-    const left = (log - copied) * this.options.pageSize;
+    const left = (Math.max(log, this.#frames) - copied) * this.options.pageSize;
     if (left > LEFT_FOR_WRITER_BYTES && pass < MOST_PASSES) this.#copy(pass + 1, true);
     else this.#reset();
   }

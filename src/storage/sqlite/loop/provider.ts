@@ -231,6 +231,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
       ...options.ingest?.some(({ index }) => index.length > 0) &&
         { entriesPerGroup: ENTRIES_WITH_INDEXES },
       publishWaits,
+      runsAhead: true,
       timers,
       committed: () => {
         this.failing = false;
