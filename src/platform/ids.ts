@@ -7,15 +7,19 @@ export interface Ids {
 }
 
 const HEX = Array.from({ length: 256 }, (_, i) => i.toString(16).padStart(2, "0"));
+const DIGITS = Array.from("0123456789abcdef", (digit) => digit.charCodeAt(0));
+/** Where the pairs of random digits stand in a UUID. */
+const RANDOM_PAIRS = [14, 16, 19, 21, 24, 26, 28, 30, 32, 34];
+const VERSION_AT = 14, VARIANT_AT = 19;
 const POOL_BYTES = 4096;
-const RANDOM_BYTES_PER_ID = 10;
 
 /** UUIDv7 from one pool of random bytes, refilled as it runs out; the time part once a millisecond. */
 export function randomIds(nowMs: () => number = Date.now): Ids {
   const pool = new Uint8Array(POOL_BYTES);
   let used = POOL_BYTES;
   let timeMs = -1;
-  let timeText = "";
+  // An id that is joined from pieces is a tree of strings, which its first reader has to flatten.
+  const codes = Array.from({ length: 36 }, () => "-".charCodeAt(0));
 
   function take(count: number): number {
     if (used + count > POOL_BYTES) {
@@ -33,18 +37,20 @@ export function randomIds(nowMs: () => number = Date.now): Ids {
       if (now !== timeMs) {
         timeMs = now;
         const hex = Math.trunc(now).toString(16).padStart(12, "0");
-        timeText = hex.slice(0, 8) + "-" + hex.slice(8) + "-7";
+        for (let i = 0; i < 12; i++) codes[i < 8 ? i : i + 1] = hex.charCodeAt(i);
       }
-      const at = take(RANDOM_BYTES_PER_ID);
-      return timeText + HEX[pool[at]][1] + HEX[pool[at + 1]] + "-" +
-        HEX[0x80 | (pool[at + 2] & 0x3f)] + HEX[pool[at + 3]] + "-" +
-        HEX[pool[at + 4]] + HEX[pool[at + 5]] + HEX[pool[at + 6]] +
-        HEX[pool[at + 7]] + HEX[pool[at + 8]] + HEX[pool[at + 9]];
+      const at = take(RANDOM_PAIRS.length);
+      for (let i = 0; i < RANDOM_PAIRS.length; i++) {
+        codes[RANDOM_PAIRS[i]] = DIGITS[pool[at + i] >> 4];
+        codes[RANDOM_PAIRS[i] + 1] = DIGITS[pool[at + i] & 15];
+      }
+      codes[VERSION_AT] = DIGITS[7];
+      codes[VARIANT_AT] = DIGITS[8 | pool[at + 2] >> 4 & 3];
+      return String.fromCharCode.apply(null, codes);
     },
     token(bytes) {
-      const random = crypto.getRandomValues(new Uint8Array(bytes));
       let text = "";
-      for (const byte of random) text += HEX[byte];
+      for (let i = 0; i < bytes; i++) text += HEX[pool[take(1)]];
       return text;
     },
   };
