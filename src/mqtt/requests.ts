@@ -28,6 +28,8 @@ import type { ControlTopic } from "../broker/routes.ts";
 const REACHED_A_LOOK = 1_024;
 const PUBLISHES_A_LOOK = 16;
 
+const INTERNAL_ERROR: Refusal = { code: Reason.UnspecifiedError, reason: "internal error" };
+
 /** The connection as its requests see it. */
 export interface Requester extends ClientLink {
   /** Packets are still taken from it, and answers sent. */
@@ -43,6 +45,8 @@ export class Requests {
   /** Where no ACL file says otherwise. */
   readonly #rates: PublishRates;
   #publishes = 0;
+  /** Whatever is unanswered is a worker's answer to a job. */
+  #responding = false;
   /** The log has said that the client is over its rate. */
   #slowed = false;
   /** Packet identifiers of QoS 2 publishes of this connection whose PUBREL is to come. */
@@ -121,6 +125,16 @@ export class Requests {
       pacing.busy = this.#endBeyondReceiveMaximum(request);
       return false;
     }
+    const responds = route.kind === "control" && route.request.verb === "response" && qos !== 2;
+    if (responds !== this.#responding && this.answers.outstanding > 0) {
+      pacing.busy = this.#publishBehind(request);
+      return false;
+    }
+    this.#responding = responds;
+    if (responds) {
+      void this.#respond(request);
+      return !pacing.mustWait && !this.#mayBeLong();
+    }
     if (route.kind === "control") {
       pacing.busy = this.#control(request, route.request.verb);
       return false;
@@ -136,6 +150,29 @@ export class Requests {
       pacing.busy = pacing.allAnswered();
     }
     return !pacing.mustWait && !this.#mayBeLong();
+  }
+
+  /** A job must not be gone before the result that its worker published first is stored. */
+  async #publishBehind(request: PublishPacket): Promise<void> {
+    await this.pacing.allAnswered();
+    if (this.link.open) this.#publish(request);
+  }
+
+  /** Answers to jobs do not wait for each other, so that they share commits. Never rejects. */
+  async #respond(request: PublishPacket): Promise<void> {
+    const { session, broker, answers } = this;
+    const token = answers.push(request.qos, request.packetId, request.payload.byteLength);
+    try {
+      const refusal = await broker.request(session, this.link, request);
+      if (refusal === undefined) answers.answered(token, undefined);
+      else broker.publisher.refuse(request, session.clientId, answers, token, refusal);
+    } catch (error) {
+      broker.context.log.error("an answer to a job failed on an internal error", {
+        client: session.clientId,
+        error: errorText(error),
+      });
+      this.link.end(INTERNAL_ERROR);
+    }
   }
 
   #mayBeLong(): boolean {
@@ -225,7 +262,7 @@ export class Requests {
         client: session.clientId,
         error: errorText(error),
       });
-      link.end({ code: Reason.UnspecifiedError, reason: "internal error" });
+      link.end(INTERNAL_ERROR);
     }
   }
 

@@ -1,5 +1,6 @@
 /** Queues, as workers see them. */
 import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
 import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { type House, overBoth, property, rules, text } from "../../support/house.ts";
 import type { Pair } from "../../support/mqtt_bytes.ts";
@@ -350,4 +351,36 @@ overBoth(
     assert.ok(log?.kind === "append");
     assert.ok((await log.store.position("mqtt:r")) !== undefined);
   },
+);
+
+overBoth(
+  "D14.7 answers do not wait for each other, but for a result that was published before them",
+  { channels: CHANNELS },
+  async (house) => {
+    using writer = await house.client({ clientId: "writer" });
+    for (const job of ["a", "b", "c", "d"]) await published(writer, `jobs/${job}`, job);
+    using client = await worker(house, "quick");
+    await house.time.pass(200);
+    let job = await taken(client, "jobs/a");
+    await house.settled();
+    const outside = new DatabaseSync(house.database, { timeout: 5_000 });
+    const first = packetId + 1;
+    try {
+      // Nothing can be committed from here on, so nothing may be acknowledged.
+      outside.exec("BEGIN IMMEDIATE");
+      for (const topic of ["jobs/b", "jobs/c"]) {
+        await answer(client, job, "ack");
+        job = await taken(client, topic);
+      }
+      await client.publish({ topic: "log/result", payload: "c", qos: 1, packetId: ++packetId });
+      await answer(client, job, "ack");
+    } finally {
+      outside.close();
+    }
+    for (let id = first; id < packetId; id++) {
+      assert.equal((await client.expect("puback")).packetId, id);
+    }
+    assert.equal((await next(client)).topic, "jobs/d");
+  },
+  ["sqlite"],
 );
