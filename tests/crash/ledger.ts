@@ -81,6 +81,20 @@ export class Ledger {
     });
   }
 
+  /** The offsets above its position that a session is stored to have acknowledged. */
+  beyond(clientId: string): Set<number> {
+    const row = this.#read((database) =>
+      database.prepare(`SELECT "offset", beyond FROM positions WHERE channel = ? AND reader = ?`)
+        .get(this.channel, `mqtt:${clientId}`)
+    );
+    const done = new Set<number>();
+    let offset = Number(row?.offset);
+    String(row?.beyond ?? "").split(" ").forEach((length, i) => {
+      for (let left = Number(length); left > 0; left--, offset++) if (i % 2 === 1) done.add(offset);
+    });
+    return done;
+  }
+
   #take(
     row: Record<string, unknown>,
     publishers: readonly Publisher[],
