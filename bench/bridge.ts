@@ -1,6 +1,6 @@
 /**
  * A backlog leaves a gateway: to a local durable subscriber, over a bridge, and over mosquitto's
- * bridge. The same few lines take and acknowledge it in each case, but for the rows to another saguin.
+ * bridge. The same few lines take and acknowledge it in each case, but for the row to another saguin.
  */
 import { parseArgs } from "node:util";
 import { ConnLink } from "../src/doors/conn_link.ts";
@@ -21,12 +21,12 @@ const TOPICS = Number(values.topics ?? 500);
 const MEASURE_MS = values.smoke ? 100 : 1_500;
 const BATCH = 1_000;
 
-/** Acknowledges every PUBLISH of MQTT 5 at QoS 1, and accepts a CONNECT. */
+/** Acknowledges every PUBLISH of MQTT 5 at QoS 1, and accepts a CONNECT with `window` as Receive Maximum. */
 class Taker implements Disposable {
   count = 0;
   readonly #link: ConnLink;
 
-  constructor(conn: Deno.TcpConn) {
+  constructor(conn: Deno.TcpConn, private readonly window: number) {
     conn.setNoDelay(true);
     this.#link = new ConnLink(conn);
     // A write fails when the measurement is over.
@@ -43,8 +43,9 @@ class Taker implements Disposable {
         const body = at + 2 + long;
         const next = body + (bytes[at + 1] & 0x7f) + long * 128 * bytes[at + 2];
         if (next > end) break;
-        if (bytes[at] === 0x10) answers.push(0x20, 3, 0, 0, 0);
-        else if (bytes[at] >> 4 === 3) {
+        if (bytes[at] === 0x10) {
+          answers.push(0x20, 6, 0, 0, 3, 0x21, this.window >> 8, this.window & 0xff);
+        } else if (bytes[at] >> 4 === 3) {
           const id = body + 2 + bytes[body + 1];
           answers.push(0x40, 2, bytes[id], bytes[id + 1]);
           this.count++;
@@ -106,35 +107,39 @@ async function measure(name: string, gateway: Process, count: () => number | Pro
   rows.push([name, whole(rate), cost.toFixed(1), beside, mebibytes(gateway)]);
 }
 
-async function farSide(port: number): Promise<Taker> {
+async function farSide(port: number, window = 20): Promise<Taker> {
   using listener = Deno.listen({ hostname: "127.0.0.1", port });
-  return new Taker(await listener.accept());
+  return new Taker(await listener.accept(), window);
 }
 
 async function subscriber(site: Site, receiveMaximum: number): Promise<void> {
   const conn = await Deno.connect({ hostname: "127.0.0.1", port: site.port });
-  using taker = new Taker(conn);
+  using taker = new Taker(conn, receiveMaximum);
   const properties = { sessionExpiry: 60, receiveMaximum };
   await conn.write(encodeConnect({ level: 5, clientId: `local-${receiveMaximum}`, properties }));
   await conn.write(encodeSubscribe({ level: 5, subscriptions: [{ filter: "log/#", qos: 1 }] }));
   await measure(`local subscriber, window ${receiveMaximum}`, site.broker, () => taker.count);
 }
 
-async function bridges(site: Site, receive_maximum: number): Promise<void> {
-  // A bridge of another name begins at the oldest record again.
-  const begin = (port: number) =>
-    site.crash({
-      bridges: { [`to${port}`]: to({ port }, [rule("out", "log/#")], { receive_maximum }) },
-    });
+/** With its defaults. A bridge of another name begins at the oldest record again. */
+function begin(site: Site, port: number): Promise<void> {
+  return site.crash({ bridges: { [`to${port}`]: to({ port }, [rule("out", "log/#")]) } });
+}
+
+async function bridge(site: Site, window: number): Promise<void> {
   const port = freePort();
-  await begin(port);
-  using taker = await farSide(port);
-  await measure(`bridge, window ${receive_maximum}`, site.broker, () => taker.count);
-  if (values.smoke) return;
+  await begin(site, port);
+  // The subscribers met a process that had published before, and a cold one would show in the p99.
+  await p99(site.broker);
+  using taker = await farSide(port, window);
+  await measure(`bridge, peer's window ${window}`, site.broker, () => taker.count);
+}
+
+async function intoSaguin(site: Site): Promise<void> {
   await using central = await Site.start();
-  await begin(central.port);
+  await begin(site, central.port);
   const sent = async () => (await site.bridge(undefined, `to${central.port}`)).sent;
-  await measure(`bridge into saguin, window ${receive_maximum}`, site.broker, sent);
+  await measure("bridge into saguin", site.broker, sent);
 }
 
 async function mosquittoBridge(): Promise<void> {
@@ -162,9 +167,10 @@ async function mosquittoBridge(): Promise<void> {
     const figures = [await p99(site.broker), mebibytes(site.broker)];
     rows.push([`link down, ${whole(lag_records)} waiting`, "", "", ...figures]);
   }
-  const windows = values.smoke ? [20] : [20, 512];
+  const windows = values.smoke ? [20] : [20, 256];
   for (const window of windows) await subscriber(site, window);
-  for (const window of windows) await bridges(site, window);
+  for (const window of windows) await bridge(site, window);
+  if (!values.smoke) await intoSaguin(site);
 }
 await mosquittoBridge();
 console.log(`${whole(RECORDS)} records of 128 bytes on ${TOPICS} topics`);

@@ -7,6 +7,8 @@ export class Parts {
   /** The broker stops: nothing more is asked of a store. */
   stopped = false;
   connected = false;
+  /** The peer stores no record before the one that it follows, so a topic need not wait for answers. */
+  chained = false;
   /** Why the link is down; undefined while it is up, and during the first attempt. */
   whyDown: string | undefined;
   sent = 0;

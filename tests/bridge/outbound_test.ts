@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import { ScriptedPeer } from "./peers.ts";
-import { lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
+import { BadLink, ScriptedPeer } from "./peers.ts";
+import { Ear, lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
 
 const EVERYTHING = [rule("out", "#")];
 
@@ -23,10 +23,33 @@ Deno.test("D18.8 serial for each topic, parallel across topics, within the peer'
   );
 });
 
+Deno.test("D18.8 towards a saguin one topic fills the window, and nothing passes a refused record", async () => {
+  await using central = await Site.start({ channels: "log: {type: append, max_bytes: 2MiB}" });
+  using link = new BadLink(central);
+  await using site = await Site.start({ bridges: { up: to(link, EVERYTHING) } });
+  await site.bridge();
+  const large = "x".repeat(1_000_000);
+  await publish(central, `log/filler=${large}`, `log/filler=${large}`);
+  for (const socket of link.sockets) socket.pause();
+  // Only the fourth finds no room.
+  const lines = numbered(12, (n) => `log/a=${n === 3 ? large.slice(-100_000) : n}`);
+  await publish(site, ...lines);
+  await site.bridge(({ in_flight }) => in_flight === lines.length);
+  for (const socket of link.sockets) socket.resume();
+  const { sent, rules: [held] } = await site.bridge(({ rules }) => rules[0].retries >= 2);
+  assert.equal(sent, 3);
+  assert.match(held.reason!, /quota exceeded/);
+  await central.crash({});
+  using ear = await Ear.at(central, "log/a");
+  assert.deepEqual(await ear.upTo(lines), lines);
+});
+
 Deno.test("D18.8 a crash repeats one window at most, a stop nothing; other positions stay", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
-  await using site = await Site.start({ bridges: { up: to(peer, EVERYTHING) } });
+  await using site = await Site.start({
+    bridges: { up: to(peer, EVERYTHING, { receive_maximum: 20 }) },
+  });
   const lines = numbered(500, (n) => `log/${n % 30}=${n}`);
   await publish(site, ...lines);
   let count = 0;
@@ -108,7 +131,7 @@ Deno.test("D18.9 what keep and retention remove unsent is counted, and the newes
   peer.open = false;
   await using site = await Site.start({
     channels: "log: {type: append, retention_bytes: 4KiB}",
-    bridges: { up: to(peer, EVERYTHING, { keep: "4KiB" }) },
+    bridges: { up: to(peer, EVERYTHING, { keep: "4KiB", receive_maximum: 20 }) },
   });
   await publish(site, ...numbered(1_000, (n) => `${n % 2 ? "log" : "kept"}/a=${n}`));
   await site.bridge(({ unsent }) => unsent.keep_full > 0 && unsent.retention > 0);

@@ -11,6 +11,17 @@ export interface Parcel {
   readonly perishable: boolean;
   /** Told once: the peer has it, or it was dropped and counted. */
   done(): void;
+  /** The parcel of its topic that it did not wait for, in a chain. */
+  ahead?: Parcel;
+  /** The number of its last sending in a chain. */
+  turn?: number;
+  finished?: true;
+}
+
+/** The nearest parcel before it that the peer does not have yet. */
+export function aheadOf(parcel: Parcel): Parcel | undefined {
+  while (parcel.ahead?.finished) parcel.ahead = parcel.ahead.ahead;
+  return parcel.ahead;
 }
 
 /** Parcels of one topic. */
@@ -18,7 +29,11 @@ interface Line {
   /** Those that are ready, in flight or refused, and their QoS. */
   out: number;
   qos: number;
-  readonly waiting: Fifo<Parcel>;
+  /** The newest of them. */
+  last: Parcel | undefined;
+  /** Those of them that came back with one ahead of them, and go again when that one is through. */
+  bounced: Parcel[] | undefined;
+  waiting: Fifo<Parcel> | undefined;
 }
 
 /**
@@ -48,11 +63,19 @@ export class Lane {
     });
   }
 
+  get chained(): boolean {
+    return this.stored && this.parts.chained;
+  }
+
   add(parcel: Parcel): void {
     const { topic } = parcel.message;
     let line = this.#lines.get(topic);
-    if (line === undefined) this.#lines.set(topic, line = { out: 0, qos: 0, waiting: new Fifo() });
-    line.waiting.push(parcel);
+    if (line === undefined) {
+      line = { out: 0, qos: 0, last: undefined, bounced: undefined, waiting: undefined };
+      this.#lines.set(topic, line);
+      return this.#letOut(line, parcel);
+    }
+    (line.waiting ??= new Fifo()).push(parcel);
     this.#advance(line);
   }
 
@@ -60,6 +83,11 @@ export class Lane {
     const { topic } = parcel.message;
     const line = this.#lines.get(topic)!;
     line.out--;
+    parcel.finished = true;
+    if (aheadOf(parcel) === undefined && line.bounced !== undefined) {
+      for (const each of line.bounced) this.#offer(each);
+      line.bounced = undefined;
+    }
     if (this.#refused.delete(parcel) && this.#refused.size === 0) {
       this.reason = undefined;
       this.retry.reset();
@@ -68,6 +96,12 @@ export class Lane {
     this.#advance(line);
     if (line.out === 0) this.#lines.delete(topic);
     parcel.done();
+  }
+
+  /** Refused in a chain, perhaps only for the one ahead. Its own verdict comes once it is the first. */
+  bounce(parcel: Parcel): void {
+    if (aheadOf(parcel) === undefined) this.#offer(parcel);
+    else (this.#lines.get(parcel.message.topic)!.bounced ??= []).push(parcel);
   }
 
   refuse(parcel: Parcel, reason: string): void {
@@ -91,14 +125,24 @@ export class Lane {
 
   #advance(line: Line): void {
     // What is never tried again cannot be overtaken, so it need not wait for an answer.
-    const most = this.stored ? this.parts.settings.inflightPerTopic : Infinity;
-    for (let next; line.out < most && (next = line.waiting.peek());) {
+    const most = this.stored && !this.chained ? this.parts.settings.inflightPerTopic : Infinity;
+    for (let next; line.out < most && !line.bounced && (next = line.waiting?.peek());) {
       // A peer keeps the order only within one QoS.
       if (line.out > 0 && (next.message.qos !== line.qos || this.reason !== undefined)) return;
-      line.out++;
-      line.qos = next.message.qos;
-      this.ready.push(line.waiting.shift()!);
-      this.wake(this);
+      this.#letOut(line, line.waiting!.shift()!);
     }
+  }
+
+  #letOut(line: Line, parcel: Parcel): void {
+    line.out++;
+    line.qos = parcel.message.qos;
+    if (this.chained) parcel.ahead = line.last;
+    line.last = parcel;
+    this.#offer(parcel);
+  }
+
+  #offer(parcel: Parcel): void {
+    this.ready.push(parcel);
+    this.wake(this);
   }
 }

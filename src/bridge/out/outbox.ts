@@ -1,4 +1,5 @@
 import type { Relays } from "../../broker/publishing/relays.ts";
+import type { Turn } from "../../broker/publishing/succession.ts";
 import { Reason } from "../../broker/reason.ts";
 import { channelExpiry, isExpired } from "../../broker/session/delivery.ts";
 import { PacketType } from "../../mqtt/packet.ts";
@@ -7,7 +8,7 @@ import { type Message, NO_HEADERS, type QoS } from "../../storage/record.ts";
 import type { Connection, Terms } from "../client/connection.ts";
 import { type Answer, refusalText } from "../client/server_packets.ts";
 import type { Parts } from "../parts.ts";
-import { Lane, type Parcel } from "./lane.ts";
+import { aheadOf, Lane, type Parcel } from "./lane.ts";
 
 /** Packet identifiers: the first few are for QoS 2, the last ones are left to subscriptions. */
 const QOS_2_IDS = 16;
@@ -16,7 +17,7 @@ export const LAST_PUBLISH_ID = 65_000;
 /** Messages of one lane in a row. */
 const TURN = 16;
 /** Messages with QoS after which local clients are served, however wide the window is. */
-const BURST = 64;
+const BURST = 32;
 
 /** Connections that end on the same message before the peer counts as refusing it. */
 const STRIKES = 3;
@@ -35,6 +36,8 @@ interface Flight {
   readonly qos: QoS;
   /** PUBREC has come. */
   received: boolean;
+  /** It left before the one ahead of it was answered. */
+  follows: boolean;
 }
 
 /**
@@ -53,6 +56,7 @@ export class Outbox {
   #releasing = false;
   readonly #strikes = new WeakMap<Parcel, number>();
   #lastId = QOS_2_IDS;
+  #lastTurn = 0;
   #planned = false;
   #burst = 0;
   #saidNoRetain = false;
@@ -87,6 +91,7 @@ export class Outbox {
 
   opened(connection: Connection, terms: Terms): void {
     this.#link = { connection, terms };
+    this.parts.chained = terms.relays && this.parts.settings.inflightPerTopic === 1;
     this.#saidNoRetain = this.#releasing = false;
     const flights = [...this.#flights.values()];
     if (terms.sessionPresent) { for (const flight of flights) this.#again.push(flight); }
@@ -145,6 +150,7 @@ export class Outbox {
     }
     const reason = `the peer refused it: ${refusalText(answer)}`;
     if (FOR_GOOD.includes(code)) this.#drop(flight, reason);
+    else if (flight.follows) lane.bounce(parcel);
     else lane.refuse(parcel, reason);
   }
 
@@ -194,7 +200,7 @@ export class Outbox {
       lane.finish(parcel);
       return true;
     }
-    const flight = { packetId, parcel, lane, qos, received: false };
+    const flight = { packetId, parcel, lane, qos, received: false, follows: false };
     if (qos > 0) this.#flights.set(packetId, flight);
     this.#write(flight, false);
     return true;
@@ -240,9 +246,8 @@ export class Outbox {
       labels: NO_HEADERS,
       expiry: channelExpiry(message, this.parts.context.clock.wall()),
     };
-    if (
-      !connection.packets.publish(bare ? delivery : this.relays.labelled(delivery), packetId, dup)
-    ) {
+    const labelled = bare ? delivery : this.relays.labelled(delivery, this.#turnOf(flight));
+    if (!connection.packets.publish(labelled, packetId, dup)) {
       const most = connection.packets.maximumPacketSize;
       return this.#drop(flight, `it is larger than the ${most} bytes that the peer takes`);
     }
@@ -252,6 +257,15 @@ export class Outbox {
     if (qos > 0) return;
     this.parts.sent++;
     lane.finish(parcel);
+  }
+
+  #turnOf(flight: Flight): Turn | undefined {
+    if (!flight.lane.chained) return undefined;
+    const ahead = aheadOf(flight.parcel);
+    const own = flight.parcel.turn = ++this.#lastTurn;
+    flight.follows = ahead !== undefined;
+    // Behind one that has never left it names itself, which the peer cannot have stored.
+    return { own, after: ahead === undefined ? 0 : ahead.turn ?? own };
   }
 
   #drop({ packetId, lane, parcel }: Flight, reason: string): void {

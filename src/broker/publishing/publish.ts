@@ -206,7 +206,8 @@ export class Publisher implements Pipeline {
     const relayed = { topic, payload, qos, retain, properties, arrival };
     const refusal = this.refusal(relayed, this.destinations.routes.route(topic), rules);
     if (refusal !== undefined) return this.refuse(relayed, clientId, answerer, token, refusal);
-    this.relays.once(
+    this.relays.take(
+      answerer,
       relayed,
       arrival,
       (refusal) => answerer.answered(token, refusal),

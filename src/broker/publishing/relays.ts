@@ -4,7 +4,8 @@
  * On a link a record carries `saguin-id` and `saguin-via: <seal>;<qos>;<broker>,<broker>`, the trail
  * of those it has passed. In a store its arrival mark (`Message.bridge`) is `<bridge>@<trail>`, with
  * no name where the peer's own bridge pushed it here. The seal is a digest of topic and payload: an
- * application that copies User Properties into its answer has made a new message.
+ * application that copies User Properties into its answer has made a new message. Towards a peer that
+ * has greeted back, `;<own>;<after>` may follow, which is the record's `Turn`.
  */
 import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
@@ -13,6 +14,7 @@ import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import type { Refusal } from "../reason.ts";
 import { ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
+import { Succession, type Turn } from "./succession.ts";
 
 /** The User Property of CONNECT and CONNACK by which a bridge and a broker know each other. */
 export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
@@ -21,7 +23,9 @@ const VIA_HEADER = "saguin-via";
 /** A trail names the last 32 brokers; nobody builds a longer ring. */
 const NAME_LENGTH = 10;
 const LONGEST_TRAIL = 32 * (NAME_LENGTH + 1) - 1;
-const VIA = new RegExp(`^(\\w{1,7});([012]);([\\w,-]{1,${LONGEST_TRAIL}})$`);
+const VIA = new RegExp(
+  `^(\\w{1,7});([012]);([\\w,-]{1,${LONGEST_TRAIL}})(?:;(\\d{1,15});(\\d{1,15}))?$`,
+);
 
 /** Between one and two times so many arrivals are remembered, at about 100 bytes each. */
 const REMEMBERED = 32_768;
@@ -40,6 +44,7 @@ export interface Arrival {
   readonly headers: Headers;
   /** As it was first published, where its trail says so. */
   readonly qos: QoS | undefined;
+  readonly turn: Turn | undefined;
 }
 
 export class Relays {
@@ -50,6 +55,7 @@ export class Relays {
   #older = new Set<string>();
   /** Arrivals at a store, with everybody who waits for the outcome. */
   readonly #storing = new Map<string, Answer[]>();
+  readonly #successions = new WeakMap<object, Succession>();
 
   constructor({ brokerId, mqtt, bridges }: Configuration) {
     this.active = bridges.length > 0;
@@ -61,11 +67,12 @@ export class Relays {
   }
 
   /** A delivery as it leaves for another broker, which has no use for labels but id and trail. */
-  labelled(delivery: Delivery): Delivery {
+  labelled(delivery: Delivery, turn?: Turn): Delivery {
     const { message } = delivery;
     const trail = trailOf(message.bridge);
     const longer = trail === "" ? this.#name : `${trail},${this.#name}`.slice(-LONGEST_TRAIL);
-    const via = [VIA_HEADER, `${digest(message)};${message.qos};${longer}`] as const;
+    const place = turn === undefined ? "" : `;${turn.own};${turn.after}`;
+    const via = [VIA_HEADER, `${digest(message)};${message.qos};${longer}${place}`] as const;
     const named = message.messageId === "" || message.headers.some(isId);
     return { ...delivery, labels: named ? [via] : [[ID_HEADER, message.messageId], via] };
   }
@@ -80,8 +87,28 @@ export class Relays {
     return mark === "" || (mark.startsWith("@") && !this.returned(mark));
   }
 
-  /** Has `store` keep an arrival, unless it is here already; `answer` hears the outcome either way. */
-  once(content: Content, { id, mark }: Arrival, answer: Answer, store: (answer: Answer) => void) {
+  /**
+   * Has `store` keep an arrival in its turn on `link`, unless it is here already; `answer` hears the
+   * outcome either way.
+   */
+  take(
+    link: object,
+    content: Content,
+    arrival: Arrival,
+    answer: Answer,
+    store: (answer: Answer) => void,
+  ): void {
+    if (arrival.turn === undefined) return this.#once(content, arrival, answer, store);
+    let succession = this.#successions.get(link);
+    if (succession === undefined) this.#successions.set(link, succession = new Succession());
+    succession.take(
+      arrival.turn,
+      answer,
+      (decided) => this.#once(content, arrival, decided, store),
+    );
+  }
+
+  #once(content: Content, { id, mark }: Arrival, answer: Answer, store: (answer: Answer) => void) {
     if (this.returned(mark)) return answer(undefined);
     if (id === undefined) return store(answer);
     const key = keyOf(content, id);
@@ -128,6 +155,7 @@ export function arrivalOf(published: Published, bridge = ""): Arrival | undefine
     id: plain ? messageId : undefined,
     headers: plain ? headers : [...ids, ...headers],
     qos: sealed && Number(sealed[2]) as QoS,
+    turn: bridge === "" && sealed?.[4] ? { own: +sealed[4], after: +sealed[5] } : undefined,
   };
 }
 

@@ -102,7 +102,7 @@ export const BRIDGE_KEYS: readonly Key[] = [
   {
     path: "bridges.*.receive_maximum",
     kind: count(1, 65_535),
-    default: "20",
+    default: "256",
     why: "nothing would cross, or MQTT could not count it",
     doc: "Records in flight in either direction, and the most that a crash repeats.",
   },
@@ -110,7 +110,8 @@ export const BRIDGE_KEYS: readonly Key[] = [
     path: "bridges.*.inflight_per_topic",
     kind: count(1, 65_535),
     default: "1",
-    doc: "Stored records of one topic in flight; above 1, one that is refused can be overtaken.",
+    doc:
+      "Records of one topic that are being stored at once; above 1, one that is refused can be overtaken.",
   },
   {
     path: "bridges.*.ack_interval",
