@@ -146,3 +146,14 @@ overBoth(
     await completes(house, client, "new");
   },
 );
+
+overBoth("02a 13.5 the time in which a client is not read does not count for its Keep Alive", {
+  limits: "publish_bytes: 100",
+}, async (house) => {
+  using client = await house.client({ keepAlive: 1 });
+  await published(client, "t", "x".repeat(1_000));
+  await burst(client, 1, 1);
+  await read(house, 2);
+  await house.time.pass(9_500);
+  await client.expectPuback(1);
+}, ["memory"]);

@@ -301,3 +301,12 @@ users: {boss: [all], guest: [home]}`,
   await guarded.subscribe(boss, "$share/g/#");
   await taken(boss, "log/a", "kept");
 });
+
+Deno.test("R1 a start discards the Will of a user whose password was changed meanwhile", async () => {
+  await using guarded = await Guarded.start({ users: ["u"] }, { provider: "sqlite" });
+  using _device = await guarded.client("u", will());
+  await guarded.broker.stop();
+  changePassword(guarded, "u");
+  await guarded.broker.startAgain();
+  await guarded.broker.line(/taken away.* wills=1/);
+});

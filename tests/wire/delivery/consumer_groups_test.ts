@@ -1,5 +1,6 @@
 /** Shared groups that read append channels. */
 import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
 import {
   durable,
   left,
@@ -309,4 +310,70 @@ overBoth(
       [["group:g/brief/mine", "group", 2]],
     );
   },
+);
+
+overBoth("D9.21 a position that the store refused is written later", PARTS, async (house) => {
+  using client = await member(house, "a", "$share/g/log/x");
+  await written(house, "log/x", "1");
+  await gets(client, "1");
+  house.faults.refuse("log.savePosition", "failed", 1);
+  for (let tries = 0; tries < 2; tries++) {
+    await house.time.pass(1_000);
+    await house.settled();
+  }
+  const store = house.providers.get("store")!.append("log");
+  assert.equal((await store.position("group:g/log/x"))?.offset, store.next());
+}, ["memory"]);
+
+overBoth(
+  "D9.24 members have time to return after a stop that outlasted max_session_expiry",
+  PARTS,
+  async (house) => {
+    using client = await member(house, "a", "$share/g/fresh/x");
+    await left(client);
+    await written(house, "fresh/x", "kept");
+    await house.restart(3 * 3_600_000);
+    await house.time.pass(10_000);
+    await house.settled();
+    using again = await member(house, "a", "$share/g/fresh/x");
+    await gets(again, "kept");
+  },
+  ["memory"],
+);
+
+overBoth(
+  "D9.17 a record waits for a member whose Maximum Packet Size takes it",
+  PARTS,
+  async (house) => {
+    using small = await house.client({ clientId: "a", properties: { maximumPacketSize: 500 } });
+    await subscribed(small, "$share/g/log/x");
+    const large = "x".repeat(1_000);
+    await written(house, "log/x", large);
+    await nothingMore(small);
+    using other = await member(house, "b", "$share/g/log/x");
+    await gets(other, large);
+  },
+  ["memory"],
+);
+
+overBoth(
+  "D9.18 a stored group without a position, as the first release left it, replays nothing",
+  PARTS,
+  async (house) => {
+    using client = await member(house, "a", "$share/g/log/x", { expiry: 600 });
+    await written(house, "log/x", "done");
+    await gets(client, "done");
+    await house.stop();
+    const database = new DatabaseSync(house.database);
+    assert.equal(
+      database.prepare("DELETE FROM positions WHERE reader LIKE 'group:%'").run().changes,
+      1,
+    );
+    database.close();
+    await house.restart();
+    await written(house, "log/x", "new");
+    using again = (await durable(house, "a")).client;
+    await gets(again, "new");
+  },
+  ["sqlite"],
 );
