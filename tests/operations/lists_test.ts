@@ -27,7 +27,7 @@ Deno.test("05 17.8 each page is the slice that filtering and sorting all rows gi
         filter.split(" ").every((word) => name.toLowerCase().includes(word))
       )
         .sort((a, b) => sign * (a.load - b.load) || (a.name < b.name ? -1 : 1));
-      for (const page of [1, 2, 8, 143, 144]) {
+      for (const page of Array.from({ length: 14 }, (_, i) => 1 + 11 * i).concat(2, 143)) {
         const { body } = await ask(`filter=${filter}&sort=${sort}&page=${page}&page_size=7`);
         const got = JSON.parse(new TextDecoder().decode(body));
         assert.deepEqual([got.rows, got.matched, got.total], [

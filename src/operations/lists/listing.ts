@@ -1,4 +1,4 @@
-/** Filter, sort and pages over all rows of a list, while only those up to the page are held. */
+/** Filter, sort and pages over all rows of a list, in stretches that let publishers in. */
 import type { Clock } from "../../platform/clock.ts";
 import { Pace } from "../../platform/pace.ts";
 import { type HttpResponse, jsonResponse, Refused } from "../http/message.ts";
@@ -9,6 +9,9 @@ const LONGEST_FILTER = 1_024;
 
 /** Rows between two looks at the clock. */
 const ROWS_A_STEP = 256;
+
+/** Up to this depth, rows behind the page are let go as others come. That takes a sort in one turn. */
+export const DEEPEST_SORT = 10_000;
 
 type Row = Readonly<Record<string, unknown>>;
 
@@ -116,7 +119,7 @@ export class Listing<T extends object = object> {
     if (!this.sorts) {
       if (Math.ceil(this.matched / this.size) === this.page) this.#kept.push(row);
     } else if (this.#last === undefined || this.#compare(row, this.#last) < 0) {
-      if (this.#kept.push(row) < 2 * this.depth) return;
+      if (this.#kept.push(row) < 2 * this.depth || this.depth > DEEPEST_SORT) return;
       this.#kept.sort(this.#compare).length = this.depth;
       this.#last = this.#kept.at(-1);
     }
@@ -132,11 +135,27 @@ export class Listing<T extends object = object> {
     return 0;
   };
 
+  /** A slice of the sorted rows, by quickselect: only the parts that reach into it are sorted. */
+  async #select(rows: T[], from: number, end: number): Promise<T[]> {
+    if (end <= 0 || from >= rows.length) return [];
+    if (rows.length <= ROWS_A_STEP) return rows.sort(this.#compare).slice(Math.max(0, from), end);
+    const pivot = rows[Math.floor(Math.random() * rows.length)];
+    const parts: T[][] = [[], [], []];
+    await visitAll(rows, this.clock, (row) => parts[1 + this.#compare(row, pivot)].push(row));
+    const [before, equal, after] = parts;
+    const passed = before.length + equal.length;
+    return [
+      ...await this.#select(before, from, end),
+      ...equal.slice(Math.max(0, from - before.length), Math.max(0, end - before.length)),
+      ...await this.#select(after, from - passed, end - passed),
+    ];
+  }
+
   /** @param shown makes what is answered of each row of the page */
-  answer(more: object = {}, shown: (row: T) => object = (row) => row): HttpResponse {
-    const { total, matched, page, size, depth } = this;
+  async answer(more: object = {}, shown: (row: T) => object = (row) => row): Promise<HttpResponse> {
+    const { total, matched, page, size } = this;
     const rows = this.sorts
-      ? this.#kept.sort(this.#compare).slice(depth - size, depth)
+      ? await this.#select(this.#kept, this.depth - size, this.depth)
       : this.#kept;
     const counts = { total, matched, page, page_size: size, took_ms: this.tookMs };
     return jsonResponse(200, { rows: rows.map(shown), ...counts, ...more });

@@ -7,7 +7,7 @@ import type { Job } from "../../storage/contract.ts";
 import type { Message } from "../../storage/record.ts";
 import { type HttpResponse, Refused } from "../http/message.ts";
 import type { Messages, Retriable, Waiting } from "../views.ts";
-import { Listing, wholeNumber } from "./listing.ts";
+import { DEEPEST_SORT, Listing, wholeNumber } from "./listing.ts";
 import { payloadFields, PREVIEW_BYTES } from "./payload.ts";
 
 const SHAPE = {
@@ -18,9 +18,6 @@ const SHAPE = {
 
 /** Bytes of one payload that are searched, and shown when it is asked for by its id. */
 const WHOLE_BYTES = 1024 * 1024;
-
-/** A sort holds the rows before its page with their payloads. */
-const DEEPEST_SORT = 10_000;
 
 /** A search answers with what it has before the listener gives the request up. */
 const SEARCH_MS = 20_000;
@@ -37,6 +34,7 @@ export async function listMessages(
 ): Promise<HttpResponse> {
   const only = wholeNumber(query, "id");
   const listing = new Listing<ReturnType<typeof rowOf>>(query, SHAPE, clock);
+  // Deeper, every payload of the queue would be held.
   if (listing.sorts && listing.depth > DEEPEST_SORT) {
     throw new Refused(
       400,
