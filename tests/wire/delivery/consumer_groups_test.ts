@@ -290,6 +290,8 @@ overBoth(
         await member(house, "a", `$share/g/brief/${level}`),
       );
     }
+    await house.time.pass(200);
+    await house.settled();
     await written(house, "brief/mine", "1", "2");
     const { store } = house.broker.routes.channel("brief")!;
     await until("retention", () => house.time.pass(5_000).then(() => store.floor() === 3));
