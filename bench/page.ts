@@ -104,6 +104,8 @@ console.log(
 const cases = [
   { name: "actions off", plant: plain, routes: [] },
   { name: "actions on, no page", plant: acting, routes: [] },
+  // Both brokers store as much, and the two equal rows show the noise.
+  { name: "actions off, again", plant: plain, routes: [] },
   { name: "actions on, the tree open", plant: acting, routes: WATCHED },
 ].map((each) => ({ ...each, rates: [] as number[], costs: [] as number[] }));
 // The page's time stands still between its rounds.

@@ -1,4 +1,4 @@
-/** The page in Chromium. Screenshots stay below run/operations. */
+/** The page in Chromium. Screenshots stay below run/operations; a campaign takes them of every view. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { fill, forEach, kept } from "../../bench/support/traffic.ts";
@@ -8,6 +8,7 @@ import { freePort } from "../support/ports.ts";
 import { sleep } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { Browser } from "./browser.ts";
+import { CAMPAIGN } from "../support/campaign.ts";
 
 const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
 const MARKUP = "<img src=x onerror=alert(1)>";
@@ -122,6 +123,7 @@ Deno.test("05 17.12 the page in a browser", async (t) => {
             "[document.documentElement.scrollWidth, document.body.scrollHeight, document.images.length]",
           );
           assert.deepEqual([wide, high < 2_500, images], [width, true, 0], name);
+          if (CAMPAIGN === 1 && !/overview|topics|welds/.test(name)) continue;
           for (const scheme of ["light", "dark"] as const) {
             await browser.scheme(scheme);
             await browser.screenshot(
@@ -172,6 +174,7 @@ Deno.test("05 17.12 the page in a browser", async (t) => {
     await published(long, "plant/press/state", "jammed");
     await browser.until("tbody", "jammed");
     await browser.click("#pause");
+    await browser.until("#updated", "^paused$");
     const { requests } = await browser.heard();
     await published(long, "plant/press/state", "cleared");
     await sleep(2_500);

@@ -25,9 +25,9 @@ const SERIES = {
   memory: ["Memory", bytes],
   stored: ["Stored", bytes],
   disk_free: ["Disk left", bytes],
-  bridge_lag: ["Waiting at bridge", count],
-  bridge_up: ["Link of bridge", (up) => ["down", "up"][up] ?? "–"],
-  group_lag: ["Lag of group", count],
+  bridge_lag: ["Lag", count],
+  bridge_up: ["Link", (up) => ["down", "up"][up] ?? "–"],
+  group_lag: ["Group lag", count],
 };
 
 export function statusFeed() {

@@ -108,7 +108,7 @@ const LOST = {
   title: "Gaps that readers have met",
   route: "position-lost/list",
   key: (row) => `${row.channel} ${row.reader}`,
-  empty: "No reader has asked for a record that retention had taken, since the start.",
+  empty: "No reader has come back to a gap since the start.",
   columns: [
     words("reader", "Reader"),
     words("channel", "Channel"),
