@@ -10,6 +10,9 @@ const LEFT_OUT = "the bridge is left out";
 /** What waits on the disk for one rule while the link is down, where mosquitto kept a queue. */
 const KEEP = "64MiB";
 
+/** For a session that never ends at mosquitto. */
+export const SESSION_EXPIRY = "365d";
+
 const DAY_SECONDS = 86_400;
 
 export function translateBridges(sections: readonly Section[], move: Move): Map<string, object> {
@@ -78,7 +81,8 @@ function translate(section: Section, name: string, move: Move) {
     keep_alive: seconds(section.bound("keepalive_interval", 65_535)),
     retry_min: seconds(retry),
     retry_max: seconds(retry && Math.min(Math.max(retry, longest), DAY_SECONDS)),
-    session_expiry: seconds(clean ? 1 : section.bound("bridge_session_expiry_interval")),
+    session_expiry: seconds(clean ? 1 : section.bound("bridge_session_expiry_interval")) ??
+      SESSION_EXPIRY,
     receive_maximum: section.bound("bridge_receive_maximum", 65_535),
     status_topic: statusTopic(section),
     topics,

@@ -81,7 +81,7 @@ export class Installation {
       for (const line of this.defaultListener.lines) {
         move.note(
           line,
-          "stands before the first listener and holds for none of them; move it below one",
+          "stands before the first listener of its file and holds for none of them; move it below one",
         );
       }
     }
@@ -124,20 +124,24 @@ export class Installation {
     } else if (/^(global_plugin|plugin|plugin_load)$/.test(name)) {
       const owner = name === "plugin_load"
         ? undefined
-        : this.#open(name === "plugin" ? "security" : "broker");
+        : this.#open(name === "plugin" ? "security" : "broker", line);
       this.plugins.push({ options: new Section(line, move), owner });
     } else {
       const section = name === "port" || name === "bind_address"
         ? this.defaultListener
-        : this.#open(key.scope);
+        : this.#open(key.scope, line);
       if (section !== undefined) section.lines.push(line);
-      else move.note(line, `stands before any ${key.scope} and is passed over; move it below one`);
+      else {move.note(
+          line,
+          `stands before any ${key.scope} of its file and is passed over; move it below one`,
+        );}
     }
   }
 
-  /** The section of a scope that was opened last. */
-  #open(scope: Scope): Section | undefined {
-    const listener = this.listeners.at(-1) ?? this.defaultListener;
+  /** The section of a scope that was opened last. mosquitto begins each file outside any section. */
+  #open(scope: Scope, { file }: Line): Section | undefined {
+    const here = ({ head }: Section) => head.file === file;
+    const listener = this.listeners.findLast(here) ?? this.defaultListener;
     switch (scope) {
       case "broker":
         return this.broker;
@@ -146,9 +150,9 @@ export class Installation {
       case "security":
         return this.security(listener);
       case "bridge":
-        return this.bridges.at(-1);
+        return this.bridges.findLast(here);
       case "plugin":
-        return this.plugins.at(-1)?.options;
+        return this.plugins.findLast(({ options }) => here(options))?.options;
     }
   }
 

@@ -66,7 +66,7 @@ const ROWS: Record<Scope, readonly (readonly [names: string, advice?: string, un
         "has no counterpart; limits.max_connections and limits.max_session_expiry bound clients",
       ],
       [
-        "enable_control_api admin_listeners_only",
+        "enable_control_api",
         "has no counterpart; broker.operations has routes and a page",
         "false",
       ],

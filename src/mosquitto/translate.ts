@@ -3,7 +3,7 @@ import { join } from "node:path/posix";
 import { Document, isScalar, visit } from "yaml";
 import { plain } from "../config/finding.ts";
 import { writeSize } from "../config/units.ts";
-import { seconds, translateBridges } from "./bridges.ts";
+import { seconds, SESSION_EXPIRY, translateBridges } from "./bridges.ts";
 import type { Carried } from "./carry_over.ts";
 import type { SavedMessage } from "./database.ts";
 import type { Installation, Section } from "./installation.ts";
@@ -18,7 +18,6 @@ const MIB = 1024 * KIB;
 
 /** Where mosquitto has no bound and this broker must have one. */
 const MESSAGE_BYTES = 16 * MIB;
-const SESSION_EXPIRY = "365d";
 
 const UNIT_SECONDS = { s: 1, h: 3_600, d: 86_400, w: 604_800, m: 2_592_000, y: 31_536_000 };
 

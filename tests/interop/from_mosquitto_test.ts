@@ -167,6 +167,25 @@ for (const [name, lists] of Object.entries(COMPARED)) {
   });
 }
 
+Deno.test("R10 a line is about the last listener of its own file", async () => {
+  using installed = new Installed("per_listener");
+  Deno.mkdirSync(`${installed.directory}/conf.d`);
+  const listener = (port: number) => `listener ${installed.port(port)}\nallow_anonymous true\n`;
+  installed.write("conf.d/a.conf", `${listener(1884)}allow_anonymous false\n`);
+  installed.write("conf.d/b.conf", `allow_anonymous true\n${listener(1885)}`);
+  installed.write(
+    "mosquitto.conf",
+    `per_listener_settings true\n${listener(1883)}include_dir conf.d\n`,
+  );
+  await installed.move();
+  const tables = [];
+  for (const start of [() => mosquitto(installed), () => installed.start()]) {
+    await using _broker = await start();
+    tables.push(await table(installed, ["1883/", "1884/", "1885/"], ["other"]));
+  }
+  assert.deepEqual(tables[1], tables[0]);
+});
+
 Deno.test("R10 wrong: mosquitto does not start, so there is nothing to compare", async () => {
   using installed = new Installed("wrong");
   await assert.rejects(mosquitto(installed), /does not start/);

@@ -66,6 +66,13 @@ listener_allow_anonymous true`,
   assert.deepEqual(parse(installed.read("new/acl.yaml")).users.zigbee, ["user-zigbee", "patterns"]);
 });
 
+Deno.test("R10 a bridge's session outlasts a long outage, as it did at mosquitto", async () => {
+  using installed = new Installed("house");
+  installed.write("mosquitto.conf", "connection up\naddress localhost\ntopic orders/# in 1\n");
+  await installed.move();
+  assert.equal(parse(installed.read("new/saguin.yaml")).bridges.up.session_expiry, "365d");
+});
+
 Deno.test("R10 a file of mosquitto in the place of ours is answered with the command", async () => {
   using installed = new Installed("windows");
   const { stderr } = await runToEnd(["--check-config", `${installed.directory}/mosquitto.conf`]);
