@@ -9,6 +9,8 @@ import type { Caller } from "./access.ts";
 /** A page asks every few seconds; the log hears of it this often. */
 const LOOK_LOGGED_MS = 600_000;
 
+export const PAYLOAD_SCOPE = "/v1/operations/topics";
+
 export class Actions {
   /** Looks that were logged since `#looksFrom`. */
   readonly #looks = new Set<string>();
@@ -19,17 +21,22 @@ export class Actions {
 
   /** Payloads go with the scope of topics, so that a scope for the figures of a queue shows none. */
   showsPayloads(caller: Caller | undefined): boolean {
-    return this.on && caller !== undefined && scopesReach(caller.scopes, "/v1/operations/topics");
+    return this.on && caller !== undefined && scopesReach(caller.scopes, PAYLOAD_SCOPE);
   }
 
   /** As `showsPayloads`, for an answer that then has some. */
-  look({ path, query }: HttpRequest, caller: Caller | undefined): boolean {
-    if (!this.showsPayloads(caller)) return false;
+  look(request: HttpRequest, caller: Caller | undefined): boolean {
+    return this.on && caller !== undefined && this.lookAs(request, caller);
+  }
+
+  /** The same on a route that reads messages without actions too. */
+  lookAs({ path, query }: HttpRequest, caller: Caller): boolean {
+    if (!scopesReach(caller.scopes, PAYLOAD_SCOPE)) return false;
     if (this.clock.monotonic() - this.#looksFrom > LOOK_LOGGED_MS) {
       this.#looksFrom = this.clock.monotonic();
       this.#looks.clear();
     }
-    const fields = { user: caller!.name, path, queue: query.get("queue")?.slice(0, 255) };
+    const fields = { user: caller.name, path, queue: query.get("queue")?.slice(0, 255) };
     const key = JSON.stringify(fields);
     if (!this.#looks.has(key)) this.log.info("an operator looked at messages", fields);
     this.#looks.add(key);

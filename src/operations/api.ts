@@ -1,6 +1,6 @@
 /** `/api` in the manner of RabbitMQ's management API: paths, JSON, errors and lists. Its routes are given. */
 import type { Clock } from "../platform/clock.ts";
-import type { Actions } from "./actions.ts";
+import { type Actions, PAYLOAD_SCOPE } from "./actions.ts";
 import {
   type HttpRequest,
   type HttpResponse,
@@ -19,6 +19,7 @@ export interface ApiRoute {
   readonly path: string;
   /** Whether it changes something; by default every method but GET does. */
   readonly acts?: (body: Json) => boolean;
+  readonly showsPayloads?: boolean;
   readonly answer: (
     call: { names: Record<string, string>; body: Json; query: URLSearchParams },
   ) => Promise<{ readonly status: number; readonly json?: object; readonly rows?: Iterable<Json> }>;
@@ -26,8 +27,14 @@ export interface ApiRoute {
 
 const LARGEST_PAGE = 500;
 
-export function apiRoute(routes: readonly ApiRoute[], actions: Actions, clock: Clock): Route {
-  const answer: Route["answer"] = async (request, rest, operator) => {
+/** @param unguarded whether anybody may consume any queue, so that its messages are no secret */
+export function apiRoute(
+  routes: readonly ApiRoute[],
+  actions: Actions,
+  clock: Clock,
+  unguarded: () => boolean,
+): Route {
+  const answer: Route["answer"] = async (request, rest, operator, caller) => {
     const levels = levelsOf(rest);
     if (levels === undefined) return failure(400, "the path is not percent-encoded UTF-8");
     const here = routes.filter(({ path }) => namesIn(levels, path) !== undefined);
@@ -53,9 +60,13 @@ export function apiRoute(routes: readonly ApiRoute[], actions: Actions, clock: C
         ? textResponse(status, "")
         : jsonResponse(status, columns(json, status === 200 ? query : undefined));
     };
-    return route.acts?.(body) ?? route.method !== "GET"
-      ? actions.run(request, operator, work)
-      : work();
+    if (route.acts?.(body) ?? route.method !== "GET") return actions.run(request, operator, work);
+    if (!route.showsPayloads || (caller ? actions.lookAs(request, caller) : unguarded())) {
+      return work();
+    }
+    const reason = "messages are shown to an operator of broker.operations.password_file " +
+      `who has no scopes, or ${PAYLOAD_SCOPE} among them`;
+    return jsonResponse(403, { error: "not_authorised", reason });
   };
   return { methods: ["GET", "HEAD", "POST", "PUT", "DELETE"], deep: true, answer };
 }

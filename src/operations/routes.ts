@@ -76,6 +76,11 @@ export function routesOf(
     clock,
   );
   const { tables, data } = new TableRoutes(broker, parts.ingest, actions, board.topics);
+  const unguarded = () =>
+    credentials().acl === undefined &&
+    configuration.amqp!.doors.some((door) =>
+      door.kind === "tcp" && door.allowAnonymous && !door.tls?.requireCertificate
+    );
   return new Map<string, Route>([
     ["/", { methods: ["GET", "HEAD"], answer: () => page }],
     ["/health", {
@@ -86,7 +91,7 @@ export function routesOf(
         health(turn, clock, clockwork),
     }],
     ["/metrics", { methods: ["GET", "HEAD"], answer: () => scrapes.answer() }],
-    ...parts.api ? [["/api/", apiRoute(parts.api, actions, clock)] as const] : [],
+    ...parts.api ? [["/api/", apiRoute(parts.api, actions, clock, unguarded)] as const] : [],
     listing("acl", ({ query }) => acl(credentials().acl, query)),
     listing("bridges", () => jsonResponse(200, { bridges: parts.bridges?.() ?? [] })),
     listing("config", ({ query }) => config.answer(query)),

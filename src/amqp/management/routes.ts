@@ -61,7 +61,12 @@ export function managementRoutes(amqp: Amqp, brokerId: string) {
         return { status, json: { error: ERRORS[status], reason: error.message } };
       }
     };
-    return { method, path, answer, acts: route === GET_MESSAGES ? takesMessages : undefined };
+    return {
+      method,
+      path,
+      answer,
+      ...route === GET_MESSAGES && { acts: takesMessages, showsPayloads: true },
+    };
   });
 }
 

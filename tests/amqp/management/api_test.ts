@@ -39,6 +39,18 @@ Deno.test("A71 without actions the API shows everything and changes nothing", as
     { name: "a/b ü", messages: 0, arguments: {} },
     { name: "q", messages: 3, arguments: { "x-message-ttl": 600_000 } },
   ]);
+  // Flower asks for one of these, as its broker URL ends, and picks its queues by name.
+  for (const path of ["queues/%2F", "queues/"]) {
+    const { name, messages, messages_ready, messages_unacknowledged, consumers } =
+      (await json(path))[1];
+    assert.deepEqual([name, messages, messages_ready, messages_unacknowledged, consumers], [
+      "q",
+      3,
+      2,
+      1,
+      0,
+    ]);
+  }
   assert.equal((await json("queues/%2F/a%2Fb%20%C3%BC")).durable, true);
   assert.deepEqual((await json("queues?page=2&page_size=1&columns=name")).items, [{ name: "q" }]);
   assert.deepEqual(await json("connections?columns=user,channels"), [{
@@ -102,4 +114,21 @@ Deno.test("A71 an action takes an operator without scopes and no foreign page, a
   const [{ name }] = (await api("GET connections")).json;
   await api(`DELETE connections/${encodeURIComponent(name)}`);
   await client.expectClose(320);
+});
+
+Deno.test("A71 the scope /api shows no messages, and a look at them is logged", async () => {
+  await using broker = await managedBroker(true);
+  await broker.api("PUT queues/%2F/q");
+  assert.equal((await broker.api("POST queues/%2F/q/get", {}, basic("watcher", "w"))).status, 403);
+  assert.equal((await broker.api("POST queues/%2F/q/get", {})).status, 200);
+  await broker.process.line(/an operator looked at messages.*user=guest/);
+});
+
+Deno.test("A71 a listener without passwords shows only messages that anybody could consume", async () => {
+  for (const [guarded, status] of [["amqp", 403], ["nothing", 200]] as const) {
+    await using broker = await managedBroker(false, guarded);
+    using client = await AmqpClient.connected(broker.port);
+    await client.declare("q");
+    assert.equal((await broker.api("POST queues/%2F/q/get", {})).status, status);
+  }
 });

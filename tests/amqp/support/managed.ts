@@ -4,16 +4,21 @@ import { basic } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 
 /** A broker with AMQP and `/api`. Its operators are `guest`, and `watcher` with the scope `/api`. */
-export async function managedBroker(actions: boolean) {
+export async function managedBroker(
+  actions: boolean,
+  guarded: "operations" | "amqp" | "nothing" = "operations",
+) {
   const [port, http] = [freePort(), freePort()];
-  const listen = (port: number) => `listen: {tcp: {address: "127.0.0.1:${port}"}}`;
+  const listen = (port: number, more = "") =>
+    `listen: {tcp: {address: "127.0.0.1:${port}"${more}}}`;
   const process = await BrokerProcess.start((place) => {
     const file = `${place.directory}/operators`;
-    Deno.writeTextFileSync(file, `guest:${cheapHash("guest")}\nwatcher:${cheapHash("w")}:/api\n`, {
-      mode: 0o600,
-    });
-    const operations = `operations: {${listen(http)}, password_file: ${file}, actions: ${actions}}`;
-    return configurationText(place, { broker: `amqp: {${listen(port)}}\n${operations}` });
+    const watcher = guarded === "operations" ? `watcher:${cheapHash("w")}:/api\n` : "";
+    Deno.writeTextFileSync(file, `guest:${cheapHash("guest")}\n${watcher}`, { mode: 0o600 });
+    const guard = (door: string) => door === guarded ? `, password_file: ${file}` : "";
+    const operations = `operations: {${listen(http)}${guard("operations")}, actions: ${actions}}`;
+    const amqp = `amqp: {${listen(port, guard("amqp"))}}`;
+    return configurationText(place, { broker: `${amqp}\n${operations}` });
   });
   /** `request` is a method and a path below `/api/`. */
   const api = async (request: string, body?: unknown, headers: Record<string, string> = {}) => {
