@@ -104,6 +104,27 @@ export class Permissions {
     return this.to(user, "write", "exchange", DEFAULT_EXCHANGE) && refusal;
   }
 
+  /** Naming a dead-letter or alternate exchange, with the key that messages get there if it is fixed. */
+  toPassOn(user: string | null, exchange: string, key?: string): Refusal | undefined {
+    return exchange === DEFAULT_EXCHANGE && key !== undefined
+      ? this.toSendTo(user, key)
+      : this.to(user, "write", "exchange", exchange);
+  }
+
+  /**
+   * Asked again of each message, since a name that was free may be somebody else's by now. What its
+   * declarer may no longer configure is not held to that user's rights.
+   */
+  passesOn(
+    kind: ObjectKind,
+    { name, declaredBy }: { readonly name: string; readonly declaredBy: string | null },
+    exchange: string,
+    key?: string,
+  ): boolean {
+    return this.toPassOn(declaredBy, exchange, key) === undefined ||
+      this.to(declaredBy, "configure", kind, name) !== undefined;
+  }
+
   toConsume(user: string | null, name: string): Refusal | undefined {
     if (!this.objects.jobQueues.has(name)) return this.to(user, "read", "queue", name);
     if (this.rulesOf(user)?.mayConsume(name) ?? true) return undefined;

@@ -4,7 +4,15 @@ import * as amqp from "./support/amqp_bytes.ts";
 import { AmqpHouse } from "./support/house.ts";
 import { acl, aclFindings, oneRole } from "../auth/support.ts";
 import type { AmqpClient } from "./support/client.ts";
-import { deadTo, declareAll } from "./support/shortcuts.ts";
+import {
+  deadTo,
+  declareAll,
+  holds,
+  persistent,
+  reject,
+  TX_COMMIT,
+  TX_SELECT,
+} from "./support/shortcuts.ts";
 
 const ALL = "[configure, write, read]";
 const MINE = "{topic: mine/#, allow: [read, write]}";
@@ -196,4 +204,28 @@ Deno.test("A68 a login that may only connect binds every topic, until the file s
     await publishByMqtt(house, "any");
     assert.deepEqual(await ann.drain("q"), i === 0 ? ["any"] : []);
   }
+});
+
+Deno.test("A69 a name that was free when it was named is no way into what another user declares", async () => {
+  await using house = await AmqpHouse.open();
+  grant(house, { ann: [], eve: [], bob: [`{amqp: "%u-*", allow: ${ALL}}`] });
+  using eve = await house.client({ user: "eve" });
+  using slow = await house.client({ user: "eve" });
+  using ann = await house.client({ user: "ann" });
+  await declareAll(eve, { a: deadTo("hers"), b: { "x-dead-letter-exchange": "x" } });
+  const args = { "alternate-exchange": "x" };
+  await eve.call(amqp.exchangeDeclare(1, "e", "direct", { args }), "exchange.declare-ok");
+  assert.equal(await outcomes(slow, TX_SELECT, persistent("hers", "commit")), "++");
+  await ann.declare("hers");
+  await ann.call(amqp.exchangeDeclare(1, "x", "fanout"), "exchange.declare-ok");
+  await ann.call(amqp.queueBind(1, "hers", "x"), "bind-ok");
+
+  await eve.send(amqp.publish(1, "e", "", "alternate"), persistent("a", "a"), persistent("b", "b"));
+  for (const queue of ["a", "b"]) await reject(eve, queue);
+  const committed = await outcomes(slow, TX_COMMIT);
+  assert.deepEqual([await ann.drain("hers"), committed], [[], "-"]);
+
+  grant(house, { ann: [], eve: [`{amqp: "*", allow: ${ALL}}`] });
+  await house.time.pass(2_000);
+  await holds(house, "hers", 2);
 });

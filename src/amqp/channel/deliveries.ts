@@ -1,7 +1,9 @@
 import type { AmqpMessage } from "../message.ts";
+import { keepsBlindKeys } from "../publishing/death.ts";
 import type { QueueItem, Source, Taker } from "../queues/source.ts";
 import { type Refusal, refuse, Reply } from "../reply.ts";
 import { withHeader } from "../wire/headers.ts";
+import { notesOf } from "../wire/properties.ts";
 import { integerField } from "../wire/table.ts";
 
 /** Consumers of one connection, all of its channels together: more than any pool of workers has. */
@@ -290,7 +292,10 @@ export class Deliveries {
 }
 
 /** The message of an item with what its queue says about this delivery. */
-export function asDelivered({ message, deliveryCount }: QueueItem): AmqpMessage {
+export function asDelivered({ source, message, deliveryCount }: QueueItem): AmqpMessage {
+  if (keepsBlindKeys(source.policy) && notesOf(message!).furtherKeys) {
+    message = withHeader(message!, "BCC", undefined);
+  }
   if (deliveryCount === undefined) return message!;
   return withHeader(message!, "x-delivery-count", integerField(deliveryCount));
 }

@@ -153,6 +153,12 @@ export class Publishes implements Sender {
   async commit(transaction: Transaction): Promise<Refusal | undefined> {
     const { publishing } = this.channel.link;
     const { publishes } = transaction;
+    for (const { accepted } of publishes) {
+      const denied = publishing.deniedSince(accepted);
+      if (denied === undefined) continue;
+      transaction.end(false);
+      return denied;
+    }
     const publications = publishes.map(({ accepted }) => publishing.place(accepted));
     let refusal = publications.map(fullRefusal).find((each) => each !== undefined);
     if (refusal === undefined) {

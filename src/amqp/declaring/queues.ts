@@ -92,9 +92,7 @@ function denied(host: VirtualHost, name: string, args: FieldTable, { user }: Ask
   const refusal = permissions.to(user, "configure", "queue", name);
   if (refusal !== undefined || exchange === undefined) return refusal;
   return permissions.to(user, "read", "queue", name) ??
-    (exchange === DEFAULT_EXCHANGE && key !== undefined
-      ? permissions.toSendTo(user, key)
-      : permissions.to(user, "write", "exchange", exchange));
+    permissions.toPassOn(user, exchange, key);
 }
 
 /** `x-queue-type: classic` is the same as no type. */

@@ -1,7 +1,8 @@
 import type { AmqpMessage } from "../message.ts";
+import type { Permissions } from "../permissions.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import { headersOf } from "../wire/headers.ts";
-import { type Binding, CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "./exchange.ts";
+import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "./exchange.ts";
 import { comparable, type ComparableHeaders } from "./header_match.ts";
 
 /** What routing looks up. */
@@ -9,10 +10,7 @@ export interface Topology {
   readonly exchanges: ReadonlyMap<string, Exchange>;
   /** The queue that the default exchange has under this key. */
   addressed(key: string): AmqpQueue | undefined;
-  readonly permissions: {
-    /** Whether a binding to `amq.topic` may have a message of this key, or of this MQTT topic. */
-    hears(binding: Binding, key: string, topic: string | undefined): boolean;
-  };
+  readonly permissions: Pick<Permissions, "hears" | "passesOn">;
 }
 
 const NO_QUEUES: readonly AmqpQueue[] = [];
@@ -65,7 +63,9 @@ export function route(
       }
       if (exchange.type === "headers" || exchange.type === "fanout") break;
     }
-    if (!taken && exchange.alternate !== undefined) goOnTo(exchange.alternate);
+    const { alternate } = exchange;
+    if (taken || alternate === undefined) continue;
+    if (topology.permissions.passesOn("exchange", exchange, alternate)) goOnTo(alternate);
   }
   return queues.length > 1 ? [...new Set(queues)] : queues;
 }

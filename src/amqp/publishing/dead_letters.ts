@@ -191,10 +191,15 @@ class Line {
     const bounds = targets.map((target) =>
       target.boundReached(entry.bytes, notes.persistent, SLACK)
     );
-    const { keepsDeadLetters } = queue.policy;
-    const fields = { queue: queue.name, exchange: message.exchange };
+    const { keepsDeadLetters, deadLetterKey } = queue.policy;
+    const permitted = host.permissions.passesOn("queue", queue, message.exchange, deadLetterKey);
+    const fields = {
+      queue: queue.name,
+      exchange: message.exchange,
+      ...!permitted && { no_grant_for: queue.declaredBy! },
+    };
     if (
-      keepsDeadLetters && routed.length === 0 ||
+      !permitted || keepsDeadLetters && routed.length === 0 ||
       bounds.some((bound) => bound !== undefined && (keepsDeadLetters || bound !== "x-max-length"))
     ) {
       if (this.#held.length === 0) {

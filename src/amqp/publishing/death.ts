@@ -1,6 +1,7 @@
 /** What a message looks like as a dead letter: RabbitMQ's `x-death` and `x-first-death-*` headers. */
 import type { DeathReason } from "../counters.ts";
 import { type AmqpMessage, bodyOf } from "../message.ts";
+import type { QueuePolicy } from "../queues/arguments.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import { changeHeaders, readHeaders } from "../wire/headers.ts";
 import { composeMessage, propertiesOf } from "../wire/properties.ts";
@@ -19,6 +20,11 @@ export interface DeadLetter {
   readonly keys: readonly string[];
   /** Queues it has died in since a client last had a hand in it. Going there again would never end. */
   readonly circle: readonly (string | undefined)[];
+}
+
+/** A queue whose dead letters go by their own keys keeps the `BCC` header, and hides it from consumers. */
+export function keepsBlindKeys(policy: QueuePolicy | undefined): boolean {
+  return policy?.deadLetterExchange !== undefined && policy.deadLetterKey === undefined;
 }
 
 /** @param nowSeconds Unix time */
@@ -52,7 +58,9 @@ export function deadLetterOf(
   if (policy.deadLetterKey !== undefined) changes.set("CC", undefined);
   properties.headers = changeHeaders(properties.headers, changes);
   properties.expiration = undefined;
-  const keys = policy.deadLetterKey === undefined ? ownKeys : [policy.deadLetterKey];
+  const keys = policy.deadLetterKey === undefined
+    ? [...ownKeys, ...furtherKeys(headers.get("BCC"))]
+    : [policy.deadLetterKey];
   const address = { exchange: policy.deadLetterExchange!, routingKey: keys[0] };
   const byClient = deaths.findIndex((each) =>
     ["rejected", "delivery_limit"].includes(textOf(each.get("reason"))!)

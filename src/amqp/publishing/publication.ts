@@ -9,7 +9,9 @@ import type { AmqpCounters } from "../counters.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
 import type { QueueEntry } from "../queues/entry.ts";
 import type { AmqpQueue, Bound } from "../queues/queue.ts";
+import { withHeader } from "../wire/headers.ts";
 import type { PropertyNotes } from "../wire/properties.ts";
+import { keepsBlindKeys } from "./death.ts";
 
 /** Bytes of a row beside its message, for the provider's bound on what waits. */
 const ROW_BYTES = 64;
@@ -32,6 +34,8 @@ export interface PublicationHost {
  * in memory, or nothing of it at all.
  */
 export class Publication implements PublishEntry, Copies, Answerer {
+  /** Without `BCC`. */
+  readonly message: AmqpMessage;
   /** Empty when nothing has to be stored. */
   rows = NO_ROWS;
   bytes = 0;
@@ -52,10 +56,16 @@ export class Publication implements PublishEntry, Copies, Answerer {
 
   /** @param notes its `expiration` is valid */
   constructor(
-    readonly message: AmqpMessage,
+    private readonly published: AmqpMessage,
     readonly notes: PropertyNotes,
     private readonly host: PublicationHost,
-  ) {}
+  ) {
+    this.message = notes.furtherKeys ? withHeader(published, "BCC", undefined) : published;
+  }
+
+  #messageIn(queue: AmqpQueue): AmqpMessage {
+    return keepsBlindKeys(queue.policy) ? this.published : this.message;
+  }
 
   get provider(): Provider {
     return this.host.provider;
@@ -72,12 +82,15 @@ export class Publication implements PublishEntry, Copies, Answerer {
     if (bound === undefined) return this.enter(queue);
     if (this.full === undefined || bound !== "x-max-length") this.full = { queue, bound };
     reportFull(this.host, queue, bound);
-    if (bound === "x-max-length" && queue.policy.deadLettersRefused) queue.turnAway(this.message);
+    if (bound === "x-max-length" && queue.policy.deadLettersRefused) {
+      queue.turnAway(this.#messageIn(queue));
+    }
   }
 
   /** Takes a place in `queue` whatever its bounds say. */
   enter(queue: AmqpQueue): void {
-    const { message, notes, host } = this;
+    const { notes, host } = this;
+    const message = this.#messageIn(queue);
     const entry = queue.admit(message, host.nextSeq(), notes.persistent, notes.priority);
     this.#entries.push(entry);
     if (!entry.durable) return;

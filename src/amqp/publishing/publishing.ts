@@ -6,7 +6,7 @@ import { type AmqpMessage, bodyOf } from "../message.ts";
 import { LONGEST_TTL_MS } from "../queues/arguments.ts";
 import { isRefusal, notFound, placeOf, type Refusal, refuse, Reply } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
-import { headersOf, withHeader } from "../wire/headers.ts";
+import { headersOf } from "../wire/headers.ts";
 import { composeMessage, propertiesOf, type PropertyNotes } from "../wire/properties.ts";
 import { encodeText } from "../wire/text.ts";
 import { furtherKeys, MOST_FURTHER_KEYS } from "./further_keys.ts";
@@ -53,13 +53,18 @@ export class Publishing {
     if (refusal !== undefined) return refusal;
     const keys = notes.furtherKeys ? keysOf(message) : [message.routingKey];
     if (isRefusal(keys)) return keys;
-    if (notes.furtherKeys) message = withHeader(message, "BCC", undefined);
     if (notes.directReply) {
       const properties = { ...propertiesOf(message), reply_to: encodeText(sender.replyAddress!) };
       message = composeMessage(message, properties, bodyOf(message));
     }
     const accepted = { message, notes, keys, user: sender.user };
     return this.#addressRefusal(accepted) ?? accepted;
+  }
+
+  /** Rights and owners may have changed while a publish waited for its commit. */
+  deniedSince(publish: Accepted): Refusal | undefined {
+    const refusal = this.#addressRefusal(publish);
+    return refusal?.code === Reply.AccessRefused ? refusal : undefined;
   }
 
   #addressRefusal(publish: Accepted): Refusal | undefined {

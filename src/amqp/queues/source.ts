@@ -1,5 +1,6 @@
 import type { AmqpMessage } from "../message.ts";
 import type { Refusal } from "../reply.ts";
+import type { QueuePolicy } from "./arguments.ts";
 
 /**
  * Where consumers and basic.get take messages from: an AMQP queue, or a `queue` channel of the broker.
@@ -7,6 +8,8 @@ import type { Refusal } from "../reply.ts";
  */
 export interface Source {
   readonly name: string;
+  /** A `queue` channel has none. */
+  readonly policy?: QueuePolicy;
   /** Ready messages. */
   readonly messageCount: number;
   readonly consumerCount: number;

@@ -9,6 +9,7 @@ import {
   declareAll,
   holds,
   persistent,
+  propertiesIn,
   reject,
   storedMessages,
   withQueues,
@@ -103,4 +104,22 @@ Deno.test("A63 headers that the broker cannot read or did not write are carried 
   await client.call(amqp.join(amqp.publishMethod(1, "", "q"), header), "ack");
   await reject(client, "q");
   assert.deepEqual((await client.get("dead")).properties!.slice(-noText.length), noText);
+});
+
+Deno.test("A63 a dead letter goes by its BCC keys too, after a crash, and no consumer sees them", async () => {
+  await using before = await AmqpHouse.open();
+  const dlx = (name: string) => ({ "x-dead-letter-exchange": name });
+  using sender = await withQueues(before, {
+    q: dlx("amq.direct"),
+    next: dlx("amq.topic"),
+    last: {},
+  });
+  await sender.call(amqp.queueBind(1, "next", "amq.direct", "blind"), "bind-ok");
+  await sender.call(amqp.queueBind(1, "last", "amq.topic", "blind"), "bind-ok");
+  await sender.call(persistent("q", "m", { headers: { BCC: ["blind"] } }), "ack");
+  await using house = await before.killed();
+  using client = await withQueues(house);
+  for (const queue of ["q", "next", "last"]) {
+    assert.doesNotMatch(JSON.stringify(propertiesIn(await reject(client, queue))), /blind/);
+  }
 });

@@ -9,8 +9,6 @@ const DIFFERENCES: Record<string, readonly [rabbitmq: unknown, saguin: unknown]>
   "arguments, queue_type 'stream'": ["ok", [540, "x-queue-type", "stream"]],
   // Every invalid argument is told in the same words.
   "arguments, dead_letter_exchange 1": [[406, "invalid", "type"], [406, "invalid", "arg"]],
-  // The keys of BCC are not stored, so a dead letter is not routed by them.
-  "dead_letters, BCC": [true, false],
   // A reply that was delivered is not called unroutable as well.
   "direct_reply, mandatory": ["returned", "ack"],
   // On one node nothing stands against a prefetch for the whole channel.

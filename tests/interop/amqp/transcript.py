@@ -382,15 +382,35 @@ def transactions(s):
 
 @scene
 def like_dramatiq(s):
-    """The three queues of a dramatiq actor and a message's way through them. This is not dramatiq itself."""
-    for name in "default", "default.DQ":
-        s.queue(name, dead_letter_exchange="", dead_letter_routing_key="default.XQ", max_priority=10)
-    s.queue("default.XQ", message_ttl=7 * 86400000)
-    s.put("default.DQ", priority=3)
-    s.put("default", s.get("default.DQ")["body"], priority=3)
-    s.k.basic_ack(s.tag)
-    s.k.basic_nack(next(s.k.consume("default"))[0].delivery_tag, requeue=False)
-    s.say("failed", s.get("default.XQ"))
+    """The calls of dramatiq's RabbitmqBroker with its defaults, and with priorities. This is not dramatiq itself."""
+    for work, more, priority in ("default", {}, None), ("urgent", dict(max_priority=10), 3):
+        delayed, dead = work + ".DQ", work + ".XQ"
+        to_dead = x(dead_letter_exchange="", dead_letter_routing_key=dead, **more)
+        queues = {work: to_dead, delayed: to_dead, dead: x(message_ttl=7 * 86400000)}
+        sender, properties = s.connection.channel(), pika.BasicProperties(delivery_mode=2, priority=priority)
+
+        def counts():
+            return [sender.queue_declare(name, durable=True, arguments=arguments).method.message_count
+                    for name, arguments in queues.items()]
+
+        def receive(name, prefetch):
+            channel = connect().channel()
+            channel.basic_qos(prefetch_count=prefetch)
+            return channel, next(channel.consume(name, inactivity_timeout=30))[0]
+
+        counts()
+        sender.basic_publish("", delayed, "{}", properties)
+        # A worker holds a delayed message unacknowledged, and one that stops just hangs up.
+        receive(delayed, 8000)[0].connection.close()
+        holder, held = receive(delayed, 8000)
+        sender.basic_publish("", work, "{}", properties)
+        holder.basic_ack(held.delivery_tag)
+        worker, failing = receive(work, 16)
+        worker.basic_nack(failing.delivery_tag, requeue=False)
+        for channel in holder, worker:
+            channel.connection.close()
+        s.until(lambda: counts() == [0, 0, 1])
+        s.say(work, [held.redelivered, s.get(dead), [sender.queue_purge(name).method.message_count for name in queues]])
 
 
 for play in SCENES:
