@@ -95,7 +95,7 @@ export const BRIDGE_KEYS: readonly Key[] = [
   {
     path: "bridges.*.session_expiry",
     kind: seconds("1s", "4294967294s"),
-    default: "1d",
+    default: "30d",
     why: "the other broker must be able to forget the session",
     doc: "How long the other broker keeps the bridge's session while the link is down.",
   },
