@@ -38,12 +38,10 @@ export interface WriteQueueOptions {
   readonly writer: Link<WriteRequest>;
   readonly states: readonly ChannelState[];
   readonly publishCommit: PublishCommit;
-  /** In the place of the usual bound. */
-  readonly entriesPerGroup?: number;
   /** Shared with a writer that can give way: not 0 while a publish turn waits. */
   readonly publishWaits?: Int32Array;
-  /** Entries of one collecting transaction, and writes of one of sessions, where a round trip is dear. */
-  readonly groupSizes?: { readonly entries: number; readonly writes: number };
+  /** Entries of one collecting transaction, and writes of one of sessions, where a commit is dear. */
+  readonly groupSizes?: { readonly entries: number; readonly writes?: number };
   /** The writer takes a second publish group while it commits one, and so never waits for the loop. */
   readonly runsAhead?: boolean;
   readonly timers: Timers;
@@ -253,7 +251,7 @@ export class WriteQueue {
     return this.#running === 1 && this.#lastAsked === "publish" &&
       this.options.runsAhead === true &&
       this.options.publishCommit.kind === "collecting" &&
-      this.#publishes.length >= (this.options.entriesPerGroup ?? ENTRIES_PER_GROUP / 2) &&
+      this.#publishes.length >= (this.options.groupSizes?.entries ?? ENTRIES_PER_GROUP / 2) &&
       this.#resets.length + this.#ungrouped.length + this.sessions.waiting === 0;
   }
 

@@ -229,7 +229,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
       states,
       publishCommit: options.publishCommit,
       ...options.ingest?.some(({ index }) => index.length > 0) &&
-        { entriesPerGroup: ENTRIES_WITH_INDEXES },
+        { groupSizes: { entries: ENTRIES_WITH_INDEXES } },
       publishWaits,
       runsAhead: true,
       timers,
