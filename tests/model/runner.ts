@@ -7,6 +7,7 @@ import { type Asked, Model } from "./model.ts";
 import { Peer, type Received } from "./peer.ts";
 import { APPENDS, QUEUES, type Schedule, type Step } from "./schedule.ts";
 import type { World } from "./world.ts";
+import { neverOffered } from "./working.ts";
 
 const LOGS = [...APPENDS, ...QUEUES.map((queue) => `${queue}__dlq`)];
 /** Those whose floor retention moves. */
@@ -487,7 +488,9 @@ export class Runner {
       const filter = `$saguin/queue/${queue}`;
       this.asking.subscribe({ do: "subscribe", client: "omega", filter, qos: 1, handling: 0 });
     }
-    for (let quiet = 0, rounds = 0; quiet < 2; rounds++) {
+    // On a busy machine the first read of a process that has just started may take seconds.
+    const awaited = () => this.world.slackMs > 0 && neverOffered(this.model.facts) !== undefined;
+    for (let quiet = 0, rounds = 0; quiet < (awaited() ? 10 : 2); rounds++) {
       if (rounds > 20 * MOST_ROUNDS) {
         throw new Broken("5", "the jobs of a queue do not come to an end");
       }

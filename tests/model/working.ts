@@ -257,12 +257,9 @@ export class Working {
 
   /** At the end, after a worker took all there was: every job is somewhere. */
   finish(facts: Facts): void {
-    for (const publish of facts.publishes.values()) {
-      const queue = publish.topic.split("/")[0];
-      if (publish.fate !== "stored" || !isQueue(queue)) continue;
-      const jobs = [...facts.jobs.get(queue)?.values() ?? []];
-      if (jobs.some(({ mark }) => mark === publish.mark)) continue;
-      throw new Broken("18", `${publish.mark} was stored in ${queue} and was never offered`);
+    const lost = neverOffered(facts);
+    if (lost !== undefined) {
+      throw new Broken("18", `${lost.mark} was stored in ${lost.topic} and was never offered`);
     }
     for (const jobs of facts.jobs.values()) {
       for (const job of jobs.values()) {
@@ -284,4 +281,13 @@ export class Working {
       }
     }
   }
+}
+
+/** The first publish that a queue has stored and no worker has seen. */
+export function neverOffered(facts: Facts) {
+  return facts.publishes.values().find((publish) => {
+    const queue = publish.topic.split("/")[0];
+    return publish.fate === "stored" && isQueue(queue) &&
+      !facts.jobs.get(queue)?.values().some(({ mark }) => mark === publish.mark);
+  });
 }
