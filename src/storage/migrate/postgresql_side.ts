@@ -1,12 +1,9 @@
 /** What the migrations into PostgreSQL and out of it have in common. */
 import type { ColumnType, IngestTable, Rollup } from "../../config/ingest_table.ts";
-import { takeLock, takeNumber } from "../postgresql/claim.ts";
+import { ENDLESS_LEASE_MS, takeLock, takeNumber } from "../postgresql/claim.ts";
 import { type Connection, findServer, placeOf, type Target } from "../postgresql/connection.ts";
 import { storageFailure } from "../postgresql/failures.ts";
 import type { MigrationReport } from "./report.ts";
-
-/** A migration gives no sign of life. Its lease outlasts it, and its lock ends with its connection. */
-const ENDLESS_LEASE_MS = 2 ** 31 - 1;
 
 export interface TableReport extends Pick<MigrationReport, "note" | "progress"> {
   copied(table: string, rows: number): void;

@@ -5,6 +5,9 @@ import { rowsOf, type Runner } from "./statement.ts";
 
 export const LOOK_EVERY_MS = 100;
 
+/** A migration gives no sign of life. Its lease outlasts it, and its lock ends with its connection. */
+export const ENDLESS_LEASE_MS = 2 ** 31 - 1;
+
 export const TRY_LOCK = `pg_try_advisory_lock(${Lock.Owner}, ${THIS_SCHEMA}::int)`;
 
 export interface Waiting {
@@ -38,12 +41,13 @@ export async function takeLock(
       session,
       `SELECT beat, lease_ms, holder, (SELECT min(pid) ${holdersOf(Lock.Owner)}) FROM saguin_lease`,
     );
-    if (pid !== null && seen !== undefined && beat !== seen.beat) alive(holder);
+    const migration = leaseMs === ENDLESS_LEASE_MS;
+    if (pid !== null && (migration || seen !== undefined && beat !== seen.beat)) alive(holder);
     if (seen === undefined || beat !== seen.beat || pid !== seen.session) {
       seen = { beat, session: pid, at: performance.now() };
     }
     const lapsed = performance.now() - seen.at > Math.max(leaseMs, 1_000);
-    holdBack &&= pid === null && !lapsed;
+    holdBack &&= pid === null && !lapsed && !migration;
     if (pid === null) {
       if (!holdBack && (await rowsOf(session, `SELECT ${TRY_LOCK}`))[0][0]) return;
     } else if (lapsed) {

@@ -78,6 +78,7 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
   /** The running transaction has had no answer for `waitMs`. */
   #stalled = false;
   #stopping = false;
+  #givenUp: Error | undefined;
   #closing: Promise<void> | undefined;
 
   constructor(private readonly options: PostgresqlProviderOptions) {
@@ -275,16 +276,20 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
   stopWaiting(): void {
     this.#stopping = true;
     if (this.#stalled) {
-      this.#ownership!.lose("the database has not answered, and the broker is stopping");
+      this.#givenUp = this.#ownership!.lose(
+        "the database has not answered, and the broker is stopping",
+      );
     }
   }
 
+  /** @throws StorageFailure when the stop has given up on writes */
   async close(): Promise<void> {
-    await (this.#closing ??= this.#close());
+    await this.abandon();
+    if (this.#givenUp !== undefined) throw storageFailure(this.#givenUp, this.#place);
   }
 
   abandon(): Promise<void> {
-    return this.close();
+    return this.#closing ??= this.#close();
   }
 
   async #close(): Promise<void> {

@@ -8,7 +8,9 @@ import { until, within } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { Program } from "../recipes/program.ts";
 import { health, Load, member, serving } from "./support/plant.ts";
-import { serverOfFile, versions } from "./support/server.ts";
+import { ask } from "../../support/http.ts";
+import { Cable } from "./support/cable.ts";
+import { PASSWORD, serverOfFile, urlOf, versions } from "./support/server.ts";
 import { openProvider } from "./support/subject.ts";
 
 const server = await serverOfFile(versions(CAMPAIGN).at(-1));
@@ -106,6 +108,35 @@ Deno.test("Q4 Q5 an owner that stood still past its lease writes and acknowledge
   await load.begin(front, 8);
   await load.end();
   await load.check(server, schema);
+});
+
+Deno.test("Q6 a broker without its database serves its other providers, refuses by code, and can be stopped", async () => {
+  using cable = new Cable(server);
+  await using broker = await member({
+    url: urlOf(cable),
+    providerKeys: `schema: ${server.schema()}\nlease: 3s\nwait_for_database: 3s`,
+    channels: "crash: {type: append}\nlocal: {type: append, storage: ram}",
+  });
+  await serving(broker);
+  using doubtful = await WireClient.connected(broker.port, KEPT);
+  using other = await WireClient.connected(broker.port, { clientId: "other" });
+  await published(doubtful, "crash/a", "a");
+  cable.dead = true;
+  await doubtful.publish({ topic: "crash/a", payload: "b", qos: 1, packetId: 1 });
+  await published(other, "local/a", "c");
+  await until("the lease to run out", async () => await health(broker) === "503 unconfirmed");
+  for (const topic of ["crash/a", "nobody/a"]) {
+    await other.publish({ topic, payload: "d", qos: 1, packetId: 1 });
+    await other.expectPuback(1, 0x83);
+  }
+  using late = await WireClient.connected(broker.port, { clientId: "late" });
+  await published(late, "local/a", "e");
+  for (const path of ["/metrics", "/v1/operations/overview", "/v1/operations/config"]) {
+    const { status, body } = await ask({ hostname: "127.0.0.1", port: broker.operations }, path);
+    assert.deepEqual([status, body.includes(PASSWORD)], [200, false], path);
+  }
+  assert.equal((await broker.stop()).code, 1);
+  assert.doesNotMatch(broker.lines.join("\n"), new RegExp(`${PASSWORD}|Uncaught|does not start`));
 });
 
 Deno.test("Q6 with acknowledge: replicated, nothing is acknowledged or delivered that no replica has", async () => {

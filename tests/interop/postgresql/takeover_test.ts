@@ -9,7 +9,7 @@ import { Server, urlOf, versions } from "./support/server.ts";
 import { openProvider } from "./support/subject.ts";
 
 const KILLS = 5 * CAMPAIGN;
-const LONGEST_LOAD_MS = 250;
+const LONGEST_LOAD_MS = 500;
 
 /** Only the lock can make these takeovers quick. */
 const KEYS = "lease: 2m\nwait_for_database: 1m";

@@ -1,6 +1,7 @@
 import { BROADCAST_LOG } from "../../contract.ts";
 import type { ChannelState } from "../../database/channel_state.ts";
 import type { TimeAnswer } from "../../database/messages.ts";
+import type { RowFields } from "../../database/packing.ts";
 import { literalsOf } from "../../index/levels.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
 import type { Wanted } from "../../index/selector.ts";
@@ -16,17 +17,55 @@ export const WORK_A_READ = 1024;
 
 const STRETCH = 'FROM records WHERE channel = $1 AND "offset" >= $2 AND "offset" < $3';
 
+interface Growing {
+  readonly segment: Segment;
+  newest: bigint;
+}
+
 /** The index of the append channels by topic and by time, in the same segments as a file has. */
 export class Segments {
   /** By number and store, in the order in which they were read. */
   readonly #cache = new Map<string, { readonly segment: Segment; readonly bytes: number }>();
   #cachedBytes = 0;
+  /** By store, the last segments that began in this run: their topics need no read. */
+  readonly #growing = new Map<number, Growing[]>();
 
   /** @param unsealed by store, the first segment that is not stored */
   constructor(
     private readonly states: readonly ChannelState[],
     private readonly unsealed: number[],
   ) {}
+
+  /** These records have committed, from offset `first` on. */
+  add(store: number, first: Offset, rows: readonly Pick<RowFields, "topic" | "timestamp">[]): void {
+    if (!isSegmented(this.states[store])) return;
+    const growing = this.#growing.get(store) ?? [];
+    rows.forEach(({ topic, timestamp }, i) => {
+      const offset = first + i;
+      if (offset % SEGMENT_RECORDS === 0) {
+        growing.push({ segment: new Segment(segmentOf(offset)), newest: 0n });
+        if (growing.length > 2) growing.shift();
+      }
+      const last = growing.at(-1);
+      if (last?.segment.end !== offset) return;
+      last.segment.add(offset, topic);
+      if (timestamp > last.newest) last.newest = timestamp;
+    });
+    this.#growing.set(store, growing);
+  }
+
+  /** The times of a log's records are changing. */
+  restamp(store: number): void {
+    this.#growing.delete(store);
+  }
+
+  async #complete(runner: Runner, store: number, number: number): Promise<Growing> {
+    const end = (number + 1) * SEGMENT_RECORDS;
+    const grown = this.#growing.get(store)?.find(({ segment }) => segment.end === end);
+    if (grown !== undefined) return grown;
+    const segment = new Segment(number);
+    return { segment, newest: await fill(runner, this.states[store].channel, segment, end) };
+  }
 
   /** Statements that store complete segments. They ride in the next transaction, and cost no commit. */
   async seal(
@@ -36,12 +75,11 @@ export class Segments {
     const statements: Statement[] = [];
     const ends = new Map<number, number>();
     for (const store of stores) {
-      const { channel, kind, floor, next } = this.states[store];
-      if (kind !== "append" || channel === BROADCAST_LOG) continue;
+      const { channel, floor, next } = this.states[store];
+      if (!isSegmented(this.states[store])) continue;
       const first = Math.max(segmentOf(floor), this.unsealed[store]);
       for (let number = first; number < Math.min(segmentOf(next), first + AT_ONCE); number++) {
-        const segment = new Segment(number);
-        const newest = await fill(runner, channel, segment, segment.first + SEGMENT_RECORDS);
+        const { segment, newest } = await this.#complete(runner, store, number);
         statements.push([
           "INSERT INTO saguin_segments VALUES ($1, $2, $3, $4)",
           channel,
@@ -155,6 +193,11 @@ export class Segments {
       this.#cachedBytes -= bytes;
     }
   }
+}
+
+/** The broadcast log is read by offsets alone. */
+function isSegmented({ kind, channel }: ChannelState): boolean {
+  return kind === "append" && channel !== BROADCAST_LOG;
 }
 
 /** Adds the records below `end` that a segment lacks. @return the newest time among them */

@@ -88,7 +88,7 @@ export class Upkeep {
           FROM ${
             unnest(1, ["bigint", ...columns.map(({ type }) => SQL_TYPES[type])])
           } AS given (_id, ${names})
-          WHERE t._id = given._id`,
+          WHERE t._id = given._id AND t._id BETWEEN $1[cardinality($1)] AND $1[1]`,
           ...transposed(
             rows.map(([id, topic, doc]) => [id, ...cells(topic, doc)]),
             1 + names.length,

@@ -98,11 +98,15 @@ export class Writer {
       const own = takers.get(store)!;
       own.forEach((row, i) => offsets[row.place] = next - own.length + i);
       ages.add(store, own);
+      segments.add(store, next - own.length, own);
     }
   }
 
   async write(writes: readonly Write[]): Promise<WriteAnswer> {
     const counters = this.#counters = [];
+    for (const write of writes) {
+      if (write.op === "restampRecords") this.parts.segments.restamp(write.store);
+    }
     return { outcomes: await this.#together(writes, true), counters };
   }
 

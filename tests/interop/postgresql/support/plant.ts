@@ -45,7 +45,7 @@ export async function member(parts: Parts): Promise<Member> {
         channels: "crash: {type: append}\njobs: {type: queue}",
         ingest: "routes: [{filter: crash/#, table: readings}]",
         ...parts,
-      }),
+      }).replace("providers:", "$&\n      ram: {type: memory, snapshot_dir: none}"),
     undefined,
     undefined,
     async () => await health(ports) !== undefined,
