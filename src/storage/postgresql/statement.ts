@@ -67,6 +67,16 @@ export function unnest(first: number, types: readonly string[]): string {
   return `unnest(${casts.map((type, i) => `$${first + i}::${type}[]`).join(", ")})`;
 }
 
+/**
+ * A condition for the rows of `table` that `test` finds, one for each element of the arrays, which it calls
+ * `one` and `two`. With `= ANY` on the second column of a key, a plan that was made for an empty table
+ * reads the whole channel.
+ */
+export function keyed(table: string, test: string, ...arrays: string[]): string {
+  const names = ["one", "two"].slice(0, arrays.length);
+  return `ctid = ANY(ARRAY(SELECT (SELECT ctid FROM ${table} WHERE ${test}) FROM unnest(${arrays}) AS keys (${names})))`;
+}
+
 const ESCAPED = /["\\]/;
 
 /** A parameter as the server reads it. Its type is left to the statement. */

@@ -4,7 +4,7 @@ import { appended, enqueued, message, set, submit } from "../../storage/conforma
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { seeded } from "../../support/random.ts";
 import { until } from "../../support/wait.ts";
-import { serverOfFile, versions } from "./support/server.ts";
+import { Server, serverOfFile, versions } from "./support/server.ts";
 import { findingsIn, openProvider } from "./support/subject.ts";
 import {
   amqpAnswers,
@@ -131,4 +131,38 @@ Deno.test("Q9 the server's own vacuum keeps a busy queue and a trimmed log from 
     );
   }
   assert.ok(sizes[3] < 2.5 * sizes[0], `${sizes}`);
+});
+
+Deno.test("Q9 plans that were made for empty tables do not read whole channels later", async () => {
+  const settings = "fsync = off\nautovacuum = off\nshared_preload_libraries = 'pg_stat_statements'";
+  await using own = await Server.start(versions(CAMPAIGN)[0], settings);
+  await using opened = await openProvider(own);
+  await opened.sql("CREATE EXTENSION pg_stat_statements");
+  await opened.sql("VACUUM ANALYZE records, queue_items, latest_values");
+  const { provider } = opened;
+  const [events, jobs, state] = [
+    provider.append("events"),
+    provider.queue("jobs"),
+    provider.latest("state"),
+  ];
+  const rows = (i: number) => {
+    const sent = message(`a/${i}`, "x".repeat(1_000));
+    return [appended(events, sent), enqueued(jobs, sent), set(state, sent)];
+  };
+  const use = async () => {
+    await submit(provider, rows(0));
+    await events.readMatching(events.next() - 1, ["a/0"], 5, 1e6);
+    await events.removeMany([events.floor()]);
+    await jobs.resolve((await jobs.offer(0))!);
+    await state.scan("#", 0, false).next(5);
+    await state.removeMany([{ topic: "a/1", offset: 1 }]);
+  };
+  await use();
+  await submit(provider, Array.from({ length: 2_000 }, (_, i) => rows(i)).flat());
+  await use();
+  await opened.sql("SELECT pg_stat_statements_reset()");
+  await use();
+  const dear =
+    "SELECT query FROM pg_stat_statements WHERE (shared_blks_hit + shared_blks_read) / calls > 100 AND query ~ 'channel = '";
+  assert.deepEqual(await opened.sql(dear), []);
 });

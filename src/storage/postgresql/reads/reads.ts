@@ -13,7 +13,7 @@ import { TOPIC_COLUMN } from "../../database/packing.ts";
 import { SUMMARY_JOBS } from "../../index/job_ages.ts";
 import { matchesAny, type Wanted } from "../../index/selector.ts";
 import { NEVER } from "../../index/value_summary.ts";
-import { type Row, rowsOf, type Runner, type Statement, type Value } from "../statement.ts";
+import { keyed, type Row, rowsOf, type Runner, type Statement, type Value } from "../statement.ts";
 import { cutAt, MESSAGE, packed, page, RECORD } from "./messages.ts";
 import { ON_DISK } from "../usage.ts";
 import { type Segments, WORK_A_READ } from "./segments.ts";
@@ -22,7 +22,7 @@ import { dueValues, matchingValues } from "./values.ts";
 
 const ROWS_PER_PAGE = 1024;
 
-const STRETCH = '"offset" >= $4 AND "offset" < $5';
+const STRETCH = 'channel = $1 AND "offset" >= $4 AND "offset" < $5';
 const JOB = `${MESSAGE}, attempts, first_delivered, last_delivered`;
 const POSITIONS = 'SELECT reader, "offset", expiry, last_seen, beyond, channel FROM positions';
 
@@ -30,7 +30,11 @@ const SQL = {
   // It is read after the records: a floor only rises, so no removal in between goes unnoticed.
   floor: "SELECT floor FROM channels WHERE name = $1",
   window: page("records", RECORD, STRETCH),
-  chosen: page("records", RECORD, '"offset" = ANY($4)'),
+  chosen: page(
+    "records",
+    RECORD,
+    keyed("records", 'channel = $1 AND "offset" = one', "$4::bigint[]"),
+  ),
   oldest:
     'SELECT timestamp FROM records WHERE channel = $1 AND "offset" >= $2 ORDER BY "offset" LIMIT 1',
   position: `${POSITIONS} WHERE channel = $1 AND reader = $2`,
@@ -59,8 +63,8 @@ const SQL = {
   amqpIndex:
     `SELECT queue_id, seq, length(body), priority, coalesce(ttl_ms, -1), enqueued_at / 1000000, deliveries
     FROM amqp_msg WHERE (queue_id, seq) > ($1, $2) ORDER BY 1, 2 LIMIT $3`,
-  amqpMessages:
-    "SELECT seq, exchange, rkey, props, body FROM amqp_msg WHERE queue_id = $1 AND seq = ANY($2)",
+  amqpMessages: "SELECT seq, exchange, rkey, props, body FROM amqp_msg WHERE " +
+    keyed("amqp_msg", "queue_id = $1 AND seq = one", "$2::bigint[]") + " ORDER BY 1",
 };
 
 /**

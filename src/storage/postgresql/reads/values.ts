@@ -22,7 +22,7 @@ function inRange(first: number): string {
 const MATCHING = page(
   "latest_values",
   MESSAGE,
-  `${inRange(4)} AND topic LIKE $6 AND "offset" >= $7 AND length(payload) >= $8`,
+  `channel = $1 AND ${inRange(4)} AND topic LIKE $6 AND "offset" >= $7 AND length(payload) >= $8`,
   "topic",
 );
 

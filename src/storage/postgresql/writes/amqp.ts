@@ -8,10 +8,10 @@ import {
   type StoredAmqpObjects,
 } from "../../amqp.ts";
 import type { AmqpWrite } from "../../database/amqp_messages.ts";
-import { columnsOf, type Rows, type Statement, unnest } from "../statement.ts";
+import { columnsOf, keyed, type Rows, type Statement, unnest } from "../statement.ts";
 import { type Plan, plan } from "./plan.ts";
 
-const SOME = "WHERE queue_id = $1 AND seq = ANY($2)";
+const SOME = `WHERE ${keyed("amqp_msg", "queue_id = $1 AND seq = one", "$2::bigint[]")}`;
 
 const INSERT =
   `INSERT INTO amqp_msg (queue_id, seq, exchange, rkey, priority, ttl_ms, enqueued_at, props, body)
@@ -64,8 +64,8 @@ export function planAmqp(write: AmqpWrite, hasRoom: (bytes: number) => Statement
     case "clear":
       return {
         statements: [[
-          `DELETE FROM amqp_msg WHERE queue_id = $1 AND seq = ANY(ARRAY(
-            SELECT seq FROM amqp_msg WHERE queue_id = $1 ORDER BY seq LIMIT ${MESSAGES_PER_REMOVAL}))`,
+          `DELETE FROM amqp_msg WHERE ctid = ANY(ARRAY(
+            SELECT ctid FROM amqp_msg WHERE queue_id = $1 ORDER BY seq LIMIT ${MESSAGES_PER_REMOVAL}))`,
           write.queue,
         ]],
         value: ([{ count }]) => count === MESSAGES_PER_REMOVAL,

@@ -5,6 +5,7 @@ import { type Pack, type RowFields, Unpacker } from "../../database/packing.ts";
 import { amqpCopyOf } from "../../database/extension_packing.ts";
 import {
   columnsOf,
+  keyed,
   Raised,
   rowsOf,
   type Runner,
@@ -109,9 +110,14 @@ const LETTER = `${
 const ENQUEUE = `${take(", entries = entries + $16")}
   INSERT INTO queue_items (channel, "offset", ${COLUMNS}) SELECT $1, base + place, ${VALUES} FROM taken, ${GIVEN}`;
 
+const ofTopics = (topics: string) =>
+  `FROM latest_values WHERE ${
+    keyed("latest_values", "channel = $1 AND topic = one", `${topics}::text[]`)
+  }`;
+
 const SET = `${
   take(
-    ", entries = entries + cardinality($5::text[]) - (SELECT count(*) FROM latest_values WHERE channel = $1 AND topic = ANY($5))",
+    `, entries = entries + cardinality($5::text[]) - (SELECT count(*) ${ofTopics("$5")})`,
   )
 }
   INSERT INTO latest_values (channel, "offset", ${COLUMNS}) SELECT $1, base + number, ${VALUES} FROM taken, ${GIVEN}
@@ -119,8 +125,7 @@ const SET = `${
   COLUMNS.replace(/\w+/g, "excluded.$&")
 })`;
 
-const UNSET =
-  `WITH gone AS (DELETE FROM latest_values WHERE channel = $1 AND topic = ANY($2) RETURNING 1)
+const UNSET = `WITH gone AS (DELETE ${ofTopics("$2")} RETURNING 1)
   UPDATE channels SET entries = entries - (SELECT count(*) FROM gone) WHERE name = $1`;
 
 const HOLD = `INSERT INTO held_publishes (channel, held_at, packet, ${COLUMNS})
@@ -209,7 +214,7 @@ async function planValues(
   const deletions = rows.filter((row) => row.kind === RowKind.Set && row.payload.length === 0);
   const stored = deletions.length === 0 ? [] : await rowsOf(
     runner,
-    "SELECT topic FROM latest_values WHERE channel = $1 AND topic = ANY($2) AND length(payload) > 0",
+    `SELECT topic ${ofTopics("$2")} AND length(payload) > 0`,
     channel,
     deletions.map((row) => row.topic),
   );

@@ -7,7 +7,7 @@ import { TABLE_OF_KIND } from "../schema.ts";
 import type { ChannelState } from "../../database/channel_state.ts";
 import { SEGMENT_RECORDS } from "../../index/segment.ts";
 import type { Offset } from "../../record.ts";
-import { columnsOf, type Statement, unnest, type Value } from "../statement.ts";
+import { columnsOf, keyed, type Statement, type Value } from "../statement.ts";
 import type { Plan } from "./plan.ts";
 
 const TRIM_ROWS = 2000;
@@ -32,7 +32,7 @@ function removal(
 ): Required<Plan> {
   const [table, counters] = [TABLE_OF_KIND[kind], COUNTED[kind]];
   const statements: Statement[] = [[
-    `WITH gone AS (DELETE FROM ${table} WHERE channel = $1 AND ${condition} RETURNING size)
+    `WITH gone AS (DELETE FROM ${table} WHERE ${condition} RETURNING size)
     UPDATE channels SET ${counters} FROM (SELECT count(*), coalesce(sum(size), 0) FROM gone) AS sums (removed, freed)
     WHERE name = $1 RETURNING removed, freed`,
     channel,
@@ -42,24 +42,29 @@ function removal(
   return { statements, stores: [index], value: ([[[removed, freed]]]) => ({ removed, freed }) };
 }
 
+function atOffsets(table: string): string {
+  return keyed(table, 'channel = $1 AND "offset" = one', "$2::bigint[]");
+}
+
 export function removeOffsets(store: ChannelState, offsets: readonly Offset[]): Plan {
-  return removal(store, '"offset" = ANY($2)', offsets);
+  return removal(store, atOffsets(TABLE_OF_KIND[store.kind]), offsets);
 }
 
 export function removeValues(
   store: ChannelState,
   values: readonly { topic: string; offset: Offset }[],
 ): Plan {
-  const same = `((topic, "offset") IN (SELECT * FROM ${unnest(2, ["text", "bigint"])})) IS TRUE`;
-  return removal(
-    store,
-    `topic = ANY($2::text[]) AND ${same}`,
-    ...columnsOf(values, "topic", "offset"),
+  const same = keyed(
+    "latest_values",
+    'channel = $1 AND topic = one AND "offset" = two',
+    "$2::text[]",
+    "$3::bigint[]",
   );
+  return removal(store, same, ...columnsOf(values, "topic", "offset"));
 }
 
 export function erase({ channel, index }: ChannelState, offsets: readonly Offset[]): Plan {
-  const chosen = 'WHERE channel = $1 AND "offset" = ANY($2)';
+  const chosen = `WHERE ${atOffsets("records")}`;
   const update =
     `WITH emptied AS (UPDATE records SET topic = $3, size = $4, message_id = '', headers = NULL,
       props = NULL, payload = '', bridge = NULL, client = NULL ${chosen})
@@ -69,7 +74,7 @@ export function erase({ channel, index }: ChannelState, offsets: readonly Offset
 
 /** The first records of a log that meet a condition, each with the bytes of those before it. */
 const oldest = (condition: string) =>
-  `(SELECT "offset", timestamp, sum(size) OVER (ORDER BY "offset" ROWS UNBOUNDED PRECEDING) - size AS earlier
+  `(SELECT ctid AS place, "offset", timestamp, sum(size) OVER (ORDER BY "offset" ROWS UNBOUNDED PRECEDING) - size AS earlier
     FROM records WHERE ${FROM_FLOOR} AND ${condition} ORDER BY 1 LIMIT ${TRIM_ROWS}) AS oldest`;
 
 /** Removes from the oldest record up to the first that must stay. */
@@ -95,7 +100,7 @@ export function makeRoom(log: ChannelState, bytes: number): Plan {
   const spare = oldest('"offset" NOT IN (SELECT "offset" FROM session_inflight)');
   return removal(
     log,
-    `"offset" = ANY(ARRAY(SELECT "offset" FROM ${spare} WHERE earlier < $2))`,
+    `ctid = ANY(ARRAY(SELECT place FROM ${spare} WHERE earlier < $2))`,
     bytes,
   );
 }

@@ -11,7 +11,15 @@ import {
 } from "../../contract.ts";
 import type { Write } from "../../database/messages.ts";
 import { optionsOf, willText } from "../../database/session_text.ts";
-import { columnsOf, demand, Raised, type Statement, unnest, type Value } from "../statement.ts";
+import {
+  columnsOf,
+  demand,
+  keyed,
+  Raised,
+  type Statement,
+  unnest,
+  type Value,
+} from "../statement.ts";
 import { forAny } from "./plan.ts";
 
 type SessionWrite = Extract<
@@ -55,8 +63,15 @@ const SQL = {
   } AS given (packet, at, qos, state, name)
     ON CONFLICT (client, packet) DO UPDATE SET "offset" = excluded.offset, qos = excluded.qos,
       state = excluded.state, share_group = excluded.share_group`,
-  drop: `DELETE FROM session_inflight WHERE client = $1 AND packet = ANY($2::int[])
-    AND ((packet, "offset") IN (SELECT * FROM ${unnest(2, ["int", "bigint"])})) IS TRUE`,
+  drop: "DELETE FROM session_inflight WHERE " +
+    keyed(
+      "session_inflight",
+      'client = $1 AND packet = one AND "offset" = two',
+      "$2::int[]",
+      "$3::bigint[]",
+    ),
+  unsubscribe: "DELETE FROM saguin_subscriptions WHERE " +
+    keyed("saguin_subscriptions", "client = $1 AND filter = one", "$2::text[]"),
   dropAll: "DELETE FROM session_inflight WHERE client = $1",
   fits:
     `(SELECT count(*) FROM session_inflight WHERE client = $1) <= (SELECT "window" FROM sessions WHERE client = $1)`,
@@ -98,7 +113,7 @@ export function sessionStatements(write: SessionWrite): Statement[] {
         isHeld(clientId),
         ...forAny(
           drop,
-          "DELETE FROM saguin_subscriptions WHERE client = $1 AND filter = ANY($2)",
+          SQL.unsubscribe,
           clientId,
           drop,
         ),

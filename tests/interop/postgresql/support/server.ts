@@ -81,7 +81,7 @@ export class Server implements AsyncDisposable {
     Deno.writeTextFileSync(
       `${this.folder}/data/postgresql.conf`,
       `port = ${this.port}\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = ''\n` +
-        `dynamic_shared_memory_type = mmap\nlogging_collector = on\n${this.settings}\n`,
+        `dynamic_shared_memory_type = mmap\npassword_encryption = scram-sha-256\nlogging_collector = on\n${this.settings}\n`,
     );
     this.#child = this.#command("postgres", ["-Ddata"], "null").spawn();
     await until(
