@@ -186,17 +186,19 @@ function numberOf(name: string, text: string): number | bigint {
 }
 
 /** Epoch ms of a parameter. */
-export function momentOf(name: string, text: string): number {
+function momentOf(name: string, text: string, otherForms = "or epoch ms"): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);
   const at = readMoment(text.replace(" ", "+"));
   if (at !== undefined) return toMilliseconds(at);
-  throw new BadParameter(`${name} is no moment; write 2026-01-02T03:04:05Z, or epoch ms`);
+  throw new BadParameter(`${name} is no moment; write 2026-01-02T03:04:05Z, ${otherForms}`);
 }
 
 /** A moment, a span before now such as `-24h`, or the beginning of a day in the zone. */
-function boundOf(name: string, text: string, zone: Zone, now: number): number {
+export function boundOf(name: string, text: string, zone: Zone, now: number): number {
   const [, count, unit] = /^-(\d{1,6})([smhdw])$/.exec(text) ?? [];
   if (unit !== undefined) return now - Number(count) * SPAN_MS[unit];
-  if (!/^\d{4}-\d\d-\d\d$/.test(text)) return momentOf(name, text);
+  if (!/^\d{4}-\d\d-\d\d$/.test(text)) {
+    return momentOf(name, text, "a date, epoch ms, or a span before now such as -24h");
+  }
   return zone.momentOf(momentOf(name, `${text}T00:00:00Z`));
 }

@@ -73,19 +73,14 @@ export class TableRoutes {
         );
       });
     }
+    const now = toMilliseconds(this.broker.context.clock.wall());
     if (kind === undefined) {
-      return rowsResponse(name, await ingest.store.query(readQuery(place, table, query)));
+      return rowsResponse(name, await ingest.store.query(readQuery(place, table, query, now)));
     }
     if (kind !== "last" && kind !== "series") {
       return textResponse(404, "a table is asked for last or series\n");
     }
-    const question = readQuestion(
-      kind,
-      place,
-      table,
-      query,
-      toMilliseconds(this.broker.context.clock.wall()),
-    );
+    const question = readQuestion(kind, place, table, query, now);
     const format = single(
       query,
       "format",

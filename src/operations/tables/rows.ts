@@ -3,6 +3,7 @@
  * columns of the configuration and values, and the values are bound.
  */
 import { columnName } from "../../config/ingest_names.ts";
+import { Zone } from "../../platform/buckets.ts";
 import type {
   ColumnType,
   IngestAnswer,
@@ -13,10 +14,11 @@ import type {
   IngestTable,
 } from "../../storage/ingest.ts";
 import type { HttpResponse } from "../http/message.ts";
-import { BadParameter, conditionOf, momentOf, MOST_CONDITIONS, single } from "./parameters.ts";
+import { BadParameter, boundOf, conditionOf, MOST_CONDITIONS, single } from "./parameters.ts";
 
 const ROWS = 100;
 const MOST_ROWS = 1_000;
+const UTC = new Zone("UTC");
 
 const PARAMETERS = ["topic", "from", "to", "before", "limit"];
 
@@ -24,6 +26,7 @@ export function readQuery(
   table: number,
   { columns }: IngestTable,
   parameters: URLSearchParams,
+  now: number,
 ): IngestQuery {
   const types = new Map([...columns].map(([key, type]) => [columnName(key), type]));
   const [topic, from, to, before, limit = String(ROWS)] = PARAMETERS.map((name) =>
@@ -44,8 +47,8 @@ export function readQuery(
   return {
     table,
     topic,
-    from: from === undefined ? undefined : momentOf("from", from),
-    to: to === undefined ? undefined : momentOf("to", to),
+    from: from === undefined ? undefined : boundOf("from", from, UTC, now),
+    to: to === undefined ? undefined : boundOf("to", to, UTC, now),
     before: before === undefined ? undefined : placeOf(before),
     conditions,
     limit: Number(limit),
