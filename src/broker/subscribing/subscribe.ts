@@ -8,7 +8,13 @@ import {
 import type { Headers, Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import type { Context } from "../context.ts";
-import { FilterAdmission, type FilterRequest, isPlain, isShared } from "./filter_admission.ts";
+import {
+  FilterAdmission,
+  type FilterRequest,
+  isPlain,
+  isShared,
+  QUEUE_FORM,
+} from "./filter_admission.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import { Reason, type ReasonCode, type Refusal } from "../reason.ts";
 import { traceRefusal } from "../refusing.ts";
@@ -107,6 +113,7 @@ export class Subscriptions {
       this.#warn(session, request, outcomes, refused);
       this.#answer(outcomes, refused, answer);
       if (refused === undefined) {
+        this.#warnOfQueue(session, names);
         this.joins.begin(session, request.userProperties, granted, positions);
       }
     } finally {
@@ -142,6 +149,20 @@ export class Subscriptions {
       code: refusal.code,
       reason: refusal.reason,
     });
+  }
+
+  /** Such a filter is granted, so only the log can tell why its worker stays idle. One line a packet. */
+  #warnOfQueue(session: Session, shared: readonly string[]): void {
+    for (const filter of shared) {
+      const queue = this.routes.insideQueue(sharedInner(filter)!);
+      if (queue === undefined) continue;
+      this.context.log.warn("a shared subscription inside a queue gets no jobs", {
+        client: session.clientId,
+        filter,
+        subscribe_to: QUEUE_FORM + queue.name,
+      });
+      return;
+    }
   }
 
   #answer(

@@ -91,6 +91,10 @@ rules("shared groups", {
       using inside = await member(house, "d9.1i", "$share/g/jobs/d9.1");
       using all = await house.client({ clientId: "d9.1a" });
       await subscribed(all, "$share/g/#", 1, { retainHandling: 2 });
+      assert.deepEqual(
+        house.lines("a shared subscription inside a queue gets no jobs").map((line) => line.fields),
+        [{ client: "d9.1i", filter: "$share/g/jobs/d9.1", subscribe_to: "$saguin/queue/jobs" }],
+      );
       await published(writer, "jobs/d9.1", "a job");
       await house.time.pass(400);
       for (const each of [client, inside, all]) await nothingMore(each);
