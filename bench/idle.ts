@@ -5,10 +5,10 @@
  *     deno run -A bench/idle.ts --connections 10000 --contenders mosquitto,committed
  */
 import { parseArgs } from "node:util";
-import { CONTENDERS, contenders, type Running } from "./support/brokers.ts";
-import { residentBytes, table, whole } from "./support/measure.ts";
+import { CONTENDERS, contenders } from "./support/brokers.ts";
+import { idleMemory } from "./support/idle_memory.ts";
+import { table, whole } from "./support/measure.ts";
 
-const ROOT = new URL("../", import.meta.url).pathname;
 /** Garbage of the connecting itself may still be there; brokers get this long to let go of it. */
 const SETTLE_MS = 3_000;
 /** By then a runtime that collects garbage has seen that nothing happens, and given back what it can. */
@@ -54,44 +54,12 @@ function openFilesLimit(): number {
   return Number(line[1]);
 }
 
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
-}
-
-/** Resident bytes of `broker` before it holds the connections, at once and idle; and how long they took. */
-async function hold(broker: Running) {
-  await sleep(settleMs);
-  const before = residentBytes(broker.pid);
-  const start = performance.now();
-  const holder = new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--cached-only", "--allow-all", ROOT + "bench/support/hold.ts"].concat(
-      [broker.port, connections, Number(values.level)].map(String),
-    ),
-    stdin: "piped",
-    stdout: "piped",
-    stderr: "inherit",
-  }).spawn();
-  const reader = holder.stdout.pipeThrough(new TextDecoderStream()).getReader();
-  const said = (await reader.read()).value ?? "";
-  if (said.trim() !== `held ${connections}`) {
-    throw new Error(`${broker.name} did not admit ${connections} connections`);
-  }
-  const openedMs = performance.now() - start;
-  await sleep(settleMs);
-  const opened = residentBytes(broker.pid);
-  await sleep(idleMs);
-  const idle = residentBytes(broker.pid);
-  await holder.stdin.close();
-  await reader.cancel();
-  await holder.status;
-  return { before, opened, idle, openedMs };
-}
-
+const holding = { connections, level: Number(values.level), settleMs, idleMs };
 const rows: string[][] = [];
 for (const contender of contenders(values.contenders.split(","))) {
   console.error(`${contender.name} ...`);
   await using broker = await contender.start();
-  const { before, opened, idle, openedMs } = await hold(broker);
+  const { before, opened, idle, openedMs } = await idleMemory(broker, holding);
   rows.push([
     contender.name,
     (before / MIB).toFixed(1),

@@ -168,32 +168,3 @@ if (lone !== undefined) {
     }),
   ));
 }
-
-/** The promises of speed, each as a ratio within this run. */
-const heavy = measured.find(({ load }) => load.connections === 8 && load.window === 64)?.cells;
-const promises: [string, number | undefined, string][] = [
-  ["sqlite committed / mosquitto, 8 x 64", ratio("committed", "mosquitto"), "at least 3"],
-  ["broadcast / mosquitto, 8 x 64", ratio("broadcast", "mosquitto"), "at least 5"],
-  ["synced / committed, 8 x 64", ratio("synced", "committed"), "at least 0.70"],
-  ["lone PUBACK on sqlite, p50 in ms", milliseconds("committed"), "at most 0.30"],
-];
-
-function ratio(name: string, base: string): number | undefined {
-  const [above, below] = [heavy?.get(name), heavy?.get(base)];
-  return above === undefined || below === undefined ? undefined : above.rate / below.rate;
-}
-
-function milliseconds(name: string): number | undefined {
-  const p50 = lone?.cells.get(name)?.p50;
-  return p50 === undefined ? undefined : p50 / 1000;
-}
-
-// A smoke run is too short to hold anybody to a figure.
-const kept = promises.filter(([, value]) => !values.smoke && value !== undefined);
-if (kept.length > 0) {
-  console.log("\nPromises\n");
-  console.log(table(
-    ["", "measured", "promised"],
-    kept.map(([what, value, promised]) => [what, value!.toFixed(2), promised]),
-  ));
-}

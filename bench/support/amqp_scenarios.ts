@@ -95,6 +95,26 @@ async function pipelined(port: number, count: number, durable: boolean): Promise
   return count / took * 1_000;
 }
 
+/** Messages a second that are confirmed to their publisher and acknowledged by a consumer. */
+async function throughDurable(port: number, count: number): Promise<number> {
+  const { load, queue } = await publisher(port, true);
+  using _ = load;
+  using consumer = await AmqpLoad.connect(port);
+  await consumer.call(amqp.consume(1, queue), 60, 21);
+  const writes = publishes(queue, count, true);
+  const took = await timed(async () => {
+    void load.send(...writes);
+    for (let done = 0; done < count;) {
+      await consumer.until(() => consumer.delivered > done);
+      done = consumer.delivered;
+      await consumer.send(amqp.ack(1, done, true));
+    }
+    await load.until(() => load.confirmed >= count);
+  });
+  await consumer.call(amqp.queueDelete(1, queue), 50, 41);
+  return count / took * 1_000;
+}
+
 /** The next publish leaves when the one before is confirmed. */
 async function oneByOne(port: number, count: number, durable: boolean): Promise<Figure> {
   const { load, queue } = await publisher(port, durable);
@@ -250,6 +270,11 @@ export const SCENARIOS: readonly Scenario[] = [
     name: "W3-1",
     what: "persistent, confirm awaited",
     run: ({ amqp }, times) => oneByOne(amqp, times(200), true),
+  },
+  {
+    name: "W3-c",
+    what: "persistent, confirmed, consumed and acknowledged",
+    run: async ({ amqp }, times) => ({ rate: await throughDurable(amqp, times(5_000)) }),
   },
   {
     name: "W4",

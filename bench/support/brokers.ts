@@ -11,6 +11,7 @@ import { freePort } from "../../tests/support/ports.ts";
 import { until } from "../../tests/support/wait.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname;
+export const MOSQUITTO = Deno.env.get("MOSQUITTO") ?? "/usr/sbin/mosquitto";
 const START_MS = 60_000;
 
 /** A broker that runs and can be loaded. */
@@ -20,6 +21,11 @@ export interface Running extends AsyncDisposable {
   readonly pid: number;
 }
 
+export interface Restartable extends Running {
+  /** SIGKILL, and a new start on the same files. */
+  restart(): Promise<unknown>;
+}
+
 export interface Contender {
   readonly name: string;
   /** Speaks MQTT 5, not only 3.1.1. */
@@ -27,23 +33,29 @@ export interface Contender {
   start(): Promise<Running>;
 }
 
-const APPEND = "bench:\n  type: append";
+export const APPEND = "bench:\n  type: append";
 /** Some benches open many connections, as fast as they can. */
 const EASY_LIMITS = "max_connect_rate: none\nmax_connections: 20000";
 
-/** Saguin as a contender: the executable with `parts` of a configuration. */
-export function saguin(name: string, parts: Parts): Contender {
+/** Saguin as a contender: this clone's executable or another, with `parts` of a configuration. */
+export function saguin(name: string, parts: Parts, executable?: string) {
   return {
     name,
     mqtt5: true,
     async start() {
-      const broker = await BrokerProcess.start((place) =>
-        configurationText(place, { logLevel: "warn", limits: EASY_LIMITS, ...parts })
+      const broker = await BrokerProcess.start(
+        (place) => configurationText(place, { logLevel: "warn", limits: EASY_LIMITS, ...parts }),
+        undefined,
+        executable === undefined ? undefined : () => [executable],
       );
       return {
         name,
         port: broker.port,
-        pid: broker.pid,
+        get pid() {
+          return broker.pid;
+        },
+        process: broker,
+        restart: () => broker.kill().then(() => broker.startAgain()),
         [Symbol.asyncDispose]: () => broker[Symbol.asyncDispose](),
       };
     },
@@ -51,7 +63,7 @@ export function saguin(name: string, parts: Parts): Contender {
 }
 
 /** Starts `command` and waits until `port` takes connections. */
-async function start(
+export async function start(
   name: string,
   port: number,
   command: string,
@@ -96,14 +108,18 @@ async function start(
  * Debian's mosquitto, keeping nothing, and holding nothing back from a subscriber, with the listeners of
  * `listeners`, one of which has `port`. A bridge of its own needs a `window`.
  */
-export async function mosquittoWith(listeners: string, port: number, window = 0): Promise<Running> {
+export async function mosquittoWith(
+  listeners: string,
+  port: number,
+  window = 0,
+  path = MOSQUITTO,
+): Promise<Running> {
   const file = await Deno.makeTempFile({ suffix: ".conf" });
   await Deno.writeTextFile(
     file,
     `${listeners}set_tcp_nodelay true\npersistence false\nmax_connections -1\nlog_type none\n` +
       `max_inflight_messages ${window}\nmax_queued_messages 0\n`,
   );
-  const path = Deno.env.get("MOSQUITTO") ?? "/usr/sbin/mosquitto";
   try {
     return await start("mosquitto", port, path, ["-c", file]);
   } finally {

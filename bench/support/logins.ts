@@ -22,6 +22,8 @@ const { values } = parseArgs({
     measure: { type: "string", default: "3000" },
     /** A second at most; without it as fast as they are answered. */
     rate: { type: "string" },
+    /** So many at most. */
+    count: { type: "string", default: "Infinity" },
     /** TLS, trusting this file. */
     ca: { type: "string" },
     user: { type: "string" },
@@ -65,7 +67,7 @@ async function again(): Promise<void> {
     const now = performance.now();
     due = Math.max(due + gapMs, now - gapMs);
     if (due > now) await new Promise((resolve) => setTimeout(resolve, due - now));
-    if (performance.now() >= deadline) return;
+    if (performance.now() >= deadline || next >= Number(values.count)) return;
     await login(`login-${next++}`);
   }
 }

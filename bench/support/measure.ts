@@ -29,6 +29,36 @@ export function processorSeconds(pid: number): number {
   return (Number(fields[11]) + Number(fields[12])) / 100;
 }
 
+/** Microseconds of processor time so far: of the event loop, of the workers, and of the runtime's threads. */
+export function threadMicros(pid: number): number[] {
+  const micros = [0, 0, 0];
+  for (const { name: id } of Deno.readDirSync(`/proc/${pid}/task`)) {
+    const task = `/proc/${pid}/task/${id}`;
+    try {
+      const isWorker = Deno.readTextFileSync(`${task}/comm`).startsWith("worker");
+      micros[Number(id) === pid ? 0 : isWorker ? 1 : 2] += figure(`${task}/schedstat`, /^(\d+)/) /
+        1000;
+    } catch (error) {
+      // The runtime ends threads that it no longer needs.
+      if (!(error instanceof Deno.errors.NotFound)) throw error;
+    }
+  }
+  return micros;
+}
+
+/** Runs the subjects in turn, `rounds` times. For each subject, the results of its runs. */
+export async function alternating<Subject, Result>(
+  rounds: number,
+  subjects: readonly Subject[],
+  run: (subject: Subject) => Promise<Result>,
+): Promise<Result[][]> {
+  const results = subjects.map((): Result[] => []);
+  for (let round = 0; round < rounds; round++) {
+    for (const [i, subject] of subjects.entries()) results[i].push(await run(subject));
+  }
+  return results;
+}
+
 function figure(path: string, pattern: RegExp): number {
   const found = pattern.exec(Deno.readTextFileSync(path));
   if (found === null) throw new Error(`${path} has no line like ${pattern}`);

@@ -1,12 +1,17 @@
 #!/bin/sh
-# Puts the brokers that the benches compare with in place: Debian's mosquitto, and npm's aedes below
-# .bench/. What is already there is left alone; what cannot be installed is an error.
+# Puts the brokers that the benches compare with in place: Debian's mosquitto, NATS and RabbitMQ, and below
+# .bench/ npm's aedes and conda-forge's newer mosquitto.
+# What is already there is left alone; what cannot be installed is an error.
 set -eu
 cd "$(dirname "$0")/../.."
 
 AEDES=1.2.0
+MOSQUITTO=2.0.20
 
-command -v mosquitto >/dev/null || tests/support/debian_packages.sh mosquitto
+tests/support/debian_packages.sh mosquitto nats-server rabbitmq-server
+
+ls ".bench/mosquitto/conda-meta/mosquitto-$MOSQUITTO-"* >/dev/null 2>&1 ||
+  micromamba create -qy -p "$PWD/.bench/mosquitto" -c conda-forge "mosquitto=$MOSQUITTO"
 
 found=$(node -p "require('./.bench/node_modules/aedes/package.json').version" 2>/dev/null || true)
 if [ "$found" != "$AEDES" ]; then

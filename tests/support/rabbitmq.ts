@@ -27,14 +27,19 @@ async function serves(port: number): Promise<boolean> {
 export const rabbitmq = {
   name: "rabbitmq",
   installed: installed(),
-  async start() {
+  /** @param mqttPort where its MQTT plugin listens; without it the plugin is off */
+  async start(mqttPort?: number) {
     const directory = await Deno.makeTempDir({ dir: "/var/tmp", prefix: "saguin-rabbitmq-" });
     const port = freePort();
     await Deno.writeTextFile(
       `${directory}/rabbit.conf`,
       `listeners.tcp.default = 127.0.0.1:${port}\nlog.console = false\n` +
-        "distribution.listener.interface = 127.0.0.1\n",
+        "distribution.listener.interface = 127.0.0.1\n" +
+        (mqttPort === undefined ? "" : `mqtt.listeners.tcp.default = 127.0.0.1:${mqttPort}\n`),
     );
+    if (mqttPort !== undefined) {
+      await Deno.writeTextFile(`${directory}/plugins`, "[rabbitmq_mqtt].");
+    }
     const environment = {
       HOME: directory,
       // Erlang's schedulers spin while they wait, on cores that others need.

@@ -1,0 +1,43 @@
+import { whole } from "../support/measure.ts";
+import type { Storing } from "./report.ts";
+
+const WIDTH = 820, LEFT = 290, LONGEST_BAR = 440, TOP = 68, ROW = 30;
+
+/** The rates as bars, grouped by what a kill left. It has a background, for dark pages. */
+export function graph(rows: readonly Storing[], conditions: string): string {
+  const fastest = Math.max(...rows.map(({ rate }) => rate));
+  const parts = [
+    text(16, 28, "Acknowledged publishes a second", 'font-size="18" font-weight="bold"'),
+    text(16, 50, "QoS 1, 128 bytes, 8 connections with 64 publishes under way each"),
+  ];
+  let y = TOP;
+  for (const keeps of [true, false]) {
+    const heading = keeps
+      ? "Kept every acknowledged message over kill -9"
+      : "Lost acknowledged messages";
+    parts.push(text(16, y + 18, heading, 'font-weight="bold"'));
+    y += ROW;
+    const group = rows.filter(({ kept, acknowledged }) => (kept === acknowledged) === keeps);
+    for (const { name, ours, rate } of group.sort((a, b) => b.rate - a.rate)) {
+      const width = Math.ceil(LONGEST_BAR * rate / fastest);
+      const fill = ours ? "#1a7f5a" : keeps ? "#4a6fa5" : "#aab1ba";
+      parts.push(
+        text(LEFT - 10, y + 16, name, 'text-anchor="end"'),
+        `<rect x="${LEFT}" y="${y}" width="${width}" height="22" fill="${fill}" />`,
+        text(LEFT + width + 8, y + 16, whole(rate)),
+      );
+      y += ROW;
+    }
+  }
+  parts.push(text(16, y + 18, conditions, 'font-size="12"'));
+  const size = `width="${WIDTH}" height="${y + 32}" viewBox="0 0 ${WIDTH} ${y + 32}"`;
+  return `<svg xmlns="http://www.w3.org/2000/svg" ${size} font-family="sans-serif" font-size="14" fill="#1f2328">
+<rect width="100%" height="100%" fill="#fff" />
+${parts.join("\n")}
+</svg>
+`;
+}
+
+function text(x: number, y: number, content: string, attributes = ""): string {
+  return `<text x="${x}" y="${y}" ${attributes}>${content}</text>`;
+}

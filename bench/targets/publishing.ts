@@ -1,0 +1,148 @@
+/** Who keeps what it has acknowledged, and how fast each of them acknowledges. */
+import { sleep } from "../../tests/support/wait.ts";
+import { WireClient } from "../../tests/support/wire.ts";
+import { load, type Restartable } from "../support/brokers.ts";
+import { BenchClient } from "../support/client.ts";
+import { alternating, median } from "../support/measure.ts";
+import { PublishRing } from "../support/packets.ts";
+import { JetStream, type Load, loadJetStream } from "./jetstream.ts";
+import type { Peers } from "./peers.ts";
+import { against, type Plan, type Storing, type Target } from "./report.ts";
+
+const BEFORE_KILL = 500;
+/** After this silence a resumed session has all that it will get. */
+const SILENCE_MS = 1_000;
+const PUBLISH = 3, PUBACK = 4;
+
+interface Subject {
+  readonly name: string;
+  run(load: Load): Promise<{ rate: number; p50?: number }>;
+  keptOverKill(): Promise<number>;
+}
+
+export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
+  const ours = [peers.committed, peers.synced].map((broker) => overMqtt(broker, false));
+  const mosquittos = peers.mosquittos.map((broker) => overMqtt(broker, false));
+  const all = [...ours, ...mosquittos, await overNats(peers), overMqtt(peers.nats, true)];
+  if (peers.rabbit !== undefined) all.push(overMqtt(peers.rabbit, true));
+  const kept = await alternating(1, all, (each) => each.keptOverKill());
+
+  const timed = (connections: number, window: number, ms: number) => (each: Subject) =>
+    each.run({ connections, window, warmup: smoke ? 0 : 150, measure: smoke ? 30 : ms });
+  const measured = async (subjects: Subject[], run: ReturnType<typeof timed>) => {
+    if (!smoke) await alternating(1, subjects, run);
+    return await alternating(rounds, subjects, run);
+  };
+  const rateOf = (runs: { rate: number }[]) => median(runs.map(({ rate }) => rate));
+  const heavy = (await measured(all, timed(8, 64, 1_400))).map(rateOf);
+  const lone = (await measured(all, timed(1, 1, 400))).map((runs) =>
+    runs.map(({ p50 }) => p50! / 1000)
+  );
+  const single = (await measured([ours[0], ...mosquittos], timed(1, 20, 600))).map(rateOf);
+
+  const storing = all.map((each, i): Storing => ({
+    name: each.name,
+    ours: ours.includes(each),
+    acknowledged: BEFORE_KILL,
+    kept: kept[i][0],
+    rate: heavy[i],
+    loneMs: median(lone[i]),
+  }));
+  const [committed, synced, ...theirs] = heavy;
+  const targets: Target[] = [
+    ...mosquittos.map(({ name }, i) =>
+      against(
+        `committed, 8 x 64, against ${name}`,
+        committed,
+        theirs[i],
+        name.includes(" 2.0.") ? 5 : 2,
+      )
+    ),
+    against("synced against committed, 8 x 64", synced, committed, 0.8),
+    {
+      what: "lone PUBACK, committed",
+      from: `runs of ${Math.min(...lone[0]).toFixed(2)} to ${Math.max(...lone[0]).toFixed(2)} ms`,
+      value: median(lone[0]),
+      wanted: ["at most", 0.15, "ms"],
+    },
+    ...mosquittos.map(({ name }, i) =>
+      against(`committed, 1 x 20, against ${name}`, single[0], single[i + 1], 3)
+    ),
+  ];
+  return { storing, targets };
+}
+
+/** @param owing the broker stores only what it owes to a session */
+function overMqtt(broker: Restartable, owing: boolean): Subject {
+  return {
+    name: broker.name,
+    async run(options) {
+      await using _ = owing ? await absentSubscriber(broker.port) : undefined;
+      return await load(broker, "load.ts", { ...options, level: 4 });
+    },
+    async keptOverKill() {
+      await using _ = await absentSubscriber(broker.port);
+      using publisher = await WireClient.connected(broker.port, {
+        level: 4,
+        clientId: "last-words",
+      });
+      await publisher.send(
+        new PublishRing(4, "bench/0", BEFORE_KILL, new Uint8Array(128)).take(BEFORE_KILL),
+      );
+      for (let i = 0; i < BEFORE_KILL; i++) await publisher.expect("puback");
+      await broker.restart();
+      return await owed(broker.port);
+    },
+  };
+}
+
+async function overNats({ nats, natsPort }: Peers): Promise<Subject> {
+  await JetStream.stream(natsPort, "CREATE");
+  return {
+    name: nats.name.replace("MQTT", "own protocol"),
+    run: (options) => loadJetStream(natsPort, options),
+    async keptOverKill() {
+      using client = await JetStream.open(natsPort);
+      await client.publish(BEFORE_KILL, () => false);
+      await nats.restart();
+      return (await JetStream.stream(natsPort, "INFO"))!;
+    },
+  };
+}
+
+/** A session that is owed all publishes of the bench until it is disposed of. */
+async function absentSubscriber(port: number): Promise<AsyncDisposable> {
+  // The pause lets the broker see a connection end before its identifier comes again.
+  const visit = async (cleanStart: boolean) => {
+    using client = await WireClient.connected(port, { level: 4, clientId: "absent", cleanStart });
+    if (!cleanStart) {
+      await client.subscribe({ packetId: 1, subscriptions: [{ filter: "bench/+", qos: 1 }] });
+      await client.expectSuback(1, [1]);
+    }
+    await client.disconnect();
+    await sleep(50);
+  };
+  await visit(false);
+  return { [Symbol.asyncDispose]: () => visit(true) };
+}
+
+/** How many messages that session is sent when it comes back. */
+async function owed(port: number): Promise<number> {
+  const client = await BenchClient.open(port, { level: 4, clientId: "absent", expiry: 1 });
+  const pubacks: number[] = [];
+  let count = 0;
+  let heard = performance.now();
+  const reading = client.run((first, bytes, at) => {
+    if (first >> 4 !== PUBLISH) return;
+    const id = at + 2 + (bytes[at] << 8 | bytes[at + 1]);
+    pubacks.push(PUBACK << 4, 2, bytes[id], bytes[id + 1]);
+    count++;
+    heard = performance.now();
+  }, () => client.write(Uint8Array.from(pubacks.splice(0))));
+  while (count < BEFORE_KILL && performance.now() - heard < SILENCE_MS) {
+    await Promise.race([reading, sleep(20)]);
+  }
+  client.close();
+  await Promise.all([reading, sleep(50)]);
+  return count;
+}

@@ -1,0 +1,111 @@
+/** Jobs, AMQP and a storm of logins, each beside its peer. */
+import { Certified } from "../../tests/support/certificates.ts";
+import { freePort } from "../../tests/support/ports.ts";
+import { SCENARIOS } from "../support/amqp_scenarios.ts";
+import { APPEND, load, mosquittoWith, type Running } from "../support/brokers.ts";
+import {
+  BrokerProcess,
+  configurationText,
+  temporaryPlace,
+} from "../../tests/support/broker_process.ts";
+import type { LoadResult } from "../support/load.ts";
+import { alternating, median } from "../support/measure.ts";
+import type { WorkersResult } from "../support/workers.ts";
+import type { Peers } from "./peers.ts";
+import { against, type Plan, type Target } from "./report.ts";
+
+export async function jobRows(
+  { committed, mosquittos: [mosquitto] }: Peers,
+  { rounds, smoke }: Plan,
+) {
+  const rows: Target[] = [];
+  const work = (workers: number, measure: number) => async (broker: Running) => {
+    const filter = broker === committed ? "$saguin/queue/jobs" : "$share/workers/jobs/#";
+    const options = {
+      workers,
+      filter,
+      topic: "jobs",
+      backlog: 2_000,
+      payload: 128,
+      warmup: measure / 3,
+      measure,
+    };
+    return (await load<WorkersResult>(broker, "workers.ts", options)).rate;
+  };
+  if (!smoke) await work(8, 2_000)(committed);
+  for (const workers of smoke ? [8] : [1, 8, 64]) {
+    const [ours, theirs] = await alternating(
+      rounds,
+      [committed, mosquitto],
+      work(workers, smoke ? 30 : 750),
+    );
+    const what = `jobs, ${workers} at a time, against a shared subscription of ${mosquitto.name}`;
+    rows.push(against(what, median(ours), median(theirs), 1));
+  }
+  return rows;
+}
+
+export async function amqpRows({ committed, amqpPort, rabbit }: Peers, { rounds }: Plan) {
+  const rows: Target[] = [];
+  if (rabbit === undefined) return rows;
+  const brokers = [{ ...committed, amqp: amqpPort }, rabbit];
+  for (const { what, run } of SCENARIOS.filter(({ name }) => ["W1", "W3-c", "W5"].includes(name))) {
+    const rateOf = async (broker: typeof rabbit) => {
+      const restart = () => Promise.reject(new Error("these scenarios restart nothing"));
+      return (await run({ ...broker, mqtt: undefined, restart }, (count) => count))!.rate!;
+    };
+    await alternating(1, brokers, rateOf);
+    const [ours, theirs] = await alternating(rounds, brokers, rateOf);
+    rows.push(against(`AMQP against RabbitMQ: ${what}`, median(ours), median(theirs), 8.5));
+  }
+  return rows;
+}
+
+export async function loginRows({ rounds, smoke }: Plan): Promise<Target[]> {
+  const place = temporaryPlace();
+  const authority = Certified.authority("bench");
+  const issued = authority.issue({ commonName: "b", dns: ["localhost"], algorithm: "ecdsa" });
+  const [ca, cert, key] = [authority.cert, issued.cert, issued.key].map((text, i) => {
+    Deno.writeTextFileSync(`${place.directory}/${i}.pem`, text);
+    return `${place.directory}/${i}.pem`;
+  });
+  const ours = { name: "saguin", port: place.port, tls: freePort() };
+  const theirs = { name: "mosquitto", port: freePort(), tls: freePort() };
+  const listen = `tcp:
+  - {name: plain, address: "127.0.0.1:${ours.port}"}
+  - {name: tls, address: "127.0.0.1:${ours.tls}", tls: {cert_file: ${cert}, key_file: ${key}}}`;
+  await using _ours = await BrokerProcess.start(
+    () => configurationText(place, { logLevel: "error", channels: APPEND, listen }),
+    place,
+  );
+  // Started by root, mosquitto would become a user who cannot read these files.
+  await using _theirs = await mosquittoWith(
+    `user root\nallow_anonymous true\nlistener ${theirs.tls} 127.0.0.1\ncertfile ${cert}\nkeyfile ${key}\n` +
+      `listener ${theirs.port} 127.0.0.1\n`,
+    theirs.port,
+  );
+  const p99 = async (broker: typeof ours, ms: number) =>
+    (await load<LoadResult>(broker, "load.ts", {
+      warmup: smoke ? 0 : 250,
+      measure: smoke ? 30 : ms,
+    })).p99! / 1000;
+  if (!smoke) await p99(ours, 2_000);
+  const results = await alternating(rounds, [ours, theirs], async (broker) => {
+    const idle = await p99(broker, 600);
+    // At the default max_connect_rate this takes two seconds at least, so the publisher's time lies within.
+    const storm = { ca, count: smoke ? 10 : 1_000, rate: 500, abreast: 32, measure: 60_000 };
+    const [during] = await Promise.all([
+      p99(broker, 1_600),
+      load({ ...broker, port: broker.tls }, "logins.ts", storm),
+    ]);
+    return [during, idle];
+  });
+  const [mine, its] = results.map((runs) => [0, 1].map((i) => median(runs.map((run) => run[i]))));
+  const both = (pair: number[]) => pair.map((ms) => ms.toFixed(2)).join(" and ");
+  return [{
+    what: "p99 of a PUBACK while 1,000 clients log in over TLS, against idle",
+    from: `${both(mine)} ms; mosquitto ${both(its)}`,
+    value: mine[0] / mine[1],
+    wanted: ["at most", 2, "x"],
+  }];
+}
