@@ -24,6 +24,7 @@ broker:
       disk:
         type: sqlite
         file_path: /var/lib/saguin/saguin.db
+        page_size: 512 # spares an SD card; 4096 is faster under load. A file keeps the size it began with
 
 # Topics with a memory; all others are plain MQTT. For example:
 #

@@ -146,6 +146,7 @@ function make(
     readConnections: settings.readConnections,
     flushIntervalMs: settings.flushIntervalMs,
     lockTimeoutMs: settings.lockTimeoutMs,
+    pageSize: settings.pageSize,
     fileMode: settings.fileMode,
     fileGroup: settings.fileGroup,
     clock,

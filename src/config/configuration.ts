@@ -230,6 +230,8 @@ export interface SqliteProviderConfiguration extends ProviderBase {
   /** 0 to 8; 0 puts reads on the write connection. */
   readonly readConnections: number;
   readonly flushIntervalMs: number;
+  /** Of a file that is created; one that exists keeps its own. */
+  readonly pageSize?: number;
   readonly lockTimeoutMs: number;
   readonly fileMode?: number;
   readonly fileGroup?: string;

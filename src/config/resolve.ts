@@ -275,6 +275,7 @@ function resolveProvider(block: Block): ProviderConfiguration {
     readConnections: number(block, "read_connections"),
     flushIntervalMs: number(block, "flush_interval"),
     lockTimeoutMs: number(block, "lock_timeout"),
+    ...block.settings.has("page_size") && { pageSize: Number(text(block, "page_size")) },
     ...block.settings.has("file_mode") && { fileMode: parseInt(text(block, "file_mode"), 8) },
     ...block.settings.has("file_group") && { fileGroup: text(block, "file_group") },
   };

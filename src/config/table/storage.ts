@@ -119,6 +119,14 @@ export const STORAGE_KEYS: readonly Key[] = [
     doc: "Connections that read beside the writer; 0 reads on the writer's.",
   },
   {
+    path: "broker.storage.providers.*.page_size",
+    kind: word("a page size", "512", "1024", "2048", "4096"),
+    default: { says: "4096" },
+    only: SQLITE,
+    doc:
+      "Bytes of a page in a new file. Small pages spare a card, large ones are faster under load.",
+  },
+  {
     path: "broker.storage.providers.*.flush_interval",
     kind: milliseconds("10ms", "1s"),
     default: "150ms",

@@ -19,6 +19,7 @@ export interface OpenWriter {
   /** Bytes; undefined for no bound. */
   readonly maxBytes: number | undefined;
   readonly reserveBytes: number;
+  readonly pageSize?: number;
   readonly lockTimeoutMs?: number;
   /** One Int32: not 0 while a publish waits, so that a session transaction gives way. */
   readonly publishWaits: SharedArrayBuffer;

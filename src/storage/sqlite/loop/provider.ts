@@ -48,6 +48,8 @@ export interface SqliteProviderOptions extends FileAccess {
   /** Read workers, 0 to 8. */
   readonly readConnections: number;
   readonly flushIntervalMs: number;
+  /** Of a file that is created; one that exists keeps its own. */
+  readonly pageSize?: number;
   /** How long writes wait for another program's write lock. */
   readonly lockTimeoutMs?: number;
   readonly clock: Clock;
@@ -129,6 +131,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
         stores: specs,
         maxBytes: this.options.maxBytes,
         reserveBytes: this.options.reserveBytes,
+        pageSize: this.options.pageSize,
         lockTimeoutMs: this.options.lockTimeoutMs,
         publishWaits,
         amqp: this.options.amqp === true,

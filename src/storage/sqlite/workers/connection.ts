@@ -41,10 +41,10 @@ export function failureOf(error: unknown, filePath: string): Failure {
 }
 
 /** Opens the one connection that writes. The file exists; the log mode is set with the rest. */
-export function openForWriting(filePath: string): DatabaseSync {
+export function openForWriting(filePath: string, pageSize = PAGE_SIZE): DatabaseSync {
   const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
   try {
-    pragma(database, `page_size=${PAGE_SIZE}`);
+    pragma(database, `page_size=${pageSize}`);
     const mode = pragma(database, "journal_mode=WAL").journal_mode;
     if (mode !== "wal") throw new Error(`this filesystem admits no write-ahead log (${mode})`);
     pragma(database, "synchronous=NORMAL");

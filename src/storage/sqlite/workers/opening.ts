@@ -22,7 +22,7 @@ const SQLITE_NOTADB = 26;
 
 const SEGMENTS_A_TRANSACTION = 64;
 /** What the index leaves free of a bounded file, for the writes of the start. */
-const SPARED_PAGES = 256;
+const SPARED_BYTES = 1024 * 1024;
 const PROGRESS_EVERY_MS = 2_000;
 
 interface OpenedStore {
@@ -44,7 +44,7 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
   let database: DatabaseSync | undefined;
   try {
     const isNew = created || inspect(filePath);
-    database = openForWriting(filePath);
+    database = openForWriting(filePath, request.pageSize);
     if (isNew) createSchema(database, request.revision, request.now);
     const pageSize = Number(pragma(database, "page_size").page_size);
     const ceiling = ceilingOf(request, pageSize);
@@ -111,7 +111,7 @@ export function indexRecords(database: DatabaseSync, channels: StoredChannels, s
       }
       const giveUp = () =>
         say("storage is too full for an index; the rest is made once there is room", fields);
-      if (freePages(database) < SPARED_PAGES) return giveUp();
+      if (freeBytes(database) < SPARED_BYTES) return giveUp();
       try {
         left = atomically(database, () => seal(SEGMENTS_A_TRANSACTION));
       } catch (error) {
@@ -122,9 +122,10 @@ export function indexRecords(database: DatabaseSync, channels: StoredChannels, s
   }
 }
 
-function freePages(database: DatabaseSync): number {
+function freeBytes(database: DatabaseSync): number {
   const count = (name: string) => Number(pragma(database, name)[name]);
-  return count("max_page_count") - count("page_count") + count("freelist_count");
+  return (count("max_page_count") - count("page_count") + count("freelist_count")) *
+    count("page_size");
 }
 
 /**
