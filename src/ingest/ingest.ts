@@ -46,7 +46,7 @@ export class Ingest implements Copying {
       tables,
       this.store,
       context,
-      (table) => this.upkeep.rollUp(table),
+      (table) => this.upkeep.mayTrim(table),
     );
   }
 

@@ -27,8 +27,8 @@ export class IngestRetention {
     tables: readonly Pick<IngestTableConfiguration, "name" | "retentionPeriodMs">[],
     private readonly store: IngestStore,
     private readonly context: Context,
-    /** Awaited first, so that no row goes before it is in the figures of its rollups. */
-    private readonly rollUp: (table: number) => Promise<unknown>,
+    /** Awaited first, so that no row goes before it is in the figures of its rollups. False: the rows stay. */
+    private readonly mayTrim: (table: number) => Promise<boolean>,
   ) {
     this.#swept = tables.flatMap(({ name, retentionPeriodMs: periodMs }, table) =>
       periodMs === undefined ? [] : [{ name, table, periodMs }]
@@ -54,14 +54,15 @@ export class IngestRetention {
   }
 
   async #begin(): Promise<void> {
-    for (const { table } of this.#swept) await this.rollUp(table);
-    await withoutStep(this.context.clock, () => this.#sweep()).finally(() => this.#arm());
+    const due: Swept[] = [];
+    for (const each of this.#swept) if (await this.mayTrim(each.table)) due.push(each);
+    await withoutStep(this.context.clock, () => this.#sweep(due)).finally(() => this.#arm());
   }
 
-  async #sweep(): Promise<void> {
+  async #sweep(due: readonly Swept[]): Promise<void> {
     const now = toMilliseconds(this.context.clock.wall());
     const runMs = this.context.clock.monotonic() - this.#startedAt;
-    for (const each of this.#swept) {
+    for (const each of due) {
       // A row from the future is at least as old as this run.
       await this.#trim(each, now - each.periodMs, runMs > each.periodMs ? now : undefined);
     }

@@ -6,6 +6,7 @@ import { toMilliseconds } from "../platform/clock.ts";
 import { errorText } from "../platform/log.ts";
 import { Serial } from "../platform/serial.ts";
 import type { Timer } from "../platform/timers.ts";
+import { StorageFailure } from "../storage/contract.ts";
 import type { IngestStore, RowChoice } from "../storage/ingest.ts";
 import { idsOf, removeAll } from "./removal.ts";
 import { KeptRollup } from "./rollup.ts";
@@ -51,11 +52,10 @@ export class Upkeep {
     for (const timer of this.#timers) timer.cancel();
   }
 
-  /** Brings the rollups of a table up to date. A failure is logged, and answered with false. */
-  rollUp(table: number): Promise<boolean> {
-    return this.#attempt(
-      `rollups of ${this.store.tables[table].name}`,
-      () => this.#turns[table].run(() => this.#rollUp(table)),
+  /** Whether the rollups have counted the rows of a table, or wait for the room that retention makes. */
+  async mayTrim(table: number): Promise<boolean> {
+    return (await this.#rollUp(table)).every((error) =>
+      error instanceof StorageFailure && error.kind === "full"
     );
   }
 
@@ -72,33 +72,42 @@ export class Upkeep {
 
   async #keepRollups(table: number, passed: number): Promise<void> {
     const passes = passed < MOST_TURNS_PASSED && this.rollups[table].some(({ isRead }) => isRead);
-    const well = passes || await this.rollUp(table);
+    const well = passes || (await this.#rollUp(table)).length === 0;
     this.#after(
       well ? ROLLUP_EVERY_MS : RETRY_MS,
       () => this.#keepRollups(table, passes ? passed + 1 : 0),
     );
   }
 
-  async #rollUp(table: number): Promise<void> {
+  /** Brings the rollups of a table up to date. @return the errors of those that failed */
+  #rollUp(table: number): Promise<unknown[]> {
+    return this.#turns[table].run(async () => {
+      const errors = [];
+      for (const kept of this.rollups[table]) {
+        errors.push(await this.#attempt(`rollup ${kept.rollup.name}`, () => this.#catchUp(kept)));
+      }
+      return errors.filter((error) => error !== undefined);
+    });
+  }
+
+  async #catchUp(kept: KeptRollup): Promise<void> {
     const { clock, log } = this.context;
-    for (const kept of this.rollups[table]) {
-      const { name } = kept.rollup;
-      const removed = await kept.trim(toMilliseconds(clock.wall()));
-      if (removed > 0) log.info("retention removed rows", { table: name, removed });
-      const isDue = this.#everyWhile();
-      let said = false;
-      await kept.catchUp((rows) => {
-        if (!isDue()) return;
-        said = true;
-        log.info("filling a rollup", { table: name, rows });
-      });
-      if (said) log.info("a rollup is filled", { table: name });
-    }
+    const { name } = kept.rollup;
+    const removed = await kept.trim(toMilliseconds(clock.wall()));
+    if (removed > 0) log.info("retention removed rows", { table: name, removed });
+    const isDue = this.#everyWhile();
+    let said = false;
+    await kept.catchUp((rows) => {
+      if (!isDue()) return;
+      said = true;
+      log.info("filling a rollup", { table: name, rows });
+    });
+    if (said) log.info("a rollup is filled", { table: name });
   }
 
   async #buildIndexes(): Promise<void> {
     const { log } = this.context;
-    const well = await this.#attempt("indexes", async () => {
+    const error = await this.#attempt("indexes", async () => {
       const isDue = this.#everyWhile();
       let [begun, built] = ["", ""];
       while (!this.#stopped) {
@@ -116,13 +125,14 @@ export class Upkeep {
         }
       }
     });
-    if (!well) this.#after(RETRY_MS, () => this.#buildIndexes());
+    if (error !== undefined) this.#after(RETRY_MS, () => this.#buildIndexes());
   }
 
-  async #attempt(work: string, run: () => Promise<void>): Promise<boolean> {
+  /** Logs what `run` throws, and answers with it. */
+  async #attempt(work: string, run: () => Promise<void>): Promise<unknown> {
     try {
       await run();
-      return true;
+      return undefined;
     } catch (error) {
       // A provider that closes refuses what is under way.
       if (!this.#stopped) {
@@ -131,7 +141,7 @@ export class Upkeep {
           error: errorText(error),
         });
       }
-      return false;
+      return error;
     }
   }
 
