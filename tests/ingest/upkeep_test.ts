@@ -60,6 +60,23 @@ Deno.test("N16 an index that is built in pieces is whole, whatever is written or
   assert.deepEqual(names, ["sqlite_sequence", "t", "t__a__b", "t__b", "t__t", "t__tt", "t_doc"]);
 });
 
+Deno.test("N16 a build begins again when another table has taken the place of its own", () => {
+  using database = new DatabaseSync(":memory:");
+  const table: IngestTable = { name: "t", columns: new Map([["a", "REAL"]]), index: [] };
+  createIngestTables(database, [table, { ...table, name: "restored" }]);
+  for (const [name, value] of [["t", "i"], ["restored", "-i"]]) {
+    database.exec(
+      "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 40000) " +
+        `INSERT INTO ${name} (_topic, _received_at, doc) SELECT 't', i, json_object('a', ${value}) FROM n`,
+    );
+  }
+  const rows = new IngestRows(database, [{ ...table, index: ["a"] }]);
+  rows.run({ op: "buildIndexes" });
+  database.exec("ALTER TABLE t RENAME TO aside; ALTER TABLE restored RENAME TO t");
+  while (rows.run({ op: "buildIndexes" }) !== undefined);
+  assert.equal(database.prepare("PRAGMA integrity_check(1)").get()!.integrity_check, "ok");
+});
+
 Deno.test("N11, N16 the broker serves while it builds an index, goes on after a kill, and SQLite chooses it", async () => {
   await using plant = await Plant.start({ ingest: readings() });
   const { broker } = plant;

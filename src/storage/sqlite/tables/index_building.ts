@@ -73,8 +73,11 @@ class Scaffold {
   work(): number | undefined {
     const has = (name: string) => isInSchema(this.database, name);
     if (has(this.index.name)) return has(this.#name) ? this.#clear() : undefined;
-    // Without its triggers, as after the table was dropped and made again, a copy is worthless.
-    if (!EVENTS.every((event) => has(`${this.#name} ${event}`))) this.#erect();
+    // Without its triggers, as after the table was dropped or renamed, a copy is worthless.
+    const trigger = this.database.prepare(
+      "SELECT 1 FROM sqlite_schema WHERE name = ? AND tbl_name = ? COLLATE NOCASE",
+    );
+    if (!EVENTS.every((event) => trigger.get(`${this.#name} ${event}`, this.table))) this.#erect();
     const copy = this.database.prepare(
       `${this.#copying(`_id > ${this.#reached}`)} ORDER BY _id LIMIT ${ROWS_A_STATEMENT}`,
     );
