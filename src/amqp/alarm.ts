@@ -1,7 +1,7 @@
 import { errorText, type Log } from "../platform/log.ts";
 import type { Timer, Timers } from "../platform/timers.ts";
 import type { AmqpStore } from "../storage/amqp.ts";
-import type { StorageFailure } from "../storage/contract.ts";
+import { type StorageFailure, Unstorable } from "../storage/contract.ts";
 
 /** How often a store that refused is asked whether it takes publishes again. */
 const PROBE_MS = 1_000;
@@ -45,6 +45,7 @@ export class Alarm {
   }
 
   raise(failure: StorageFailure): void {
+    if (failure instanceof Unstorable) return;
     if (this.#reason === undefined) {
       this.#reason = failure.kind === "full" ? "no room left in storage" : "storage failed";
       this.log.error("AMQP publishers are blocked until their storage takes publishes again", {

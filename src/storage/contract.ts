@@ -35,6 +35,9 @@ export class StorageFailure extends Error {
 /** The provider may be another broker's now, or is not as this one left it: no client may be served any more. */
 export class OwnershipLost extends StorageFailure {}
 
+/** The provider can never hold this text or key. It takes other writes as before. */
+export class Unstorable extends StorageFailure {}
+
 /** A read that starts below the floor: not an empty answer. */
 export interface BelowFloor {
   readonly belowFloor: true;

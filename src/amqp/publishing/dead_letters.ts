@@ -2,6 +2,7 @@ import { Fifo } from "../../platform/fifo.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
 import type { AmqpStore } from "../../storage/amqp.ts";
+import { Unstorable } from "../../storage/contract.ts";
 import type { Alarm } from "../alarm.ts";
 import type { DeathReason } from "../counters.ts";
 import { route, type Topology } from "../exchanges/router.ts";
@@ -164,7 +165,12 @@ class Line {
       });
       for (const publication of publications.splice(0)) publication.withdraw();
       going.length = 0;
-      while (this.#waiting.length > 0) letters.push(this.#waiting.shift()!);
+      if (!(error instanceof Unstorable)) {
+        while (this.#waiting.length > 0) letters.push(this.#waiting.shift()!);
+      } else if (letters.length > 1) {
+        // Smaller batches find the letter that is to blame, and only that one is held.
+        this.#waiting.unshift(letters.splice(0));
+      }
       this.#most = 1;
     }
     for (const { entry } of going) queue.buried(entry);

@@ -303,6 +303,7 @@ export interface Failure {
   readonly text: string;
   /** A decision of the write itself: nothing is wrong with the file. */
   readonly decided?: true;
+  readonly unstorable?: true;
 }
 
 /**

@@ -1,5 +1,6 @@
 import { Fifo } from "../../platform/fifo.ts";
-import type { PublishEntry } from "../contract.ts";
+import { type PublishEntry, StorageFailure, Unstorable } from "../contract.ts";
+import type { Failure } from "./messages.ts";
 
 /**
  * `PublishEntry.reach` after which the loop looks at sockets and timers again: what is owed to as many
@@ -17,6 +18,10 @@ export interface Turn {
 export interface Hearing {
   /** Tells whoever waits, one after another, until the turn is used up; false: some are left. */
   tell(turn: Turn): boolean;
+}
+
+export function errorOf({ kind, text, unstorable }: Failure): StorageFailure {
+  return unstorable ? new Unstorable(kind, text) : new StorageFailure(kind, text);
 }
 
 /** Counts an entry that was told; false: the turn is used up. */

@@ -10,7 +10,7 @@ import { type Message, recordSize } from "../record.ts";
 import type { ChannelState } from "./channel_state.ts";
 import { carrier, packExtensionRow } from "./extension_packing.ts";
 import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "./messages.ts";
-import { goesOn, type Hearing, type Turn } from "./outcomes.ts";
+import { errorOf, goesOn, type Hearing, type Turn } from "./outcomes.ts";
 import { type Pack, Packer } from "./packing.ts";
 
 /** A store of this provider as its publish rows name it. */
@@ -158,7 +158,7 @@ export class PublishGroup implements Hearing {
       let outcome = this.#refused?.get(this.#told);
       if (outcome === undefined) {
         const single = entry.rows.length === 0 ? undefined : failures?.get(this.#row);
-        outcome = single === undefined ? failure : new StorageFailure(single.kind, single.text);
+        outcome = single === undefined ? failure : errorOf(single);
         for (const published of entry.rows) {
           if (offsets !== undefined) published.offset = offsets[this.#row];
           this.#row++;

@@ -15,7 +15,7 @@ import type {
   WriteAnswer,
   WriteRequest,
 } from "./messages.ts";
-import { Outcomes } from "./outcomes.ts";
+import { errorOf, Outcomes } from "./outcomes.ts";
 import { Packer } from "./packing.ts";
 import { PublishGroup } from "./publish_group.ts";
 import { type QueuedWrite, SessionTurns } from "./session_turns.ts";
@@ -162,7 +162,7 @@ export class WriteQueue {
           } catch (error) {
             reject(error);
           }
-        } else reject(new StorageFailure(outcome.failure.kind, outcome.failure.text));
+        } else reject(errorOf(outcome.failure));
       };
       const queued = { write, clientId, answered, alone: place === "maintenance" };
       if (place === "relief" || place === "maintenance") this.#ungrouped.push(queued);
@@ -340,9 +340,7 @@ export class WriteQueue {
         this.publishCommits[closedBy]++;
         this.publishRecords += group.length - group.refused - (answer.failures?.size ?? 0);
       } else this.options.failed(failure);
-      const refusal = failure === undefined
-        ? this.#refusing
-        : new StorageFailure(failure.kind, failure.text);
+      const refusal = failure === undefined ? this.#refusing : errorOf(failure);
       const { answerable } = this.options;
       if (refusal !== undefined || answerable === undefined) {
         // The writer works on what waited while this group hears its outcome.

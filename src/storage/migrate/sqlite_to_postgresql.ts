@@ -15,7 +15,7 @@ import {
   transposed,
   unnest,
 } from "../postgresql/statement.ts";
-import { storable } from "../postgresql/tables/cells.ts";
+import { storable, storableGroup } from "../postgresql/tables/cells.ts";
 import {
   columnSql,
   createRollup,
@@ -152,7 +152,7 @@ class Move {
         ),
         ["UPDATE saguin_rollups SET up_to = $2, since = $3 WHERE name = $1", name, up_to, since],
       ]);
-      await this.#copy(name);
+      await this.#copy(name, JSON.parse(definition).by);
       await this.#continueIds(name);
     }
     await server.run(COUNT);
@@ -185,7 +185,8 @@ class Move {
     await rowsOf(this.server, set, quoted(table), counted?.seq);
   }
 
-  async #copy(table: string): Promise<void> {
+  /** @param by the columns of a rollup's group */
+  async #copy(table: string, by: readonly string[] = []): Promise<void> {
     const types = await columnTypes(this.server, table);
     const own = Object.hasOwn(TABLES, table);
     const sources = [...types].map(([column, type]) => {
@@ -200,9 +201,14 @@ class Move {
       unnest(1, [...types.values()])
     }`;
     const [{ total }] = this.#all(`SELECT count(*) AS total FROM ${quoted(table)}`);
+    const at = [...types.keys()].indexOf(by[0]);
+    const fitted = (row: Scalar[]) =>
+      row.toSpliced(at, by.length, ...storableGroup(by, row.slice(at))).map((cell) =>
+        storable(cell)
+      );
     let copied = 0;
     for (const rows of batches(select.iterate() as Iterable<unknown> as Iterable<Scalar[]>)) {
-      const cells = own ? rows : rows.map((row) => row.map((cell) => storable(cell)));
+      const cells = own ? rows : rows.map(fitted);
       await rowsOf(this.server, insert, ...transposed(cells, types.size)).catch((error) => {
         if (sqlState(error) !== undefined) error.message = `table ${table}: ${error.message}`;
         throw error;

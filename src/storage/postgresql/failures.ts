@@ -5,6 +5,7 @@ import { sqlState } from "./connection.ts";
 import { Raised } from "./statement.ts";
 
 const DISK_FULL = "53100";
+const NUL_IN_TEXT = "22021";
 
 const ADVICE = new Map([
   [DISK_FULL, "the disk of the server is full"],
@@ -22,6 +23,7 @@ export function failureOf(error: unknown, place: string): Failure {
     kind: code === DISK_FULL || code === Raised.Full ? "full" : "failed",
     text: `storage ${place}: ${errorText(error)}${advice}`,
     ...(code === Raised.Refused || code === Raised.Full) && { decided: true },
+    ...code === NUL_IN_TEXT && { unstorable: true },
   };
 }
 

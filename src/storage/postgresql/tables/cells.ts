@@ -30,6 +30,24 @@ export function storable<T>(cell: T, indexed = false): T | string | null {
   return indexed && utf8Length(cell) > LONGEST_INDEXED ? null : cell.replaceAll("\0", "\ufffd");
 }
 
+/** What the texts of a rollup's group may have together, beside its numbers and its bucket. */
+const LONGEST_GROUP = 2_304;
+
+/** The cells of the columns `by` as a rollup's index takes them. Texts that find no room are NULL. */
+export function storableGroup<T>(
+  by: readonly string[],
+  group: readonly T[],
+): (T | string | null)[] {
+  let room = LONGEST_GROUP;
+  return by.map((column, i) => {
+    const cell = storable(group[i], column !== "_topic");
+    const bytes = typeof cell === "string" ? utf8Length(cell) : 0;
+    if (bytes > room) return null;
+    room -= bytes;
+    return cell;
+  });
+}
+
 /** Makes the cells of a row, in the order of `columns`. */
 export function cellMaker(
   table: IngestTable,

@@ -10,7 +10,7 @@ import { BUCKET, figureCells, figureColumns, merged, readFigures } from "../../t
 import { type Runner, type Statement, transposed, unnest } from "../statement.ts";
 import { counting, type Plan, plan } from "../writes/plan.ts";
 import type { PackedRow } from "../writes/publishes.ts";
-import { cellMaker, SQL_TYPES, storable } from "./cells.ts";
+import { cellMaker, SQL_TYPES, storableGroup } from "./cells.ts";
 import type { Upkeep } from "./upkeep.ts";
 import { Where } from "./where.ts";
 
@@ -94,9 +94,7 @@ export class TableWrites {
     const table = quoted(rollup);
     const columns = figureColumns(values).map(({ name }) => quoted(name));
     const named = [BUCKET, ...by];
-    const keys = rows.map((
-      { bucket, group },
-    ) => [bucket, ...group.map((cell, i) => storable(cell, by[i] !== "_topic"))]);
+    const keys = rows.map(({ bucket, group }) => [bucket, ...storableGroup(by, group)]);
     const stored = rows.length === 0 ? [] : await this.runner.run(keys.map((key) => {
       const where = key.reduce((where, cell, i) => where.among(named[i], [cell]), new Where());
       return [`SELECT _id, ${columns} FROM ${table} WHERE ${where}`, ...where.values];

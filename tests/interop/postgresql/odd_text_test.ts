@@ -1,0 +1,87 @@
+/** Text that PostgreSQL cannot store stops nothing but its own message. */
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import * as amqp from "../../amqp/support/amqp_bytes.ts";
+import { AmqpClient } from "../../amqp/support/client.ts";
+import { Plant as Tables } from "../../ingest/plant.ts";
+import { Plant } from "../../operations/plant.ts";
+import { runToEnd } from "../../support/broker_process.ts";
+import { until } from "../../support/wait.ts";
+import { serverOfFile } from "./support/server.ts";
+import { openProvider } from "./support/subject.ts";
+import { EXTENSIONS, ingest } from "./support/twins.ts";
+
+const server = await serverOfFile();
+
+const inSchema = (schema: string) => ({ url: server.url, providerKeys: `schema: ${schema}` });
+
+const persistent = (exchange: string, key: string) =>
+  amqp.publish(1, exchange, key, "m", { properties: amqp.PERSISTENT });
+
+async function withDurableQueue(plant: Plant): Promise<AmqpClient> {
+  const client = await AmqpClient.connected(plant.amqpPort);
+  await client.declare("kept", { durable: true });
+  await client.call(amqp.queueBind(1, "kept", "amq.fanout", ""), "bind-ok");
+  return client;
+}
+
+Deno.test("Q2 a routing key with a NUL is refused, and blocks no publisher", async () => {
+  await using plant = await Plant.open(inSchema(server.schema()));
+  using client = await withDurableQueue(plant);
+  await client.call(amqp.confirmSelect(1), "select-ok");
+  await client.call(persistent("amq.fanout", "a\0"), "nack");
+  await client.call(persistent("amq.fanout", "a"), "ack");
+  await plant.broker.stop();
+  assert.doesNotMatch(plant.broker.lines.join("\n"), /publishers are blocked/);
+});
+
+Deno.test("Q2 a dead letter that cannot be stored holds up no other", async () => {
+  await using plant = await Plant.open(inSchema(server.schema()));
+  using client = await withDurableQueue(plant);
+  const args = { "x-dead-letter-exchange": "amq.fanout", "x-message-ttl": 0 };
+  await client.declare("passing", { args });
+  await client.call(amqp.queueBind(1, "passing", "amq.topic", "#"), "bind-ok");
+  await client.send(...["a", "\0", "b", "c", "\0", "d"].map((key) => persistent("amq.topic", key)));
+  await plant.has("amqp-messages?queue=kept", 4);
+});
+
+Deno.test("Q10 the view of documents takes a NUL and half a surrogate pair", async () => {
+  await using opened = await openProvider(server, EXTENSIONS);
+  const texts = ["21.5\0", '"\\uD800 \\udc00"', '"\\ud83d\\ude00"', "\\u0000\\\0"];
+  for (const text of texts) await ingest(opened.provider, "p/a", text);
+  assert.deepEqual(
+    (await opened.sql(`SELECT doc ->> 'payload' FROM "Readings_doc" ORDER BY _id`)).flat(),
+    ["21.5\ufffd", "\ufffd \ufffd", "😀", "\\u0000\\\ufffd"],
+  );
+});
+
+Deno.test("Q8 Q10 a group that is too long for an index stops neither a move nor its rollup", async () => {
+  const by = [..."abcdef"];
+  const ingest = `routes:\n- {filter: p, table: readings, columns: {value: REAL, ${
+    by.map((name) => `${name}: TEXT`)
+  }}, rollups: [{table: hours, by: [${by}], values: [value]}]}`;
+  const reading = (bytes: number) => ({
+    value: 1,
+    ...Object.fromEntries(by.map((name) => [name, randomBytes(bytes / 2).toString("hex")])),
+  });
+  const schema = server.schema();
+  await using plant = await Tables.start({ ingest });
+  const { broker } = plant;
+  await plant.publish([["p", reading(3_000)]]);
+  await plant.rolledUp();
+  await broker.stop();
+  const moved = await runToEnd([
+    "--sqlite-to-postgresql",
+    broker.database,
+    server.url,
+    "--schema",
+    schema,
+  ]);
+  assert.equal(moved.code, 0, moved.stderr);
+  plant.configure({ ingest, ...inSchema(schema) });
+  await broker.startAgain();
+  await plant.publish([["p", reading(500)], ["p", reading(2)]]);
+  const counted = async () =>
+    (await server.sql(schema, "SELECT sum(value_count) FROM hours"))[0][0];
+  await until("the rollup", async () => await counted() === 3, undefined, 100);
+});
