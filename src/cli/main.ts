@@ -116,6 +116,7 @@ interface Loaded {
   readonly configuration: Configuration;
   readonly settings: Settings;
   readonly credentials: Credentials;
+  readonly harmless?: string;
   /** What is wrong with the files that it names; empty when nothing is. */
   readonly findings: string;
 }
@@ -147,7 +148,8 @@ function checkConfig(file: string, output: boolean, on: Dependencies): number {
     on.stderr(loaded.findings);
     return REFUSED;
   }
-  const { configuration, settings, findings } = loaded;
+  const { configuration, settings, harmless = "" } = loaded;
+  const findings = harmless + loaded.findings;
   const good = findings === "";
   const summary = good ? summaryOf(file, configuration) : "";
   if (good) warn(loaded, on);
@@ -203,6 +205,7 @@ async function run(file: string, readyFile: string | undefined, on: Dependencies
   const loaded = load(file, on);
   let error = loaded.findings.trim().replace(/\n */g, " ");
   if ("configuration" in loaded && loaded.findings === "") {
+    if (loaded.harmless !== undefined) on.stderr(`warning: starting though the ${loaded.harmless}`);
     try {
       return await on.start(loaded.configuration, loaded.credentials, loaded.settings, readyFile);
     } catch (thrown) {

@@ -29,9 +29,20 @@ export interface Finding {
 export class Findings {
   readonly #found: Finding[] = [];
   readonly #texts = new Map<string, string>();
+  #harmless = 0;
 
   add(place: Place, key: string | undefined, message: string, value?: string): void {
     this.#found.push({ place, key, value, message });
+  }
+
+  /** What does nothing and harms nothing: a check refuses it, and a start, as it always did, goes on. */
+  addHarmless(place: Place, key: string, message: string, value: string): void {
+    this.add(place, key, message, value);
+    this.#harmless++;
+  }
+
+  get stopsAStart(): boolean {
+    return this.#found.length > this.#harmless;
   }
 
   /** Keeps the text of a YAML file, so that the report can name a slip in place of what follows from it. */

@@ -16,13 +16,18 @@ import type { Settings } from "./settings.ts";
 import { REAL_SURROUNDINGS, type Surroundings, unreadable, walk } from "./walk.ts";
 
 export type Loading =
-  | { readonly configuration: Configuration; readonly settings: Settings }
+  | {
+    readonly configuration: Configuration;
+    readonly settings: Settings;
+    /** The report of findings that stop no start. */
+    readonly harmless?: string;
+  }
   /** The whole report, several lines, each ended by a newline. */
   | { readonly findings: string };
 
 /**
- * Reads, checks and resolves a configuration file; a start and `--check-config` both come here and
- * refuse alike. Opens no socket and touches no storage. Never throws for what an operator wrote.
+ * Reads, checks and resolves a configuration file; a start and `--check-config` both come here.
+ * Opens no socket and touches no storage. Never throws for what an operator wrote.
  *
  * @param openFiles whether a report also says which of the files that are named cannot be read; without
  * a finding they are left to whoever reads them
@@ -51,11 +56,12 @@ export function loadConfiguration(
   checkAmqp(settings, findings);
   checkBridges(settings, findings);
   checkIngest(settings, findings);
-  if (!findings.empty) {
+  if (findings.stopsAStart) {
     if (openFiles) new NamedFiles(settings).check(surroundings.readFile, findings);
     return { findings: findings.report(path) };
   }
   const configuration = resolve(settings, path);
   checkPostgresqlNames(configuration, settings, findings);
-  return findings.empty ? { configuration, settings } : { findings: findings.report(path) };
+  if (findings.stopsAStart) return { findings: findings.report(path) };
+  return { configuration, settings, harmless: findings.empty ? undefined : findings.report(path) };
 }

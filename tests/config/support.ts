@@ -32,8 +32,9 @@ export function accepted(loading: Loading): Configuration {
 
 /** The bullets of the report without their dashes; the report is of `FILE` alone. */
 export function findings(loading: Loading): string[] {
-  if (!("findings" in loading)) return [];
-  const [header, file, ...bullets] = loading.findings.trimEnd().split("\n");
+  const report = "findings" in loading ? loading.findings : loading.harmless;
+  if (report === undefined) return [];
+  const [header, file, ...bullets] = report.trimEnd().split("\n");
   assert.equal(header, "configuration is invalid:");
   assert.equal(file, `${FILE}:`);
   return bullets.map((bullet) => {

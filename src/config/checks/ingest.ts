@@ -65,7 +65,7 @@ function checkFilter({ text, place, path }: Setting, settings: Settings, finding
     findings.add(place, path, "holds braces; write one route for each spelling", text);
   } else {
     const why = whyNeverMatches(text, settings);
-    if (why !== undefined) findings.add(place, path, `can never match: ${why}`, text);
+    if (why !== undefined) findings.addHarmless(place, path, `can never match: ${why}`, text);
   }
 }
 
