@@ -75,7 +75,7 @@ export function erase({ channel, index }: ChannelState, offsets: readonly Offset
 /** The first records of a log that meet a condition, each with the bytes of those before it. */
 const oldest = (condition: string) =>
   `(SELECT ctid AS place, "offset", timestamp, sum(size) OVER (ORDER BY "offset" ROWS UNBOUNDED PRECEDING) - size AS earlier
-    FROM records WHERE ${FROM_FLOOR} AND ${condition} ORDER BY 1 LIMIT ${TRIM_ROWS}) AS oldest`;
+    FROM records WHERE ${FROM_FLOOR} AND ${condition} ORDER BY "offset" LIMIT ${TRIM_ROWS}) AS oldest`;
 
 /** Removes from the oldest record up to the first that must stay. */
 export function trim(log: ChannelState, before: bigint, maxBytes: number | undefined): Plan {
