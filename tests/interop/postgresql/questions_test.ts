@@ -1,0 +1,52 @@
+import assert from "node:assert/strict";
+import { Plant, type Reading, readings } from "../../ingest/plant.ts";
+import { until } from "../../support/wait.ts";
+import { Server } from "./support/server.ts";
+import { findingsIn } from "./support/subject.ts";
+
+const QUESTIONS = [
+  "last?by=device",
+  "last",
+  "series?by=device&every=1h&device=d2",
+  "series?by=site&every=1d",
+];
+
+Deno.test("Q1 questions, rollups and a deletion over HTTP come to the same as on a file", async () => {
+  const parts = {
+    channels: "plant: {type: append}",
+    ingest: readings(
+      "index: [[device, ts]], rollups: [{table: hourly, by: [site], values: [value]}]",
+    ),
+  };
+  await using server = await Server.start();
+  const answersOf = async (url?: string) => {
+    await using plant = await Plant.start({ ...parts, url });
+    await plant.publish(
+      Array.from(
+        { length: 300 },
+        (
+          _,
+          i,
+        ): Reading => [`plant/s${i % 2}/d${i % 5}`, { ts: 1_767_225_600 + 100 * i, value: i / 2 }],
+      ),
+    );
+    const rolledUp = "SELECT 1 FROM saguin_rollups WHERE up_to = 300";
+    await until(
+      "the rollup",
+      async () => (url ? await server.sql("saguin", rolledUp) : plant.sql(rolledUp)).length > 0,
+      undefined,
+      200,
+    );
+    const ask = () =>
+      Promise.all(QUESTIONS.map(async (question) => (await plant.ask(question)).rows));
+    const [before, deleted, after] = [
+      await ask(),
+      await plant.request("data?topic=plant/%2B/d1", "DELETE"),
+      await ask(),
+    ];
+    assert.notDeepEqual(after, before);
+    return [before, deleted, after];
+  };
+  assert.deepEqual(...await Promise.all([answersOf(server.url), answersOf()]));
+  assert.deepEqual(await findingsIn(server, "saguin"), []);
+});
