@@ -39,12 +39,10 @@ export class Outbox implements Taker {
   #sent = 0;
   #answers = 0;
   readonly #sources = new Set<Source>();
-  #waiting = new Set<Source>();
+  /** Made when it is needed, like `#askedPump`: most sessions of a fleet are idle. */
+  #waiting: Set<Source> | undefined;
   #pumpScheduled = false;
-  readonly #askedPump = () => {
-    this.#pumpScheduled = false;
-    this.#pump();
-  };
+  #askedPump: (() => void) | undefined;
   readonly #congestedBytes: number;
   /** What an earlier connection left unacknowledged and this one has no room for yet, last first. */
   #resends: WindowEntry[] = [];
@@ -105,7 +103,7 @@ export class Outbox implements Taker {
     if (this.#link === undefined) return;
     for (const source of this.#sources) {
       source.permissionsChanged?.();
-      this.#waiting.add(source);
+      (this.#waiting ??= new Set()).add(source);
     }
     this.#schedulePump();
   }
@@ -118,36 +116,37 @@ export class Outbox implements Taker {
 
   removeSource(source: Source): void {
     this.#sources.delete(source);
-    this.#waiting.delete(source);
+    this.#waiting?.delete(source);
   }
 
   /** `source` has something to send and no room, or used its quantum. */
   wait(source: Source): void {
-    this.#waiting.add(source);
+    (this.#waiting ??= new Set()).add(source);
     if (source !== this.#pumping && this.canSend()) this.#schedulePump();
   }
 
   /** `source` waits for room to be made; nothing is asked of it before. */
   park(source: Source): void {
-    this.#waiting.add(source);
+    (this.#waiting ??= new Set()).add(source);
     if (source === this.#pumping) this.#roomRefused = true;
   }
 
   /** Lets `source` send in a turn of its own, with what else becomes sendable meanwhile. */
   wake(source: Source): void {
     if (this.#link === undefined) return;
-    this.#waiting.add(source);
+    (this.#waiting ??= new Set()).add(source);
     this.#schedulePump();
   }
 
   #schedulePump(): void {
     if (this.#pumpScheduled) return;
     this.#pumpScheduled = true;
-    pumpTurns.ask(this.#askedPump);
+    pumpTurns.ask(this.#askedPump ??= this.#pump.bind(this));
   }
 
   #pump(): void {
-    if (this.#link === undefined || this.#waiting.size === 0) return;
+    this.#pumpScheduled = false;
+    if (this.#link === undefined || !this.#waiting?.size) return;
     const waiting = this.#waiting;
     this.#waiting = new Set();
     let unfinished = false;
@@ -160,14 +159,14 @@ export class Outbox implements Taker {
       } finally {
         this.#pumping = undefined;
       }
-      if (!this.#roomRefused && this.#waiting.has(source)) unfinished = true;
+      if (!this.#roomRefused && this.#waiting?.has(source)) unfinished = true;
     }
     if (unfinished) this.#schedulePump();
   }
 
   /** The socket took what was buffered. */
   drained(): void {
-    if (this.#waiting.size > 0) this.#schedulePump();
+    if (this.#waiting?.size) this.#schedulePump();
   }
 
   // ------------------------------------------------------------------------------------ sending
@@ -348,7 +347,7 @@ export class Outbox implements Taker {
 
   /** A slot of the window came free: whoever waits may go on. */
   roomMade(): void {
-    if (this.#waiting.size > 0) this.#schedulePump();
+    if (this.#waiting?.size) this.#schedulePump();
   }
 
   // ----------------------------------------------------------------------------------- resumption
@@ -378,7 +377,7 @@ export class Outbox implements Taker {
     }
     this.#resends.reverse();
     this.#resendSome();
-    for (const source of this.#sources) this.#waiting.add(source);
+    for (const source of this.#sources) (this.#waiting ??= new Set()).add(source);
     this.#schedulePump();
   }
 
@@ -421,7 +420,7 @@ export class Outbox implements Taker {
   detach(): void {
     this.#link = undefined;
     this.#resends = [];
-    this.#waiting.clear();
+    this.#waiting = undefined;
     this.window.detach();
     for (const entry of this.window.entries()) {
       if (entry.source.takesBack?.(entry)) this.window.remove(entry);
