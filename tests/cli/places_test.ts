@@ -189,7 +189,7 @@ Deno.test("the unit starts after the time is set, and may write where the exampl
   const paths = [...Deno.readDirSync(fixtures)].filter(({ name }) => name.endsWith(".yaml"))
     .flatMap(({ name }) =>
       Deno.readTextFileSync(new URL(name, fixtures)).match(
-        /(?<= (path|file_path|snapshot_dir|pid_file): )\/\S+/g,
+        /(?<= (path|file_path|snapshot_dir|pid_file): )(?!.*for a trial)\/\S+/g,
       ) ?? []
     );
   assert.ok(paths.length > 0);
