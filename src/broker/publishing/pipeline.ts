@@ -13,6 +13,7 @@ import type { Refusal } from "../reason.ts";
 import type { Routes } from "../routes.ts";
 import type { Shares } from "../share/shares.ts";
 import type { Destination } from "../destination.ts";
+import type { ValueWrites } from "./value_writes.ts";
 
 /** A publish as a front door decoded it, or as the broker itself makes one (a Will). */
 export interface PublishRequest {
@@ -51,6 +52,7 @@ export interface Destinations {
 /** The publisher as a publication on its way sees it. */
 export interface Pipeline {
   readonly destinations: Destinations;
+  readonly values: ValueWrites;
   homeOf(store: { readonly channel: string }): Provider;
   submit(provider: Provider, entry: PublishEntry): void;
   countUnmatched(): void;

@@ -15,6 +15,7 @@ import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
 import type { Destination } from "../destination.ts";
 import type { Place } from "../../platform/in_order.ts";
+import type { ValueWrite, Verdict } from "./value_writes.ts";
 
 type Row = Extract<PublishRow, { kind: "append" | "set" | "retain" | "enqueue" }>;
 type LogRow = Extract<PublishRow, { kind: "append" }>;
@@ -144,7 +145,7 @@ abstract class LoggedPublication {
     for (const part of this.#requiredParts(release)) {
       const logs = part.home === logHome;
       logged ||= logs;
-      const enter = () => logs ? this.#together(part, logRow!) : this.#alone(part);
+      const enter = () => this.#write(part, logs ? logRow : undefined);
       if (part.home !== release?.provider) enter();
       else {
         this.#last = () => {
@@ -180,26 +181,46 @@ abstract class LoggedPublication {
     return parts;
   }
 
-  #together(part: Part, logRow: LogRow): void {
+  #write(part: Part, logRow: LogRow | undefined): void {
+    const { required, publisher: { values }, message: { topic } } = this;
+    const followed = (logRow !== undefined || values.follows(topic)) &&
+      required !== undefined && part.rows.includes(required);
+    const write = followed ? values.begin(topic) : undefined;
+    if (logRow !== undefined) {
+      if (write?.awaited !== true) return this.#together(part, logRow, write);
+      this.lost();
+    }
+    this.#alone(part, write);
+  }
+
+  #together(part: Part, logRow: LogRow, write: ValueWrite | undefined): void {
     const { home, rows, bytes } = part;
     this.#enter(home, [...rows, logRow], bytes + recordSize(this.message), (failure) => {
-      if (failure?.kind !== "full") {
-        if (failure === undefined) this.#partStored(part);
-        return this.#done(failure);
-      }
+      if (failure?.kind !== "full") return this.#settled(part, write, failure);
       // One of them found no room: the log's may go.
       this.lost();
-      this.#alone(part);
-      this.#done(undefined);
+      if (write === undefined) this.#retry(part, write, "again");
+      else this.publisher.values.noRoom(write, (verdict) => this.#retry(part, write, verdict));
     });
   }
 
-  #alone(part: Part): void {
-    const { home, rows, bytes } = part;
-    this.#enter(home, rows, bytes, (failure) => {
-      if (failure === undefined) this.#partStored(part);
-      this.#done(failure);
-    });
+  #retry(part: Part, write: ValueWrite | undefined, verdict: Verdict): void {
+    if (verdict === "again") this.#alone(part, write);
+    else if (verdict === "replaced") {
+      const rows = part.rows.filter((row) => row !== this.required);
+      if (rows.length > 0) this.#alone({ ...part, rows }, undefined);
+    } else return this.#done(verdict);
+    this.#done(undefined);
+  }
+
+  #alone(part: Part, write: ValueWrite | undefined): void {
+    this.#enter(part.home, part.rows, part.bytes, (failure) => this.#settled(part, write, failure));
+  }
+
+  #settled(part: Part, write: ValueWrite | undefined, failure: StorageFailure | undefined): void {
+    if (write !== undefined) this.publisher.values.settled(write, failure);
+    if (failure === undefined) this.#partStored(part);
+    this.#done(failure);
   }
 
   #partStored({ rows, home }: Part): void {

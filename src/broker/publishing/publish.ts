@@ -14,6 +14,7 @@ import { type Copies, type Copying, NO_COPIES, type Release } from "./copies.ts"
 import { publishedHeaders, RESERVED_PREFIX } from "../session/delivery.ts";
 import { BroadcastPublication, ChannelPublication, GroupedPublication } from "./publications.ts";
 import { arrivalOf, type Relays } from "./relays.ts";
+import { ValueWrites } from "./value_writes.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import { refusedPublish } from "../refusing.ts";
 import { DROPPED, type Route } from "../routes.ts";
@@ -46,6 +47,7 @@ export const NOBODY_WAITS: Answerer = { answered: () => {} };
 export class Publisher implements Pipeline {
   /** The provider that stopped accepting at the last publish; a door clears it and stops reading. */
   saturated: Provider | undefined;
+  readonly values = new ValueWrites();
   /** Subscribers that broadcasts had since a door last set it to 0, which looks at its clock then. */
   reached = 0;
   /** Whoever takes copies of what is published; where nobody does, that is all it costs. */
@@ -247,7 +249,8 @@ export class Publisher implements Pipeline {
     const message = this.channelMessage(channel, request, clientId);
     const groups = this.#groupsOver(channel, message.topic);
     const copies = this.copies(message, channel, given);
-    const publication = groups.length === 0 && copies.length === 0
+    const plain = groups.length === 0 && copies.length === 0 && !this.values.follows(message.topic);
+    const publication = plain
       ? new ChannelPublication(this, channel, message, answerer, token)
       : new GroupedPublication(this, channel, message, groups, answerer, token, copies);
     publication.submit();
