@@ -1,5 +1,6 @@
 /** What clients ask of the broker, each told to the model as it goes. */
 import { unhex } from "./bytes.ts";
+import { readsLog } from "./casting.ts";
 import { Broken, sharedFilter } from "./facts.ts";
 import type { Hearing } from "./hearing.ts";
 import type { Model } from "./model.ts";
@@ -112,7 +113,8 @@ export class Asking {
     const asked = this.model.subscribing(client, filter, granted);
     peer.requests.set(packetId, { kind: "subscribe", asked, handling });
     const identifier = shared && peer.level === 5 ? SHARED_IDENTIFIER : undefined;
-    peer.subscribe(packetId, [filter], granted, handling, identifier);
+    const wanted = shared && qos === 2 && readsLog(filter) ? 2 : granted;
+    peer.subscribe(packetId, [filter], wanted, handling, identifier);
   }
 
   unsubscribe({ client, filter }: Of<"unsubscribe">): void {

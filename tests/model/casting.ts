@@ -248,7 +248,7 @@ export class Casting {
 }
 
 /** The group has a position in an append channel: it outlives its members, and a lost link gives back. */
-function readsLog(filter: string): boolean {
+export function readsLog(filter: string): boolean {
   return isAppend(channelOf(sharedFilter(filter)!));
 }
 

@@ -278,6 +278,7 @@ export class Model {
       return;
     }
     if (!may) throw new Broken("D14.4", `${client} was granted ${filter} at level 4`);
+    if (code > subscription.qos) throw new Broken("D9.28", `${filter} was granted QoS ${code}`);
     subscription.before = undefined;
     // A publish that another client asked for before the SUBACK may have come before it.
     if (!subscription.sure) subscription.since = this.#event();

@@ -266,7 +266,7 @@ users: {boss: [all], hub: [hub]}`,
   }
 });
 
-for (const [topic, qos] of [["log/a", 2], ["plain/a", 1]] as const) {
+for (const topic of ["log/a", "plain/a"]) {
   Deno.test(`R1 what a removed user had of a group over ${topic} goes to the other members`, async () => {
     await using guarded = await Guarded.start({
       users: ["u", "boss"],
@@ -276,11 +276,11 @@ for (const [topic, qos] of [["log/a", 2], ["plain/a", 1]] as const) {
     });
     const filter = `$share/g:ordered/${topic}`;
     using removed = await guarded.client("u", KEPT);
-    await subscribed(removed, filter, qos);
+    await subscribed(removed, filter);
     using boss = await guarded.client("boss", KEPT);
     await publishedTwice(boss, topic, "open");
     await removed.expectPublish(topic, "open");
-    await subscribed(boss, filter, qos);
+    await subscribed(boss, filter);
     await guarded.reload({ users: ["boss"] });
     await taken(boss, topic, "open");
   });

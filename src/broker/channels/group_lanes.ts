@@ -8,8 +8,6 @@ export interface OpenRecord {
   /** Its `recordSize`. */
   readonly bytes: number;
   readonly lane: Lane;
-  /** Who was sent it last. */
-  holder: Session | undefined;
 }
 
 /** The records of one slice, which leave in order. A group that is not ordered has one slice. */

@@ -42,15 +42,15 @@ export interface Lag {
 /**
  * One shared group's reading of one append channel: a stored position, and which member holds which
  * record now. Only the position outlives the broker; what was with a member is then handed out anew.
+ * So records go at QoS 1 at most: an exchange of QoS 2 could not be finished with the member that began it.
  *
  * ```
- * unread --cursor--> waiting in its lane --hand--> with a member --PUBACK, PUBCOMP--> done
+ * unread --cursor--> waiting in its lane --hand--> with a member --PUBACK--> done
  *                            ^                           |
- *                            '-- its link is lost (QoS 1), or its session ends
+ *                            '-- its link is lost, or its session ends
  * ```
  */
 export class GroupReader implements Feed, WindowSource, Flushable {
-  readonly neverSkips = true;
   readonly #cursor: AppendCursor;
   /** In ascending order. */
   readonly #open = new Map<Offset, OpenRecord>();
@@ -211,7 +211,7 @@ export class GroupReader implements Feed, WindowSource, Flushable {
       if (record === undefined) break;
       const { offset, message } = record;
       const lane = lanes.of(this.group.members.sliceOf(message.topic));
-      const open = { record, bytes: recordSize(message), lane, holder: undefined };
+      const open = { record, bytes: recordSize(message), lane };
       this.#cursor.moveTo(offset + 1);
       this.#open.set(offset, open);
       lanes.add(open, false);
@@ -254,8 +254,8 @@ export class GroupReader implements Feed, WindowSource, Flushable {
       this.#done(offset);
       return true;
     }
-    outbox.sendRecord(this, offset, this.#era, delivery, bytes);
-    lane.holder = open.holder = member.session;
+    outbox.send(this, offset, this.#era, delivery, bytes);
+    lane.holder = member.session;
     lane.out++;
     return true;
   };
@@ -263,7 +263,7 @@ export class GroupReader implements Feed, WindowSource, Flushable {
   #delivery({ qos, subscription, identifiers, session }: Member, record: StoredRecord): Delivery {
     const { retainAsPublished } = subscription;
     const grant = { qos, retainAsPublished, identifiers, several: this.several };
-    const sentAt = Math.min(qos, record.message.qos) as QoS;
+    const sentAt = Math.min(qos, record.message.qos, 1) as QoS;
     return this.channel.delivery(record, grant, sentAt, session.outbox.level);
   }
 
@@ -310,15 +310,13 @@ export class GroupReader implements Feed, WindowSource, Flushable {
     this.group.pumpSoon();
   }
 
-  /** A QoS 2 exchange is finished with the client that began it (MQTT-4.8.2-4). */
   takesBack(entry: WindowEntry): boolean {
-    if (entry.qos === 1) this.#giveBack(entry);
-    return entry.qos === 1;
+    this.#giveBack(entry);
+    return true;
   }
 
   sessionEnded(entry: WindowEntry): void {
-    if (entry.state === "sent") this.#giveBack(entry);
-    else this.acknowledged(entry);
+    this.#giveBack(entry);
   }
 
   received(_entry: WindowEntry, proceed: () => void): void {
@@ -326,14 +324,7 @@ export class GroupReader implements Feed, WindowSource, Flushable {
   }
 
   resend(entry: WindowEntry): boolean {
-    const holder = entry.era === this.#era ? this.#open.get(entry.offset)?.holder : undefined;
-    const { topic } = entry.delivery.message;
-    if (entry.state !== "sent" || holder?.mayRead(topic, this.channel.name) === true) return true;
-    // The client may hold the identifier, which a PUBREL frees; the record is no longer its own.
-    this.#giveBack(entry);
-    entry.state = "released";
-    entry.era = -1;
-    return true;
+    return !this.takesBack(entry);
   }
 
   // ------------------------------------------------------------------------------------ the position

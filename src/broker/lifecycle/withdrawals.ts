@@ -1,7 +1,6 @@
 import { errorText } from "../../platform/log.ts";
 import { inSlices, type Steps } from "../../platform/steps.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
-import { GroupReader } from "../channels/group_reader.ts";
 import type { Context } from "../context.ts";
 import { Reason } from "../reason.ts";
 import type { Session } from "../session/session.ts";
@@ -88,6 +87,5 @@ export class Withdrawals {
 /** It has deliveries that other members of a group get only when the session ends. */
 function holdsUpGroup(session: Session): boolean {
   const handed = logReaders.of(session)?.window.handed() ?? [];
-  return handed.some(({ group }) => group.size > 1) ||
-    session.outbox.window.entries().some(({ source }) => source instanceof GroupReader);
+  return handed.some(({ group }) => group.size > 1);
 }

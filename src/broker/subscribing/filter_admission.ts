@@ -134,7 +134,11 @@ export class FilterAdmission {
       });
     }
     const inner = this.#plain(session, { ...asked, filter: shared.filter }, undefined, true);
-    if ("code" in inner || partitions === undefined) return inner;
+    if ("code" in inner) return inner;
+    if (partitions === undefined) {
+      // A group is sent the records of an append channel at QoS 1 at most.
+      return inner.qos === 2 && this.routes.onlyAppends(shared.filter) ? { qos: 1 } : inner;
+    }
     return {
       code: Reason.ImplementationSpecificError,
       reason:

@@ -126,23 +126,32 @@ rules("consumer groups", PARTS, {
       await gets(again);
     },
 
-  "D9.19 a QoS 2 delivery stays with its member's session, and returns when that ends": async (
+  "D9.28 a group is granted QoS 1 at most where its filter lies in append channels": async (
     house,
   ) => {
-    const filter = "$share/g/log/twice";
+    using client = await house.client({ clientId: "granted" });
+    const filters = [
+      "$share/g/log/granted",
+      "$share/g/+/granted",
+      "$share/g/granted",
+      "log/granted",
+    ];
+    await client.subscribe({ subscriptions: filters.map((filter) => ({ filter, qos: 2 })) });
+    await client.expectSuback(1, [1, 2, 2, 2]);
+  },
+
+  "D9.28 a member with QoS 2 gets records at QoS 1, and gives them back with its link": async (
+    house,
+  ) => {
+    const filter = "$share/g/+/twice";
     using holder = await member(house, "holder", filter, { qos: 2, expiry: 60 });
     using writer = await house.client({ clientId: "twice" });
-    for (const payload of ["received", "open"]) await publishedTwice(writer, "log/twice", payload);
-    const received = await holder.expectPublish("log/twice", "received");
-    const open = await holder.expectPublish("log/twice", "open");
-    await holder.pubrec(received.packetId);
-    await holder.expectPubrel(received.packetId);
+    await publishedTwice(writer, "plain/twice", "broadcast");
+    assert.equal((await taken(holder, "plain/twice", "broadcast")).qos, 2);
+    await publishedTwice(writer, "log/twice", "open");
+    assert.equal((await holder.expectPublish("log/twice", "open")).qos, 1);
     using other = await member(house, "other", filter, { qos: 2 });
-    using again = (await durable(house, "holder")).client;
-    await again.expectPubrel(received.packetId);
-    assert.equal((await again.expectPublish("log/twice", "open")).packetId, open.packetId);
-    await gets(other);
-    using _anew = await house.client({ clientId: "holder", cleanStart: true });
+    holder.close();
     await gets(other, "open");
   },
 

@@ -42,25 +42,23 @@ for (const topic of ["plain/x", "log/x"]) {
   );
 }
 
-for (const filter of ["log/x", "$share/g/log/x"]) {
-  overBoth(
-    `an open QoS 2 delivery of ${filter} keeps its packet identifier over a restart`,
-    { snapshots: true, channels: "log:\n  type: append\n  filter: log/#" },
-    async (house) => {
-      using reader = (await durable(house, "reader")).client;
-      await subscribed(reader, filter, 2);
-      using writer = await house.client();
-      await publishedTwice(writer, "log/x", "done");
-      await taken(reader, "log/x", "done");
-      await publishedTwice(writer, "log/x", "open");
-      const { packetId } = await reader.expectPublish("log/x", "open");
-      await reader.disconnect();
-      await publishedTwice(writer, "log/x", "new");
-      await house.restart();
-      using again = (await durable(house, "reader")).client;
-      // A client takes whatever comes under an identifier that it still holds for a repeat.
-      const fresh = (await takenAll(again, 2)).filter((packet) => packet.packetId !== packetId);
-      assert.deepEqual(fresh.map(text), ["new"]);
-    },
-  );
-}
+overBoth(
+  "an open QoS 2 delivery of a record keeps its packet identifier over a restart",
+  { snapshots: true, channels: "log:\n  type: append\n  filter: log/#" },
+  async (house) => {
+    using reader = (await durable(house, "reader")).client;
+    await subscribed(reader, "log/x", 2);
+    using writer = await house.client();
+    await publishedTwice(writer, "log/x", "done");
+    await taken(reader, "log/x", "done");
+    await publishedTwice(writer, "log/x", "open");
+    const { packetId } = await reader.expectPublish("log/x", "open");
+    await reader.disconnect();
+    await publishedTwice(writer, "log/x", "new");
+    await house.restart();
+    using again = (await durable(house, "reader")).client;
+    // A client takes whatever comes under an identifier that it still holds for a repeat.
+    const fresh = (await takenAll(again, 2)).filter((packet) => packet.packetId !== packetId);
+    assert.deepEqual(fresh.map(text), ["new"]);
+  },
+);
