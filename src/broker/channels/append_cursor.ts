@@ -90,13 +90,13 @@ export class AppendCursor {
    *
    * @throws StorageFailure; the next call tries again
    */
-  async fetch(): Promise<BelowFloor | undefined> {
+  async fetch(records = READ_RECORDS): Promise<BelowFloor | undefined> {
     const { store, end } = this.channel;
     const [from, era, filters] = [this.#at, this.#era, this.filters()];
     const read =
       await (filters === undefined
-        ? store.readFrom(from, READ_RECORDS, READ_BYTES)
-        : store.readMatching(from, filters, READ_RECORDS, READ_BYTES));
+        ? store.readFrom(from, records, READ_BYTES)
+        : store.readMatching(from, filters, records, READ_BYTES));
     if (this.#at !== from || this.#era !== era) return undefined;
     if (read.belowFloor) return read;
     this.#batch = read.records;

@@ -73,16 +73,17 @@ export class Lanes {
 
   /** Offers the first records of the lanes in turn until `hand` takes one. False: it took none. */
   offer(hand: (open: OpenRecord) => boolean): boolean {
-    for (let lane = this.#due.shift(); lane !== undefined; lane = this.#due.shift()) {
+    for (let lane = this.#due.peek(); lane !== undefined; lane = this.#due.peek()) {
       const open = lane.first!;
       if (!hand(open)) {
-        this.#blocked.push(lane);
+        this.#blocked.push(this.#due.shift()!);
         continue;
       }
       lane.shift();
       this.length--;
       this.bytes -= open.bytes;
-      if (!lane.empty) this.#due.push(lane);
+      if (lane.empty) this.#due.shift();
+      else if (this.#due.length > 1) this.#due.push(this.#due.shift()!);
       return true;
     }
     return false;

@@ -149,7 +149,7 @@ export class GroupReader implements Feed, WindowSource, Flushable {
     const names = { channel: channel.name, group: this.group.name };
     this.#fetching = true;
     try {
-      const passed = await this.#cursor.fetch();
+      const passed = await this.#cursor.fetch(AHEAD_RECORDS / 2);
       if (passed !== undefined && this.#cursor.at === from) {
         const { floor } = passed;
         channel.passed(groupReader(this.group.name), "group", from, floor);

@@ -17,6 +17,8 @@ export class Members {
   #all: readonly Member[] = [];
   /** Whose turn was last. */
   #last = "";
+  /** The place in `#all` after it. */
+  #next = 0;
   /** By slice, as far as it was asked since `changed`. */
   #owners: (Member | undefined)[] = [];
 
@@ -46,6 +48,7 @@ export class Members {
   /** A member has connected, or lost its connection. */
   changed(): void {
     this.#owners = [];
+    this.#next = this.#after(this.#last);
   }
 
   sliceOf(topic: string): number {
@@ -67,11 +70,12 @@ export class Members {
       return owner?.ready && hasRoom(owner) ? owner : undefined;
     }
     const all = this.#all;
-    const start = this.#after(this.#last);
     for (let i = 0; i < all.length; i++) {
-      const member = all[(start + i) % all.length];
+      const place = (this.#next + i) % all.length;
+      const member = all[place];
       if (!member.ready || !hasRoom(member) || !suits(member)) continue;
       this.#last = member.session.clientId;
+      this.#next = place + 1;
       return member;
     }
     return undefined;
