@@ -35,6 +35,7 @@ import { Writer } from "./writes/writer.ts";
 /** A transaction costs a round trip and mostly a flush, so groups are larger than in a file. */
 const GROUP_SIZES = { entries: 1024, writes: 64 };
 
+const BUSY_ENTRIES = 32;
 const MEASURE_EVERY_MS = 10_000;
 const RETRY_MS = 500;
 
@@ -77,6 +78,8 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
   #measuring: Timer | undefined;
   /** The running transaction has had no answer for `waitMs`. */
   #stalled = false;
+  /** Tells the last group of its commit; it runs before the next answer at the latest. */
+  #telling: (() => void) | undefined;
   #stopping = false;
   #givenUp: Error | undefined;
   #closing: Promise<void> | undefined;
@@ -179,6 +182,7 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
       publishCommit: { kind: "collecting" },
       groupSizes: GROUP_SIZES,
       timers,
+      answerable: (tell) => this.#afterSending(() => tell(undefined)),
       committed: () => this.failing = false,
       failed: ({ text, decided }) => decided || this.notWritten(text),
       thrown: (error) => this.untold(error),
@@ -204,6 +208,19 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
     return { ...makeStores({ place, writes, reads }, states, found, ingest, options), writer };
   }
 
+  /** Under load the next group leaves first, so that the server works while this one is acknowledged. */
+  #afterSending(tell: () => void): void {
+    if (this.opened().writes.waiting.entries < BUSY_ENTRIES) return tell();
+    this.#telling = tell;
+    setImmediate(() => this.#tell());
+  }
+
+  #tell(): void {
+    const tell = this.#telling;
+    this.#telling = undefined;
+    tell?.();
+  }
+
   /** While one transaction stays without an answer, what waits behind it is refused. */
   #writeLink(writer: Writer, transactions: Transactions): Link<WriteRequest> {
     const { timers, waitMs } = this.options;
@@ -223,6 +240,7 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
             ? writer.publish(request.pack)
             : writer.write(request.writes));
         timer.cancel();
+        this.#tell();
         this.#stalled = false;
         this.opened().writes.refuse(undefined);
         answered(answer as never, this.#ownership!.ended);
