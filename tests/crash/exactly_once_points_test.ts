@@ -208,7 +208,7 @@ for (const at of ["inside", "before", "after"] as const) {
     assert.equal(label(again, "saguin-attempt"), at === "after" ? "2" : "1");
     // An answer to the delivery of before the kill changes nothing.
     await answer(second, offer, "ack");
-    await second.expectPuback(9);
+    await second.expectPuback(9, 0x83);
     assert.equal(rows(broker, "SELECT offset FROM queue_items").length, 1);
     await answer(second, again, "ack");
     await second.expectPuback(9);
