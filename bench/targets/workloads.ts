@@ -54,7 +54,7 @@ export async function amqpRows({ committed, amqpPort, rabbit }: Peers, { rounds 
       const restart = () => Promise.reject(new Error("these scenarios restart nothing"));
       return (await run({ ...broker, mqtt: undefined, restart }, (count) => count))!.rate!;
     };
-    await alternating(1, brokers, rateOf);
+    await alternating(3, brokers, rateOf);
     const [ours, theirs] = await alternating(rounds, brokers, rateOf);
     rows.push(against(`AMQP against RabbitMQ: ${what}`, median(ours), median(theirs), 8.5));
   }
