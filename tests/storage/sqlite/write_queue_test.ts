@@ -502,6 +502,7 @@ Deno.test("one large group waits at the writer, but never before a session's wri
   void rig.write("answering", "late");
   await rig.commit();
   assert.deepEqual(rig.settled, ["1@1"]);
+  assert.equal(rig.requests.length, 2);
   await rig.commit();
   assert.equal(rig.asked, "write late");
   while (rig.running) await rig.commit();
