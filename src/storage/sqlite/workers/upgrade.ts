@@ -2,7 +2,6 @@
  * How tables come from one version to the next. A new file goes through the same steps as an old one, so
  * that the two never differ.
  */
-import { statfsSync } from "node:fs";
 import type { DatabaseSync } from "node:sqlite";
 import type { Say } from "../file_messages.ts";
 
@@ -75,6 +74,8 @@ function checkRoom(database: DatabaseSync, changes: readonly Change[], filePath:
       needed += 2 * Number(Object.values(database.prepare(writes).get()!)[0]);
     }
   }
+  // Imported, this module would cost each worker thread megabytes at every start.
+  const { statfsSync } = globalThis.process.getBuiltinModule("node:fs");
   const { bavail, bsize } = statfsSync(filePath);
   const free = bavail * bsize;
   if (free >= needed) return;
