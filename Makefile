@@ -52,10 +52,10 @@ run: bin/saguin run/saguin.yaml
 
 # Some files alone: make test TESTS='tests/topics/tree_test.ts'
 test: bin/saguin
-	$(SIDE_BY_SIDE) $(TESTS)
+	@$(SIDE_BY_SIDE) $(TESTS)
 
 check: dependencies
-	$(DENO) check --cached-only $(TYPED)
+	@$(DENO) check --quiet --cached-only $(TYPED)
 	$(DENO) lint --quiet
 	$(DENO) fmt --check --quiet
 	tests/every_test_runs.sh
@@ -67,7 +67,7 @@ peers:
 
 # Unmodified clients against a running broker.
 interop: bin/saguin peers
-	$(SIDE_BY_SIDE) $(INTEROP_TESTS)
+	@$(SIDE_BY_SIDE) $(INTEROP_TESTS)
 
 # The tables of bench/RESULTS.md. One of them, narrowed: make bench BENCHES=bench/publish.ts ARGS=--help
 bench: bin/saguin peers

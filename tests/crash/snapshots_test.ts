@@ -258,7 +258,9 @@ Deno.test("S153 a second broker on the directory is refused naming provider and 
   const from = second.lines.length;
   second.launch();
   assert.equal((await second.ended).code, 1);
-  assert.deepEqual(second.lines.slice(from), [
+  const logged = /level=ERROR .*msg="the broker does not start"/;
+  await second.line(logged);
+  assert.deepEqual(second.lines.slice(from).filter((line) => !logged.test(line)), [
     `saguin: storage provider "store": lock ${snapshots(broker.place)}/saguin.lock is held by ` +
     "another broker",
   ]);

@@ -29,6 +29,8 @@ export class Started implements AsyncDisposable {
     const { directory } = place;
     const moved = (text: string) =>
       text.replaceAll("/etc/saguin", `${directory}/etc`)
+        .replaceAll("broker.example:8883", `127.0.0.1:${freePort()}`)
+        .replace("file_group: grafana", `file_group: "${Deno.gid()}"`)
         .replaceAll("/var/lib/saguin", `${directory}/lib`)
         .replaceAll("/run/saguin", `${directory}/run`);
     for (const { name } of Deno.readDirSync(FIXTURES)) {
