@@ -9,7 +9,14 @@ export interface Beside {
 }
 
 /** README.md and what it links to: trees whole, since their pages link to one another. */
-const DOCUMENTS = ["LICENSE", "README.md", "bench/RESULTS.md", "fixtures", "rfcs"];
+const DOCUMENTS = [
+  "LICENSE",
+  "README.md",
+  "bench/RESULTS.md",
+  "bench/storing.svg",
+  "fixtures",
+  "rfcs",
+];
 
 /** Files by name, sorted, of the clone `root`; documents lie as they do in the clone. */
 export function documents(root: string): Beside[] {
