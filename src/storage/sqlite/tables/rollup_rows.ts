@@ -59,7 +59,8 @@ export function createRollup(database: DatabaseSync, table: IngestTable, rollup:
   if (by.length > 0) {
     run(`CREATE INDEX ${indexOn(name, { name: topicIndex(name), columns: [...by, BUCKET] })}`);
   }
-  run("INSERT OR REPLACE INTO saguin_rollups VALUES (?, ?, 0, NULL)", name, definition);
+  run("DELETE FROM saguin_rollups WHERE name = ?", name);
+  run("INSERT INTO saguin_rollups VALUES (?, ?, 0, NULL)", name, definition);
 }
 
 export function rollupState(database: DatabaseSync, name: string): RollupState {
