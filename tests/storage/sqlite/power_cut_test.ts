@@ -74,8 +74,10 @@ async function written(path: string, dir: string): Promise<Flushed[]> {
     await events.savePosition(position, "connected");
   }
   for (const suffix of ["", "-wal"]) Deno.copyFileSync(path + suffix, `${dir}/kept.db${suffix}`);
+  // A flush during the stop would be of the emptied log, not of the one that was copied.
+  const ofTheCopy = [...flushed];
   await stop();
-  return flushed;
+  return ofTheCopy;
 }
 
 Deno.test("X32 S84 S197 whatever of the log a power cut leaves, a prefix of the commits is there", () =>
