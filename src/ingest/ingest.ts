@@ -75,6 +75,12 @@ export class Ingest implements Copying {
     this.#retention.stop();
   }
 
+  takesOfAmqp(topic: string): boolean {
+    let routed = false;
+    if (this.configuration.includeAmqp) this.#routes.match(topic, () => void (routed = true));
+    return routed;
+  }
+
   /** A row a table, by the first route that leads there; none of a retained value's removal. */
   copies(message: Message, origin: Origin): Copies | undefined {
     if (origin === "amqp" && !this.configuration.includeAmqp) return undefined;

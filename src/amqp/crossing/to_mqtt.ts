@@ -79,7 +79,9 @@ export class ToMqtt implements Elsewhere {
       publisher.refuse({ topic }, "", { ...NOBODY_WAITS, user: user! }, 0, NO_GRANT);
       return refuse(Reply.AccessRefused, NO_GRANT.reason);
     }
-    if (!this.#tooLarge(message) || !this.#isTaken(topic)) return undefined;
+    if (!this.#tooLarge(message)) return undefined;
+    const copied = publisher.copying.some((each) => each.takesOfAmqp?.(topic));
+    if (!copied && !this.#isTaken(topic)) return undefined;
     return refuse(
       Reply.PreconditionFailed,
       `message size ${bodyBytes(message)} is larger than limits.max_message_size ` +

@@ -50,13 +50,15 @@ export class OutboundRule {
 
   /** True for a message that this rule matches first, and that may leave. */
   takes(message: Message): boolean {
-    const { topic } = message;
-    if (!this.#mapping.matches(topic) || this.#ahead.some((rule) => rule.matches(topic))) {
-      return false;
-    }
+    if (!this.carries(message.topic)) return false;
     if (this.relays.mayLeave(message)) return true;
     this.parts.loopsSkipped++;
     return false;
+  }
+
+  /** Whether it is the first rule of its bridge that `topic` matches. */
+  carries(topic: string): boolean {
+    return this.#mapping.matches(topic) && !this.#ahead.some((rule) => rule.matches(topic));
   }
 
   /** A message that it takes, as the peer gets it; undefined, and counted, if it has no topic there. */

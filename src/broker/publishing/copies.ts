@@ -42,6 +42,8 @@ export interface Offered extends Pick<Message, "topic" | "payload"> {
 export interface Copying {
   /** Why a publish of MQTT is not to be acknowledged: a copy that it is owed has no room. */
   noRoom?(publish: Offered): Refusal | undefined;
+  /** Whether it is owed what AMQP publishes to `topic`. */
+  takesOfAmqp?(topic: string): boolean;
   /** Of a publish that was admitted and is no job; undefined when it is not for them. */
   copies(message: Message, origin: Origin): Copies | undefined;
 }
