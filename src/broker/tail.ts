@@ -8,7 +8,7 @@ import {
 import { Fifo } from "../platform/fifo.ts";
 
 /** Records and bytes a channel keeps in hand for consumers that are nearly caught up. */
-const TAIL_RECORDS = 256;
+export const TAIL_RECORDS = 256;
 const TAIL_BYTES = 1024 * 1024;
 
 /**

@@ -13,7 +13,7 @@ import { FEW_READERS, SENT_AT_ONCE } from "../publishing/reach.ts";
 import type { Grant, Session } from "../session/session.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import { AppendConsumer } from "./append_consumer.ts";
-import { Tail } from "../tail.ts";
+import { Tail, TAIL_RECORDS } from "../tail.ts";
 import type { Passing } from "../losses.ts";
 import { PositionRounds } from "./position_rounds.ts";
 
@@ -43,6 +43,8 @@ export class AppendChannel {
   /** The floor that consumers were last told of. */
   #floor: Offset = 0;
   #end: Offset;
+  /** The newest record that a reader may want. */
+  #wanted: Offset = -Infinity;
   /** What was delivered last: whoever is owed the same record alike shares it. */
   #last: { readonly delivery: Delivery; readonly labels: Labels } | undefined;
 
@@ -82,9 +84,13 @@ export class AppendChannel {
     this.#end = offset + 1;
     if (this.#consumers.size === 0 && this.#watchers.size === 0) return;
     this.#rounds?.recorded();
+    const subscribers = this.subscribers(message.topic);
+    if (subscribers.length > 0 || this.#watchers.size > 0) this.#wanted = offset;
+    // Tails that hold nothing of anybody's are most of the memory of a broker with many channels.
+    else if (offset - this.#wanted >= TAIL_RECORDS) return this.tail.clear();
     const record = this.tail.push(offset, message);
     const bytes = recordSize(record.message);
-    for (const session of this.subscribers(message.topic)) {
+    for (const session of subscribers) {
       this.#consumers.get(session)?.recorded(record, bytes);
     }
     this.#watched?.match(message.topic, (watcher) => watcher(record));
