@@ -198,6 +198,8 @@ Deno.test("Q11 TLS is verified as sslmode says, and the password comes from its 
     write("theirs", Certified.authority("theirs").cert),
   ];
   await server.set("ssl", "on");
+  // Backends of earlier tests may not have ended yet, and they had no TLS to be offered.
+  const [[since]] = await server.sql("public", "SELECT now()::text");
   const connects = async (host: string, query: string) => {
     const { url } = targetOf(`postgresql://saguin@${host}:${server.port}/postgres?${query}`);
     await using opened = await openProvider(server, {
@@ -210,8 +212,8 @@ Deno.test("Q11 TLS is verified as sslmode says, and the password comes from its 
       ]),
       [1],
     );
-    const secured =
-      "SELECT bool_and(ssl) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE usename = 'saguin'";
+    const secured = "SELECT bool_and(ssl) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) " +
+      `WHERE usename = 'saguin' AND backend_start > '${since}'`;
     assert.deepEqual(await opened.sql(secured), [[true]]);
   };
   await connects("127.0.0.1", "");
