@@ -135,10 +135,6 @@ export interface StoredHold extends Omit<Hold, "message"> {
   readonly channel: string;
 }
 
-export interface StoredInFlight extends InFlight {
-  readonly clientId: string;
-}
-
 /** Reads, of a read worker or of the writer (`read_connections: 0`). */
 export type Read =
   | {

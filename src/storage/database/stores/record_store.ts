@@ -1,4 +1,4 @@
-import { type Hold, type RecordStore, StorageFailure, type Urgency } from "../../contract.ts";
+import { type RecordStore, StorageFailure, type Urgency } from "../../contract.ts";
 import { type Message, type Offset, type StoredRecord } from "../../record.ts";
 import type { ChannelState } from "../channel_state.ts";
 import { type PackedRecords, unpackRecords } from "../packing.ts";
@@ -69,6 +69,3 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
     }
   }
 }
-
-/** A hold as `recoverHolds` tells it: without the message it holds. */
-export type HoldKey = Omit<Hold, "message">;
