@@ -133,4 +133,8 @@ const METHODS = [
   "removeMany",
   "abandonHold",
   "scan",
+  "lease",
+  "resolve",
+  "release",
+  "deadLetter",
 ];

@@ -78,7 +78,8 @@ Deno.test("T1, P1, B8 a PUBACK covers the copies: one transaction, nothing befor
     await client.expectPuback(1);
     assert.equal(house.provider.statistics().commits, before + 1, topic);
     assert.equal((await worker.get("all", true)).key, topic.replaceAll("/", "."));
-    await house.time.pass(200);
+    // This answer waits for the removal, whose commit would else count in the next round.
+    assert.equal((await worker.get("all")).name, "get-empty");
   }
 });
 

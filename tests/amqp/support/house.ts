@@ -7,7 +7,7 @@ import { Admission } from "../../../src/doors/admission.ts";
 import type { Provider } from "../../../src/storage/contract.ts";
 import type { Parts } from "../../support/broker_process.ts";
 import { House } from "../../support/house.ts";
-import { until } from "../../support/wait.ts";
+import { ANSWER_MS, until } from "../../support/wait.ts";
 import { AmqpClient, type Connect } from "./client.ts";
 
 export interface AmqpParts extends Parts {
@@ -89,7 +89,7 @@ export class AmqpHouse implements AsyncDisposable {
 
   /** Changes the database from outside. */
   execute(sql: string): void {
-    const database = new DatabaseSync(this.house.database);
+    const database = new DatabaseSync(this.house.database, { timeout: ANSWER_MS });
     database.exec(sql);
     database.close();
   }

@@ -3,7 +3,7 @@ import { BrokerProcess, configurationText, type Parts } from "../../support/brok
 import { Certified } from "../../support/certificates.ts";
 import { freePort } from "../../support/ports.ts";
 import { sleep, until } from "../../support/wait.ts";
-import { encodeConnect } from "../../support/mqtt_bytes.ts";
+import { type ConnectOptions, encodeConnect } from "../../support/mqtt_bytes.ts";
 import { type Carriage, WireClient } from "../../support/wire.ts";
 import {
   readToEnd,
@@ -36,11 +36,23 @@ function connected(broker: BrokerProcess, clientId: string): Promise<WireClient>
   return WireClient.connected(broker.port, { clientId });
 }
 
-/** Milliseconds until the peer closes, and what it said before. */
-async function untilClosed(conn: Carriage) {
-  const begun = performance.now();
+/**
+ * Milliseconds until the peer closes, and what it said before. A lower bound needs a `begun` from before
+ * the connect, since the broker's clock runs from the accept.
+ */
+async function untilClosed(conn: Carriage, begun = performance.now()) {
   const bytes = await readToEnd(conn);
   return { ms: performance.now() - begun, bytes };
+}
+
+/** Holds the broker while a client connects and speaks: a socket without a slot has only 100 ms for that. */
+async function unhurried<T>(broker: BrokerProcess, speak: () => Promise<T>): Promise<T> {
+  broker.signal("SIGSTOP");
+  try {
+    return await speak();
+  } finally {
+    broker.signal("SIGCONT");
+  }
 }
 
 Deno.test("02a 13.3 with every slot taken a CONNECT gets 0x89, or 0x03 in MQTT 3.1.1, unasked who it is", async () => {
@@ -48,16 +60,20 @@ Deno.test("02a 13.3 with every slot taken a CONNECT gets 0x89, or 0x03 in MQTT 3
   await allFree(broker);
   using first = await connected(broker, "first");
   using second = await connected(broker, "second");
+  const asking = (options: ConnectOptions) =>
+    unhurried(broker, async () => {
+      const client = await WireClient.open(broker.port, options.level);
+      await client.connect(options);
+      return client;
+    });
   const begun = performance.now();
-  using five = await WireClient.open(broker.port);
-  await five.connect({ clientId: "five", userName: "a\u0007b" });
+  using five = await asking({ clientId: "five", userName: "a\u0007b" });
   await five.expectConnack(0x89);
   await five.expectClose();
   const elapsed = performance.now() - begun;
   assert.ok(elapsed > 40 && elapsed < SOON_MS, `answered after ${elapsed} ms`);
 
-  using three = await WireClient.open(broker.port, 4);
-  await three.connect({ level: 4, clientId: "three" });
+  using three = await asking({ level: 4, clientId: "three" });
   await three.expectConnack(0x03);
   await three.expectClose();
   await broker.line(/msg="refused a connection" listener=tcp .* code=137 reason=/);
@@ -75,8 +91,11 @@ Deno.test("02a 13.3 the opening bytes are enough for the answer, and needed for 
   await allFree(broker);
   using _first = await connected(broker, "first");
   const connect = encodeConnect({ level: 5, clientId: "x".repeat(200) });
-  const opening = await tcpConnection(broker.port);
-  await sendAll(opening, connect.slice(0, 14));
+  const opening = await unhurried(broker, async () => {
+    const conn = await tcpConnection(broker.port);
+    await sendAll(conn, connect.slice(0, 14));
+    return conn;
+  });
   const { bytes } = await untilClosed(opening);
   assert.deepEqual([bytes[0], bytes[3]], [0x20, 0x89]);
   opening.close();
@@ -145,9 +164,10 @@ Deno.test("02a 13.3 all doors share the count; a ws socket without a slot is clo
   await overWs.connect({ clientId: "ws" });
   await overWs.expectConnack();
   using _overTcp = await connected(broker, "tcp");
+  const begun = performance.now();
   const conn = await tcpConnection(port);
   await sendAll(conn, upgradeRequest());
-  const { ms, bytes } = await untilClosed(conn);
+  const { ms, bytes } = await untilClosed(conn, begun);
   assert.equal(bytes.length, 0, new TextDecoder().decode(bytes));
   assert.ok(ms > 30 && ms < SOON_MS, `closed after ${ms} ms`);
   conn.close();
@@ -257,6 +277,7 @@ Deno.test("02a 13.3 max_connect_rate: the excess waits in the accept queue, per 
 Deno.test("02a 13.3 connect_timeout closes who has sent no whole CONNECT, and only those", async () => {
   await using broker = await start("connect_timeout: 1s");
   using good = await WireClient.connected(broker.port, { clientId: "good", keepAlive: 0 });
+  const begun = performance.now();
   const silent = await tcpConnection(broker.port);
   const slow = await tcpConnection(broker.port);
   const connect = encodeConnect({ level: 5, clientId: "slow" });
@@ -266,7 +287,7 @@ Deno.test("02a 13.3 connect_timeout closes who has sent no whole CONNECT, and on
       await sleep(200);
     }
   })().catch(() => {});
-  const [first, second] = await Promise.all([untilClosed(silent), untilClosed(slow)]);
+  const [first, second] = await Promise.all([untilClosed(silent, begun), untilClosed(slow, begun)]);
   for (const { ms, bytes } of [first, second]) {
     // The slow one's CONNECT would be whole, and answered, after three seconds.
     assert.equal(bytes.length, 0);
