@@ -5,7 +5,7 @@ import { fill, forEach, kept } from "../../bench/support/traffic.ts";
 import { CHANNELS, PASSWORD, Plant } from "../operations/plant.ts";
 import { left, published, subscribed } from "../support/clients.ts";
 import { freePort } from "../support/ports.ts";
-import { sleep } from "../support/wait.ts";
+import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { Browser } from "./browser.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
@@ -175,12 +175,20 @@ Deno.test("05 17.12 the page in a browser", async (t) => {
     await browser.until("tbody", "jammed");
     await browser.click("#pause");
     await browser.until("#updated", "^paused$");
-    const { requests } = await browser.heard();
+    // The page's own record is asked: the driver may hear late of a request from before the pause.
+    const pausedAt = await browser.evaluate(
+      "performance.clearResourceTimings(), performance.now()",
+    );
+    const asked = () =>
+      browser.evaluate(
+        `performance.getEntriesByType("resource").some((each) => each.startTime > ${pausedAt})`,
+      );
     await published(long, "plant/press/state", "cleared");
     await sleep(2_500);
-    assert.equal((await browser.heard()).requests.length, requests.length);
+    assert.equal(await asked(), false);
     await browser.click("#pause");
     await browser.until("tbody", "cleared");
+    await until("a request after the pause", asked);
   });
 
   await t.step(

@@ -286,7 +286,7 @@ export const ROUTES: readonly string[] = [
 
 /** The last hour: a table of the database is gone, and a publish fails. */
 async function fail(broker: BrokerProcess, client: WireClient): Promise<void> {
-  const database = new DatabaseSync(broker.database);
+  const database = new DatabaseSync(broker.database, { timeout: 20_000 });
   database.prepare("ALTER TABLE latest_values RENAME TO gone").run();
   await client.publish({ topic: `st/${MARK}`, payload: PAYLOAD, qos: 1, packetId: 60 });
   for (;;) {

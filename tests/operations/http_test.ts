@@ -161,7 +161,8 @@ Deno.test("a connection that asks nothing, or never finishes asking, is closed i
   using slow = await RawHttp.open(door.where);
   await slow.write("GET /health HTTP/1.1\r\n");
   await until("both to have deadlines", () => door.time.armed === 2);
-  await sleep(50);
+  // Once a later request is answered, the door has read what came before it.
+  await ask(door.where, "/health");
   await door.time.pass(HEAD_MS);
   assert.equal(await slow.closed(), "");
   await door.time.pass(IDLE_MS - HEAD_MS - 1);
@@ -172,7 +173,7 @@ Deno.test("a connection that asks nothing, or never finishes asking, is closed i
 });
 
 Deno.test("a route that does not come back does not hold its connection for ever", async () => {
-  let ended = () => {};
+  let ended: (() => void) | undefined;
   const routes = new Map([...ROUTES, ["/stuck", {
     methods: ["GET"] as const,
     answer: async () => {
@@ -183,10 +184,10 @@ Deno.test("a route that does not come back does not hold its connection for ever
   using door = openDoor(undefined, {}, routes);
   using http = await RawHttp.open(door.where);
   await http.write("GET /stuck HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n");
-  await sleep(50);
+  const end = await until("the route to be asked", () => ended);
   await door.time.pass(ANSWER_MS);
   assert.equal(await http.closed(), "");
-  ended();
+  end();
 });
 
 Deno.test("a newcomer takes the place of the connection that has asked nothing for longest", async () => {

@@ -217,7 +217,7 @@ Deno.test("N12 a document that another program broke leaves as text", async () =
   await using house = await open();
   const { ops } = house;
   {
-    using database = new DatabaseSync(ops.house.database);
+    using database = new DatabaseSync(ops.house.database, { timeout: 20_000 });
     database.exec("INSERT INTO bare (_topic, _received_at, doc) VALUES ('t', 1, '{broken')");
   }
   const body: Body = await ops.json("ingest/bare");

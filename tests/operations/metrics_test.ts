@@ -319,7 +319,7 @@ Deno.test("05 9 publish transactions by provider, and storage errors once there 
   assert.equal(metrics.get("saguin_provider_max_bytes"), 0);
   assert.ok(metrics.get("saguin_provider_bytes")! >= metrics.sum("saguin_channel_bytes"));
   assert.equal(metrics.get("saguin_storage_errors_total"), undefined);
-  const database = new DatabaseSync(house.database);
+  const database = new DatabaseSync(house.database, { timeout: 20_000 });
   database.prepare("DROP TABLE latest_values").run();
   database.close();
   await client.publish({ topic: "st/1", payload: "x", qos: 1, packetId: 1 });

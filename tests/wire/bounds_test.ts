@@ -222,7 +222,7 @@ Deno.test("S178 what cannot be written for another reason than room is refused w
   );
   using client = await WireClient.connected(broker.port);
   assert.equal(await put(client, "events/a", "1"), 0);
-  const other = new DatabaseSync(broker.database);
+  const other = new DatabaseSync(broker.database, { timeout: 20_000 });
   other.exec("BEGIN IMMEDIATE");
   const refused = await put(client, "events/a", "2");
   other.exec("COMMIT");

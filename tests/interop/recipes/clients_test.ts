@@ -20,7 +20,10 @@ async function publish(broker: BrokerProcess, topic: string, payload: string): P
 }
 
 function rows(broker: BrokerProcess, query: string) {
-  const database = new DatabaseSync(`${broker.directory}/run/quickstart.db`, { readOnly: true });
+  const database = new DatabaseSync(`${broker.directory}/run/quickstart.db`, {
+    readOnly: true,
+    timeout: 20_000,
+  });
   try {
     return database.prepare(query).all();
   } finally {
