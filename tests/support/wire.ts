@@ -34,7 +34,7 @@ const READ_BYTES = 64 * 1024;
 
 export type Received<T extends ServerPacket["type"]> = Extract<ServerPacket, { type: T }>;
 
-/** The broker ended the stream: no further packet comes. */
+/** No further packet comes. A broker that is killed, or cuts a client off, may end inside one. */
 export class ConnectionEnded extends Error {
   constructor() {
     super("the broker closed the connection");
@@ -223,6 +223,7 @@ export class WireClient implements Disposable {
     }
     const packet = await this.#next(timeoutMs, "the close");
     assert.equal(packet, undefined, `not closed, got ${packet && shown(packet)}`);
+    assert.equal(this.#unread.length, 0, "the stream ended inside a packet");
     this.close();
   }
 
@@ -284,10 +285,7 @@ export class WireClient implements Disposable {
         throw new Silence((error as Error).message);
       }
       this.#reading = undefined;
-      if (bytes === undefined) {
-        assert.equal(this.#unread.length, 0, "the stream ended inside a packet");
-        return undefined;
-      }
+      if (bytes === undefined) return undefined;
       const joined = new Uint8Array(this.#unread.length + bytes.length);
       joined.set(this.#unread);
       joined.set(bytes, this.#unread.length);
