@@ -61,6 +61,8 @@ export class Peer {
   /** The DISCONNECT changes the session's expiry. */
   leavingExpiry: number | undefined;
   #wire: ClientWire | undefined;
+  /** CONNACKs and SUBACKs that have not come. */
+  #owed = 0;
   #pinged: (() => void)[] = [];
   #received: Uint8Array<ArrayBuffer> = new Uint8Array(0);
 
@@ -84,6 +86,7 @@ export class Peer {
       const parsed = parseServerPacket(this.#received, this.level);
       if (parsed === undefined) return;
       this.#received = this.#received.slice(parsed.size);
+      if (parsed.packet.type === "connack" || parsed.packet.type === "suback") this.#owed--;
       if (parsed.packet.type === "pingresp") this.#pinged.shift()?.();
       else this.events.packet(this, parsed.packet);
     }
@@ -109,6 +112,11 @@ export class Peer {
     return this.connected && !this.closed && !this.leaving;
   }
 
+  /** The broker owes an answer, which may wait for a commit. */
+  get unanswered(): boolean {
+    return !this.closed && (this.#owed > 0 || this.requests.size > 0);
+  }
+
   /** Resolves when the broker has read all that was sent, or the connection is gone. */
   async read(): Promise<void> {
     if (!this.connected || this.closed) return;
@@ -128,6 +136,7 @@ export class Peer {
   connect(
     options: { clean: boolean; expiry: number; window: number; badWill?: boolean },
   ): void {
+    this.#owed++;
     this.send(encodeConnect({
       level: this.level,
       clientId: this.client,
@@ -187,6 +196,7 @@ export class Peer {
     handling: number,
     identifier?: number,
   ): void {
+    this.#owed++;
     this.send(encodeSubscribe({
       level: this.level,
       packetId,

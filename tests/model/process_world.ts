@@ -7,10 +7,22 @@ import { sleep } from "../support/wait.ts";
 import type { StorageKind } from "./schedule.ts";
 import { type ClientWire, CONFIGURATION, type WireEvents, type World } from "./world.ts";
 
-/** Nothing came for so long: everything has come. */
+/** Nothing came and the broker rested for so long: everything has come. */
 const QUIET_MS = 60;
 const LONGEST_QUIET_MS = 5_000;
 const LONGEST_PASS_MS = 2_500;
+
+/** A thread of the process runs, or waits for a processor or the disk: its silence then says nothing. */
+function atWork(pid: number): boolean {
+  return [...Deno.readDirSync(`/proc/${pid}/task`)].some(({ name }) => {
+    try {
+      return /\) [RD] /.test(Deno.readTextFileSync(`/proc/${pid}/task/${name}/stat`));
+    } catch {
+      // The thread has ended since it was listed.
+      return false;
+    }
+  });
+}
 
 class Socket implements ClientWire {
   #writing: Promise<unknown> = Promise.resolve();
@@ -97,6 +109,7 @@ export class ProcessWorld implements World {
     this.#movedAt = began;
     while (this.now - this.#movedAt < QUIET_MS && this.now - began < LONGEST_QUIET_MS) {
       await sleep(QUIET_MS / 4);
+      if (atWork(this.broker.pid)) this.#movedAt = this.now;
     }
   }
 

@@ -1,5 +1,6 @@
 /** Carries out a schedule against a broker, with the model listening. */
 import type { ServerPacket } from "../support/mqtt_bytes.ts";
+import { until } from "../support/wait.ts";
 import { Asking, type Of } from "./asking.ts";
 import { Broken, sharedFilter } from "./facts.ts";
 import { Hearing } from "./hearing.ts";
@@ -7,7 +8,6 @@ import { type Asked, Model } from "./model.ts";
 import { Peer, type Received } from "./peer.ts";
 import { APPENDS, QUEUES, type Schedule, type Step } from "./schedule.ts";
 import type { World } from "./world.ts";
-import { neverOffered } from "./working.ts";
 
 const LOGS = [...APPENDS, ...QUEUES.map((queue) => `${queue}__dlq`)];
 /** Those whose floor retention moves. */
@@ -28,6 +28,7 @@ export class Runner {
   readonly hearing: Hearing;
   readonly asking: Asking;
   readonly #peers = new Map<string, Peer>();
+  readonly #open = new Set<Peer>();
   /** Connections whose CONNECT was not answered. */
   readonly #asked = new Map<Peer, Asked>();
   readonly #impostors = new Set<Peer>();
@@ -83,8 +84,12 @@ export class Runner {
   async #settle(): Promise<void> {
     // Where nobody can look into the broker, a PINGRESP says that what was sent is read.
     if (this.world.slackMs > 0) {
-      const peers = [...this.#peers.values(), this.#observer, this.#surveyor];
-      await Promise.all(peers.map((peer) => peer.read()));
+      await until("the broker's answers", () => {
+        this.#check();
+        return !this.#open.values().some((peer) => peer.unanswered) &&
+          this.#seeks.values().every(({ peer }) => peer.closed);
+      });
+      await Promise.all(this.#open.values().map((peer) => peer.read()));
     }
     await this.world.settle();
     this.#check();
@@ -156,10 +161,12 @@ export class Runner {
   }
 
   #peer(client: string, level: 4 | 5): Peer {
-    return new Peer(client, level, ++this.#connections, {
+    const made = new Peer(client, level, ++this.#connections, {
       packet: (peer, packet) => this.#heard(() => this.#packet(peer, packet)),
       closed: (peer) => this.#heard(() => this.#closed(peer)),
     });
+    this.#open.add(made);
+    return made;
   }
 
   /** What is thrown here must not reach the broker, in whose turn it happens. */
@@ -216,6 +223,7 @@ export class Runner {
   }
 
   #closed(peer: Peer): void {
+    this.#open.delete(peer);
     const { client } = peer;
     if (this.#impostors.delete(peer)) {
       if (this.#stopping) this.model.unheard(client);
@@ -488,9 +496,7 @@ export class Runner {
       const filter = `$saguin/queue/${queue}`;
       this.asking.subscribe({ do: "subscribe", client: "omega", filter, qos: 1, handling: 0 });
     }
-    // On a busy machine the first read of a process that has just started may take seconds.
-    const awaited = () => this.world.slackMs > 0 && neverOffered(this.model.facts) !== undefined;
-    for (let quiet = 0, rounds = 0; quiet < (awaited() ? 10 : 2); rounds++) {
+    for (let quiet = 0, rounds = 0; quiet < 2; rounds++) {
       if (rounds > 20 * MOST_ROUNDS) {
         throw new Broken("5", "the jobs of a queue do not come to an end");
       }
@@ -509,8 +515,9 @@ export class Runner {
         if (packet.type !== "publish") return;
         values.set(packet.topic, new TextDecoder().decode(packet.payload));
       },
-      closed: () => {},
+      closed: (peer) => this.#open.delete(peer),
     });
+    this.#open.add(reader);
     await reader.open(this.world);
     reader.connect({ clean: true, expiry: 0, window: 1_000 });
     await this.#settle();

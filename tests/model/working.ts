@@ -284,7 +284,7 @@ export class Working {
 }
 
 /** The first publish that a queue has stored and no worker has seen. */
-export function neverOffered(facts: Facts) {
+function neverOffered(facts: Facts) {
   return facts.publishes.values().find((publish) => {
     const queue = publish.topic.split("/")[0];
     return publish.fate === "stored" && isQueue(queue) &&
