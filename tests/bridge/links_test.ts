@@ -61,11 +61,8 @@ Deno.test("D18.13 every transport carries, and every failure has its one line", 
     ],
     system: [{ ...secure, ca_file: undefined }, /certificate/],
     name: [{ ...secure, peer: `tls://127.0.0.1:${tls}` }, /does not match/],
-    // A resolver that cannot be reached says nothing in time.
-    host: [
-      { peer: "tcp://central.invalid:1883", connect_timeout: "2s" },
-      /unknown host central|connect_timeout/,
-    ],
+    // A label too long for DNS fails without a name server, whose answers would vary.
+    host: [{ peer: `tcp://${"central".repeat(10)}.invalid:1883` }, /unknown host central/],
     path: [
       { peer: `ws://127.0.0.1:${central.operations}/nothing` },
       /no WebSocket at \/nothing.* 404/,

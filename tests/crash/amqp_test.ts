@@ -225,7 +225,7 @@ Deno.test("P9 a Will that fell due between a kill -9 and the next start is in it
     using _lost = await WireClient.connected(broker.port, {
       clientId: "sensor",
       properties: { sessionExpiry: 3_600 },
-      will: { topic: "gone/sensor", payload: "bye", qos: 1, properties: { willDelay: 1 } },
+      will: { topic: "gone/sensor", payload: "bye", qos: 1, properties: { willDelay: 4 } },
     });
   }
   const due = await until("the Will to wait", () => willDue(broker.database, "sensor") || false);

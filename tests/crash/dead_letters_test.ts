@@ -38,8 +38,8 @@ Deno.test("A63 over kill -9 under dead letters, expiry and requeues a confirmed 
     const untilKilled = async (step: () => Promise<unknown>) => {
       try {
         while (!killed) await step();
-      } catch (error) {
-        if (!killed) throw error;
+      } catch (cause) {
+        if (!killed) throw new Error(broker.lines.slice(-20).join("\n"), { cause });
       }
     };
     const unseen = new Set(REASONS);

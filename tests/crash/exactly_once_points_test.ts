@@ -1,6 +1,7 @@
 /** QoS 2 publishes and queues at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
+import { until } from "../support/wait.ts";
 import { type Received, WireClient } from "../support/wire.ts";
 import { label, resumed } from "./household.ts";
 import { diesAt, killable, killableCommand, rows } from "./support/killable_broker.ts";
@@ -232,6 +233,7 @@ Deno.test("X13 killed after the last attempt was counted: the job is dead-letter
   });
   await broker.startAgain();
   using second = await worker(broker.port);
+  await until("the dead letter", () => records(broker, "jobs__dlq") > 0);
   await second.expectSilence(600);
   const letter = rows(
     broker,

@@ -12,7 +12,7 @@ import {
   temporaryPlace,
 } from "../support/broker_process.ts";
 import { seeded } from "../support/random.ts";
-import { sleep } from "../support/wait.ts";
+import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { check } from "../storage/check/support.ts";
 import { CHANNELS, checkChannels, checkSessions, live, publishAll, said } from "./household.ts";
@@ -84,6 +84,19 @@ const MANY = 40;
 const PER_CHANNEL = 20;
 const FILLING = "x".repeat(2_000);
 
+/** Kills a stop that has written one channel, and hangs at another on a pipe that nobody reads. */
+async function killBetween(broker: BrokerProcess, written: string, held: string): Promise<void> {
+  const directory = snapshots(broker.place);
+  const pipe = `${directory}/${held}.tmp`;
+  assert.ok((await new Deno.Command("mkfifo", { args: [pipe] }).output()).success);
+  const size = () => Deno.statSync(`${directory}/${written}.snapshot`).size;
+  const before = size();
+  broker.signal("SIGTERM");
+  await until(`a new snapshot of ${written}`, () => size() > before);
+  await broker.kill();
+  Deno.removeSync(pipe);
+}
+
 Deno.test("Y15 Y3 Y4 Y5 SIGKILL while a stop writes leaves every channel whole, old or new, and says which", async () => {
   const random = seeded("snapshots");
   const names = Array.from({ length: MANY }, (_, i) => `c${i}`);
@@ -105,12 +118,16 @@ Deno.test("Y15 Y3 Y4 Y5 SIGKILL while a stop writes leaves every channel whole, 
       await publishAll(broker.port, messages.slice(at, at + 500));
     }
     const began = performance.now();
-    broker.signal("SIGTERM");
-    // The first stop goes to its end, and says how long one takes.
-    if (round > 0) await sleep(stopMs * (0.2 + 0.8 * random.fraction()));
-    if (round > 0) await broker.kill();
-    await broker.ended;
-    if (round === 0) stopMs = performance.now() - began;
+    if (round === 0) {
+      // The first stop goes to its end, and says how long one takes.
+      await broker.stop();
+      stopMs = performance.now() - began;
+    } else if (round === 1) await killBetween(broker, names[0], names[MANY / 2]);
+    else {
+      broker.signal("SIGTERM");
+      await sleep(stopMs * (0.2 + 0.8 * random.fraction()));
+      await broker.kill();
+    }
 
     const old = new Set<string>();
     for (const name of names) {

@@ -43,7 +43,10 @@ function pointOf(directory: string): string {
 
 /** From now on the process dies when it comes to the point. */
 export function arm({ directory }: { readonly directory: string }, point: KillPoint): void {
-  Deno.writeTextFileSync(pointOf(directory), JSON.stringify(point));
+  // A worker may look at any moment, and must not find the file empty.
+  const path = pointOf(directory);
+  Deno.writeTextFileSync(`${path}.new`, JSON.stringify(point));
+  Deno.renameSync(`${path}.new`, path);
 }
 
 /**

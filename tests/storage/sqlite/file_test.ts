@@ -104,6 +104,18 @@ Deno.test("S179 pages are of 4 KiB in a file made here, and of the file's own si
     assert.deepEqual(rowsOf(other, "PRAGMA page_size"), [[8192]]);
   }));
 
+/** The locks of this process. A read of /proc/locks skips lines while other processes change theirs. */
+function ownLocks(): string {
+  return [...Deno.readDirSync("/proc/self/fdinfo")].map(({ name }) => {
+    try {
+      return Deno.readTextFileSync(`/proc/self/fdinfo/${name}`);
+    } catch (error) {
+      if (error instanceof Deno.errors.NotFound) return "";
+      throw error;
+    }
+  }).join("");
+}
+
 Deno.test("S86 of a database that is open only the log is opened by name, to be flushed", () =>
   inTempDir(async (file) => {
     const opened: string[] = [];
@@ -123,9 +135,8 @@ Deno.test("S86 of a database that is open only the log is opened by name, to be 
           await new Promise((resolve) => setTimeout(resolve, 40));
         }
         // Another process finds the locks that SQLite holds as long as the file is open.
-        const locks = Deno.readTextFileSync("/proc/locks");
         const { ino } = Deno.statSync(file + "-shm");
-        assert.match(locks, new RegExp(`POSIX .* \\S+:${ino} `));
+        assert.match(ownLocks(), new RegExp(`POSIX .* \\S+:${ino} `));
       }, { flushIntervalMs: 10 });
     } finally {
       Deno.open = open;

@@ -6,6 +6,7 @@ import type {
   StoreSpec,
 } from "../../../src/storage/contract.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
+import { until } from "../../support/wait.ts";
 
 const SPECS: StoreSpec[] = [
   { channel: "readings", kind: "append" },
@@ -116,13 +117,13 @@ Deno.test("S112 reads that would wait start further workers, up to read_connecti
         assert.ok(!answer.belowFloor);
         return answer.records.length;
       };
-      for (let i = 0; i < 50 && started.length < 4; i++) {
+      await until("two further readers", async () => {
         assert.deepEqual(
           new Set(await Promise.all(Array.from({ length: 40 }, read))),
           new Set([10]),
         );
-        await new Promise((resolve) => setTimeout(resolve, 20));
-      }
+        return started.length >= 4;
+      });
       assert.deepEqual(started, ["writer", "reader", "reader", "reader"]);
     }, {
       readConnections: 3,
