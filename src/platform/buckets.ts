@@ -38,18 +38,31 @@ function zoned(at: number, zone: string): Temporal.ZonedDateTime {
   return new Temporal.ZonedDateTime(BigInt(Math.floor(at)) * 1_000_000n, zone);
 }
 
+/** The time between two changes of the clocks, with its offset from UTC. */
+interface Stretch {
+  readonly from: number;
+  readonly to: number;
+  readonly ms: number;
+  readonly text: string;
+  /** What the clocks showed last before it. */
+  readonly shownBefore: number;
+}
+
 /** Remembers the stretches between changes of the clocks: asking the zone costs more than a row does. */
 export class Zone {
-  readonly #known: { from: number; to: number; ms: number; text: string }[] = [];
+  readonly #known: Stretch[] = [];
 
   constructor(readonly name: string) {}
 
-  offsetAt(at: number): { readonly ms: number; readonly text: string } {
+  offsetAt(at: number): Stretch {
     for (const known of this.#known) if (known.from <= at && at < known.to) return known;
     const moment = zoned(at, this.name);
+    const from = zoned(at + 1, this.name).getTimeZoneTransition("previous")?.epochMilliseconds;
     const stretch = {
-      from: zoned(at + 1, this.name).getTimeZoneTransition("previous")?.epochMilliseconds ??
-        -Infinity,
+      from: from ?? -Infinity,
+      shownBefore: from === undefined
+        ? -Infinity
+        : from - 1 + zoned(from - 1, this.name).offsetNanoseconds / 1e6,
       to: moment.getTimeZoneTransition("next")?.epochMilliseconds ?? Infinity,
       ms: moment.offsetNanoseconds / 1e6,
       text: this.name === "UTC" ? "Z" : moment.offset,
@@ -58,9 +71,11 @@ export class Zone {
     return stretch;
   }
 
-  /** When the zone's clocks first showed what those of UTC show at `local`. */
+  /** When the zone's clocks first showed, or leapt over, what those of UTC show at `local`. */
   momentOf(local: number): number {
-    return zoned(local, "UTC").toPlainDateTime().toZonedDateTime(this.name).epochMilliseconds;
+    const at = zoned(local, "UTC").toPlainDateTime().toZonedDateTime(this.name).epochMilliseconds;
+    const { from, ms } = this.offsetAt(at);
+    return at + ms > local ? from : at;
   }
 
   /** In RFC 3339, as the zone's clocks showed it. */
@@ -70,7 +85,10 @@ export class Zone {
   }
 }
 
-/** A day has 23 or 25 hours where the clocks change, and the hour that comes twice is two buckets. */
+/**
+ * A bucket begins when the clocks show its edge or leap over it. An edge that they show twice begins two
+ * buckets of up to an hour, and one wider bucket: a day has 23 or 25 hours where the clocks change.
+ */
 export class Buckets {
   readonly #ms: number;
   readonly #months: number;
@@ -92,17 +110,24 @@ export class Buckets {
   }
 
   start(at: number): number {
-    return this.#edge(at, 0);
+    if (!this.#withinHours) return this.#wideEdge(at, 0);
+    const { from, ms, shownBefore } = this.zone.offsetAt(at);
+    const local = this.#localEdge(at + ms, 0);
+    if (local - ms >= from) return local - ms;
+    return local > shownBefore ? from : this.start(from - 1);
   }
 
   end(at: number): number {
-    return this.#edge(at, 1);
+    if (!this.#withinHours) return this.#wideEdge(at, 1);
+    const { to, ms } = this.zone.offsetAt(at);
+    const end = this.#localEdge(at + ms, 1) - ms;
+    if (end < to) return end;
+    return this.start(to) === to ? to : this.end(to);
   }
 
-  #edge(at: number, further: number): number {
-    const offset = this.zone.offsetAt(at).ms;
-    const local = this.#localEdge(at + offset, further);
-    if (this.#withinHours) return local - offset;
+  #wideEdge(at: number, further: number): number {
+    const { ms, shownBefore } = this.zone.offsetAt(at);
+    const local = this.#localEdge(Math.max(at + ms, shownBefore), further);
     let moment = this.#moments.get(local);
     if (moment === undefined) {
       moment = this.zone.momentOf(local);
