@@ -6,11 +6,14 @@ import { CAMPAIGN } from "../support/campaign.ts";
 import { EagerClient, filled } from "../support/eager_client.ts";
 import { text } from "../support/house.ts";
 import { type Random, seeded } from "../support/random.ts";
-import { within } from "../support/wait.ts";
+import { patient, until, within } from "../support/wait.ts";
 
-const RECORDS = CAMPAIGN > 1 ? 100_000 : 20_000;
+const RECORDS = 100_000;
 const TOPICS = 200;
 const WINDOW = 200;
+
+/** For a fifth of the records, on a machine with other work. */
+const STAGE_MS = patient(60_000);
 
 const enum Fate {
   Unseen,
@@ -65,7 +68,11 @@ class Team {
   async at(percent: number): Promise<void> {
     const count = RECORDS * percent / 100 - (percent < 100 ? this.random.below(RECORDS / 50) : 0);
     const reached = new Promise<void>((reached) => this.#wanted = { count, reached });
-    if (this.#seen < count) await within(`${count} records of ${this.name}`, reached);
+    if (this.#seen < count) await within(`${count} records of ${this.name}`, reached, STAGE_MS);
+    this.assertFaultless();
+  }
+
+  assertFaultless(): void {
     assert.deepEqual(this.#faults.slice(0, 5), []);
   }
 
@@ -96,7 +103,7 @@ class Team {
   }
 
   stored(): Uint8Array {
-    using database = new DatabaseSync(this.broker.database, { readOnly: true });
+    using database = new DatabaseSync(this.broker.database, { readOnly: true, timeout: 20_000 });
     const { offset, beyond } = database.prepare(
       "SELECT offset, beyond FROM positions WHERE reader = ?",
     )
@@ -132,8 +139,9 @@ Deno.test("D9.17 D9.21 D9.23 a group that grows, shrinks and is killed misses no
       await team.at(80);
       team.kill("c");
       await team.at(100);
+      await until("every record stored as done", () => !team.stored().includes(0));
       await team.leave("d");
-      assert.ok(team.stored().subarray(0, RECORDS / 2).every((done) => done === 1));
+      team.assertFaultless();
     }
   }
 });
