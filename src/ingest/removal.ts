@@ -5,16 +5,29 @@ export const ROWS_A_WRITE = 250;
 
 export const EVERY_ROW: RowChoice = { among: new Map(), conditions: [] };
 
-/** All ids are gathered before any row goes, because a scan counts its way through rows of one moment. */
-export async function idsOf(
+/**
+ * Deletes the rows that a scan finds now, holding one piece of it at a time. The newest is found first, so
+ * that a device that goes on publishing neither loses its new rows nor keeps the deletion from ending.
+ */
+export async function removeChosen(
   store: IngestStore,
-  scan: Omit<IngestScan, "columns">,
-): Promise<number[]> {
-  const ids: number[] = [];
-  for await (const rows of store.scan({ ...scan, columns: [] })) {
-    for (const [id] of rows) ids.push(id);
+  choice: Omit<IngestScan, "columns">,
+): Promise<number> {
+  const scan = { ...choice, columns: [] };
+  let [newest, removed] = [-Infinity, 0];
+  for await (const rows of store.scan(scan)) {
+    for (const [id] of rows) newest = Math.max(newest, id);
   }
-  return ids;
+  // A scan may count its way through rows of one moment, and then passes over as many as went behind it.
+  for (let again = newest > -Infinity; again;) {
+    const before = removed;
+    for await (const rows of store.scan(scan)) {
+      const ids = rows.map(([id]) => id).filter((id) => id <= newest);
+      removed += await removeAll(store, scan.table, ids);
+    }
+    again = removed > before;
+  }
+  return removed;
 }
 
 export async function removeAll(

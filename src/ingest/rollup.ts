@@ -1,10 +1,17 @@
 import { columnsOf, type IngestTable, type Rollup } from "../config/ingest_table.ts";
 import { Buckets, EARLIEST, LATEST, Zone } from "../platform/buckets.ts";
 import { Serial } from "../platform/serial.ts";
-import type { Cell, IngestStore, RollupRow, RollupState, RowChoice } from "../storage/ingest.ts";
+import type {
+  Cell,
+  IngestScan,
+  IngestStore,
+  RollupRow,
+  RollupState,
+  RowChoice,
+} from "../storage/ingest.ts";
 import { BUCKET } from "../storage/tables/figures.ts";
 import { covers } from "../topics/filter.ts";
-import { EVERY_ROW, idsOf, removeAll, ROWS_A_WRITE } from "./removal.ts";
+import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "./removal.ts";
 import { Tally } from "./tally.ts";
 
 /**
@@ -106,22 +113,15 @@ export class KeptRollup {
     const to = this.buckets.start(now - retentionPeriodMs);
     // A bound in the future was left by a wrong clock, and would keep all of today's rows out.
     if (to > since || since > now) await this.#change([], false, { upTo, since: to });
-    return removeAll(
-      this.store,
-      table,
-      await idsOf(this.store, { ...EVERY_ROW, table, time: BUCKET, to }),
-    );
+    return removeChosen(this.store, { ...EVERY_ROW, table, time: BUCKET, to });
   }
 
   /** Takes rows out of the figures before they are deleted. @return rows of figures that went or changed */
   async forget(choice: RowChoice): Promise<number> {
     const { name: table, by } = this.rollup;
     const own = this.translate(choice);
-    if (own !== undefined) {
-      return removeAll(this.store, table, await idsOf(this.store, { ...own, table, time: BUCKET }));
-    }
-    const going = new Set<number>();
-    const touched = await this.#tally(choice, EARLIEST, LATEST, (id) => going.add(id).size > 0);
+    if (own !== undefined) return removeChosen(this.store, { ...own, table, time: BUCKET });
+    const touched = await this.#tally(choice, EARLIEST, LATEST);
     let changed = 0;
     for (const [group, buckets] of touched.groups.sorted()) {
       const ofGroup = {
@@ -130,7 +130,7 @@ export class KeptRollup {
       };
       const starts = Float64Array.from(buckets.keys()).sort();
       const [from, to] = [starts[0], this.buckets.end(starts.at(-1)!)];
-      const staying = (await this.#tally(ofGroup, from, to, (id) => !going.has(id))).groups.of(
+      const staying = (await this.#tally({ ...ofGroup, except: choice }, from, to)).groups.of(
         group,
       );
       const columns = this.rollup.values.map((value) => `${value}_count`);
@@ -160,10 +160,9 @@ export class KeptRollup {
 
   /** Figures of those of the rows that were added already. */
   async #tally(
-    choice: RowChoice,
+    choice: RowChoice & Pick<IngestScan, "except">,
     from: number,
     to: number,
-    takes: (id: number) => boolean,
   ): Promise<Tally> {
     const { time, by, values } = this.rollup;
     const { upTo } = await this.#known();
@@ -171,7 +170,7 @@ export class KeptRollup {
     const scan = { ...choice, table: this.table.name, time, from, to, columns: [...by, ...values] };
     for await (const rows of this.store.scan(scan)) {
       for (const [id, at, ...cells] of rows) {
-        if (id <= upTo && takes(id)) this.#add(tally, id, at, cells);
+        if (id <= upTo) this.#add(tally, id, at, cells);
       }
     }
     return tally;

@@ -8,7 +8,7 @@ import { Serial } from "../platform/serial.ts";
 import type { Timer } from "../platform/timers.ts";
 import { StorageFailure } from "../storage/contract.ts";
 import type { IngestStore, RowChoice } from "../storage/ingest.ts";
-import { idsOf, removeAll } from "./removal.ts";
+import { removeChosen } from "./removal.ts";
 import { KeptRollup } from "./rollup.ts";
 
 const ROLLUP_EVERY_MS = 2_000;
@@ -65,8 +65,8 @@ export class Upkeep {
     return this.#turns[table].run(async () => {
       let figures = 0;
       for (const kept of this.rollups[table]) figures += await kept.forget(choice);
-      const ids = await idsOf(this.store, { ...choice, table: name, time: "_received_at" });
-      return { rows: await removeAll(this.store, name, ids), figures };
+      const rows = await removeChosen(this.store, { ...choice, table: name, time: "_received_at" });
+      return { rows, figures };
     });
   }
 

@@ -89,6 +89,8 @@ export interface IngestScan extends RowChoice {
   readonly from?: number;
   readonly to?: number;
   readonly columns: readonly string[];
+  /** Rows that are left out. */
+  readonly except?: RowChoice;
   /** A column that is not NULL. */
   readonly present?: string;
   /** Only the rows with the highest time of each group of these columns are needed; others may come too. */

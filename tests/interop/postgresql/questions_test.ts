@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { Plant, type Reading, readings } from "../../ingest/plant.ts";
+import { assertRemovesInPieces } from "../../ingest/removal_in_pieces.ts";
+import { WITH_COLUMNS } from "../../storage/sqlite/support/ingest.ts";
 import { until } from "../../support/wait.ts";
 import { Server } from "./support/server.ts";
-import { findingsIn } from "./support/subject.ts";
+import { findingsIn, openProvider } from "./support/subject.ts";
 
 const QUESTIONS = [
   "last?by=device",
@@ -49,4 +51,10 @@ Deno.test("Q1 questions, rollups and a deletion over HTTP come to the same as on
   };
   assert.deepEqual(...await Promise.all([answersOf(server.url), answersOf()]));
   assert.deepEqual(await findingsIn(server, "saguin"), []);
+});
+
+Deno.test("Q1 N21 a deletion goes through a table piece by piece", async () => {
+  await using server = await Server.start();
+  await using opened = await openProvider(server, { ingest: [WITH_COLUMNS] });
+  await assertRemovesInPieces(opened.provider);
 });

@@ -41,6 +41,12 @@ export function scanSelect(
     .compare(scan.time, "<", scan.to).conditions(scan.conditions).matching(scan.filter);
   for (const [column, values] of scan.among) where.among(column, values);
   if (scan.present !== undefined) where.add(`${quoted(scan.present)} IS NOT NULL`);
+  if (scan.except !== undefined) {
+    const { conditions, filter, among } = scan.except;
+    const except = new Where(where.values).conditions(conditions).matching(filter);
+    for (const [column, values] of among) except.among(column, values);
+    where.add(`(${except}) IS NOT TRUE`);
+  }
   const cells = scan.columns.map((column) =>
     isText(column) ? `left(${quoted(column)}, ${LONGEST_CELL})` : quoted(column)
   );

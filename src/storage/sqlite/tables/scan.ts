@@ -102,7 +102,7 @@ class Walk {
       index === undefined ? "NOT INDEXED" : `INDEXED BY ${quoted(index)}`
     }`;
     this.#along = quoted(along);
-    this.#chosen = chosen(scan, cursor.plan);
+    this.#chosen = chosen(scan, cursor.plan.leading);
   }
 
   piece(): string {
@@ -233,8 +233,8 @@ class Walk {
 }
 
 /** What a row has to meet beyond lying in its strand. */
-function chosen(scan: IngestScan, { leading }: ScanPlan): Where {
-  const { time, from = -Infinity, to = Infinity, filter, present } = scan;
+function chosen(scan: Omit<IngestScan, "table" | "columns">, leading: readonly string[]): Where {
+  const { time, from = -Infinity, to = Infinity, filter, present, except } = scan;
   const where = new Where().add(`${quoted(time)} >= ? AND ${quoted(time)} < ?`, from, to)
     .conditions(scan.conditions);
   for (const [column, values] of scan.among) {
@@ -245,6 +245,10 @@ function chosen(scan: IngestScan, { leading }: ScanPlan): Where {
   if (present !== undefined) where.add(`${quoted(present)} IS NOT NULL`);
   if (filter !== undefined && !leading.includes("_topic")) {
     where.add("topic_matches(?, _topic)", filter);
+  }
+  if (except !== undefined) {
+    const { test, values } = chosen({ ...except, time }, []);
+    where.add(`(${test}) IS NOT 1`, ...values);
   }
   return where;
 }
