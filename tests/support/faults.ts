@@ -133,6 +133,8 @@ const METHODS = [
   "removeMany",
   "abandonHold",
   "scan",
+  "trim",
+  "removeExpired",
   "lease",
   "resolve",
   "release",

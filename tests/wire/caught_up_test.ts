@@ -95,7 +95,8 @@ overBoth(
     await house.time.pass(1_000);
     await house.settled();
     for (let i = 0; i < 5; i++) await published(writer, "log/elsewhere", String(i));
-    await house.time.pass(15_000);
+    // In one step: the next sweep is armed only when the store has answered the last.
+    await house.time.leap(15_000);
     await until("retention to pass", () => log(house).store.floor() === log(house).end);
     await house.time.pass(1_000);
     await house.settled();

@@ -308,7 +308,7 @@ overBoth(
       await taken(client, "log/9.8", "acknowledged");
       await left(client);
       await written(house, "log/9.8", "lost");
-      await house.time.pass(15_000);
+      await house.time.leap(15_000);
       await house.settled();
       await written(house, "log/9.8", "kept");
       const again = await durable(house, id, { level });
@@ -317,7 +317,8 @@ overBoth(
       await subscribed(again.client, "log/9.8");
       await taken(again.client, "log/9.8", "kept");
       await left(again.client);
-      await house.time.pass(15_000);
+      await house.time.leap(15_000);
+      await house.settled();
     }
   },
 );

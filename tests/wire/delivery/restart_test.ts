@@ -330,6 +330,7 @@ sized:
   assert.ok(stores[1].bytes() <= 1_024);
   await published(writer, "aged/x", "old");
   await house.time.leap(99_000);
+  await house.settled();
   assert.equal(stores[0].floor(), 1);
   await house.time.leap(12_000);
   await house.settled();
