@@ -1,9 +1,9 @@
 /** What must add up in every scrape, whatever happened before it. */
 import assert from "node:assert/strict";
-import type { Metrics } from "../support/metrics.ts";
+import { Metrics } from "../support/metrics.ts";
 import { seeded } from "../support/random.ts";
 import type { WireClient } from "../support/wire.ts";
-import { OperationsHouse } from "./house.ts";
+import { OperationsHouse, SCRAPE_MS } from "./house.ts";
 
 const CHANNELS = "log:\n  type: append\n  filter: log/#\n  retention_bytes: 4KiB\n" +
   "state:\n  type: latest\n  filter: st/#\n" +
@@ -179,7 +179,10 @@ for (const provider of ["memory", "sqlite"] as const) {
       }
       if (i % 20 !== 19) continue;
       await house.settled();
-      const metrics = await ops.scrape();
+      // Jobs expire while the interval passes; their writes must not end between the readings below.
+      await house.time.pass(SCRAPE_MS);
+      await house.settled();
+      const metrics = Metrics.parse((await ops.get("/metrics")).body);
       let heldByGroups = 0;
       for (const group of house.broker.publisher.destinations.shares.values()) {
         heldByGroups += group.backlog.length;
