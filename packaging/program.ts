@@ -5,14 +5,14 @@ import { output } from "./command.ts";
 export interface Program {
   /** Holds nothing but the files. */
   readonly directory: string;
-  /** Names without directories, sorted; `main.js` is where the process and its workers begin. */
+  /** Names without directories, sorted; the process begins in `main.js`, its threads in `worker.js`. */
   readonly files: readonly string[];
 }
 
 export const ENTRY = "main.js";
 
 /** What a bundle is made from, relative to the clone. */
-const SOURCES = ["main.ts", "src", "deno.json", "deno.lock", "package.json"];
+const SOURCES = ["main.ts", "worker.ts", "src", "deno.json", "deno.lock", "package.json"];
 
 /**
  * Bundles the sources as they are, with what kind of build they are in and their revision written into
@@ -41,6 +41,7 @@ export async function bundle(
     "--frozen",
     `--outdir=${directory}`,
     "main.ts",
+    "worker.ts",
   ], { cwd: stage });
   removeTree(stage);
   const files = [...Deno.readDirSync(directory)].map(({ name }) => name).sort();

@@ -6,7 +6,7 @@
 import { DatabaseSync, StatementSync } from "node:sqlite";
 import type { KillPoint } from "./killable_broker.ts";
 
-// As in main.ts: what is asked while the import below still loads would be dropped.
+// As in worker.ts: what is asked while the import below still loads would be dropped.
 const early: MessageEvent[] = [];
 (globalThis as unknown as { onmessage: (event: MessageEvent) => void }).onmessage = (event) =>
   early.push(event);

@@ -1,7 +1,7 @@
 import { workerName } from "../../../../src/storage/sqlite/worker_name.ts";
 
 /** Asks a storage worker of the program as soon as there is one, and prints its answer's kind. */
-const entry = new URL("../../../../main.ts", import.meta.url);
+const entry = new URL("../../../../worker.ts", import.meta.url);
 const worker = new Worker(entry, { type: "module", name: workerName("reader", "disk") });
 worker.onmessage = ({ data }) => {
   console.log(Object.keys(data).join());
