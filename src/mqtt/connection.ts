@@ -18,7 +18,7 @@ import {
   type Welcome,
 } from "./handshake.ts";
 import { KeepAlive } from "./keep_alive.ts";
-import { OutputQueue } from "./output_queue.ts";
+import { OutputQueue, type Sender } from "./output_queue.ts";
 import {
   type ConnectPacket,
   type DisconnectPacket,
@@ -26,7 +26,7 @@ import {
   PacketType,
 } from "./packet.ts";
 import { Pacing } from "./pacing.ts";
-import { type PacketTaker, readPackets } from "./reading.ts";
+import { PacketReader, type PacketTaker } from "./reading.ts";
 import { type Requester, Requests } from "./requests.ts";
 import { returnCode } from "./return_codes.ts";
 
@@ -48,6 +48,8 @@ const NO_CONNACK_FITS: Refusal = {
   reason: "the CONNACK is larger than the client's Maximum Packet Size",
 };
 
+const LOST: Departure = { kind: "lost" };
+
 const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5" } as const;
 
 /** What the last packet of a connection may take where `limits.write_timeout` is none. */
@@ -63,7 +65,7 @@ type State = "opening" | "connected" | "closing" | "closed";
  * are being stored; what must keep its place behind them (SUBSCRIBE, UNSUBSCRIBE, control topics,
  * DISCONNECT) waits until they are answered.
  */
-export class MqttConnection implements Requester, PacketTaker {
+export class MqttConnection implements Requester, PacketTaker, Sender {
   readonly listener: string;
   readonly address: string;
   level: 4 | 5 = 5;
@@ -78,13 +80,12 @@ export class MqttConnection implements Requester, PacketTaker {
   readonly pacing: Pacing;
   /** Of a client that is connected. */
   #requests: Requests | undefined;
-  #departure: Departure = { kind: "lost" };
+  #departure: Departure = LOST;
   #departed: Promise<void> | undefined;
   /** The last packet is on its way. */
   #goodbye: Promise<void> | undefined;
-  #closed!: () => void;
-  /** Resolves when the connection is gone and what its end changes is stored. */
-  readonly closed = new Promise<void>((resolve) => this.#closed = resolve);
+  #closed: PromiseWithResolvers<void> | undefined;
+  #served: Set<MqttConnection> | undefined;
 
   constructor(
     private readonly context: ConnectionContext,
@@ -102,10 +103,8 @@ export class MqttConnection implements Requester, PacketTaker {
       broker.context.counters,
       clock,
       timers,
-      limits.writeTimeoutMs,
-      () => this.#session?.outbox.drained(),
-      (timedOut) => this.#writeFailed(timedOut),
-      { bytesPerSecond: limits.slowestReader, answers: () => this.#session?.outbox.answers ?? 0 },
+      limits,
+      this,
     );
     this.#answers = new Answers((kind, packetId, refusal) => {
       this.pacing.answered();
@@ -116,21 +115,31 @@ export class MqttConnection implements Requester, PacketTaker {
 
   // -------------------------------------------------------------------------------------- reading
 
-  /** Serves the connection until it ends. Never rejects. */
-  async run(): Promise<void> {
-    try {
-      const fault = await readPackets(this.link, this, this.#broker.context);
-      if (fault !== undefined) await this.#fault(fault);
-    } catch (error) {
-      // A handler that throws costs its own client, nothing else.
-      this.#broker.context.log.error("a connection ended on an internal error", {
-        client: this.#session?.clientId,
-        listener: this.listener,
-        error: error instanceof Error ? error.stack ?? error.message : String(error),
-      });
-      this.end({ code: Reason.UnspecifiedError, reason: "internal error" });
-    }
-    await this.#finish();
+  /** Serves the connection until it ends, and is among `served` for so long. */
+  serve(served: Set<MqttConnection>): void {
+    this.#served = served.add(this);
+    new PacketReader(this.link, this, this.#broker.context).read();
+  }
+
+  readingEnded(fault: MalformedPacket | undefined): void {
+    if (fault === undefined) void this.#finish();
+    else this.#fault(fault).then(() => this.#finish(), (error) => this.readingFailed(error));
+  }
+
+  /** A handler that throws costs its own client, nothing else. */
+  readingFailed(error: unknown): void {
+    this.#broker.context.log.error("a connection ended on an internal error", {
+      client: this.#session?.clientId,
+      listener: this.listener,
+      error: error instanceof Error ? error.stack ?? error.message : String(error),
+    });
+    this.end({ code: Reason.UnspecifiedError, reason: "internal error" });
+    void this.#finish();
+  }
+
+  /** Resolves when the connection is gone and what its end changes is stored. */
+  get closed(): Promise<void> {
+    return (this.#closed ??= Promise.withResolvers()).promise;
   }
 
   /** Connected, and answers are sent. */
@@ -333,7 +342,15 @@ export class MqttConnection implements Requester, PacketTaker {
     await this.output.flushed();
   }
 
-  #writeFailed(timedOut: boolean): void {
+  get deliveriesAnswered(): number {
+    return this.#session?.outbox.answers ?? 0;
+  }
+
+  drained(): void {
+    this.#session?.outbox.drained();
+  }
+
+  writeFailed(timedOut: boolean): void {
     if (timedOut) {
       this.#broker.context.log.warn("disconnected a consumer that stopped reading", {
         client: this.#session?.clientId,
@@ -390,7 +407,8 @@ export class MqttConnection implements Requester, PacketTaker {
     await this.#goodbye;
     this.output.stop();
     this.link.close();
-    this.#closed();
+    this.#served?.delete(this);
+    (this.#closed ??= Promise.withResolvers()).resolve();
   }
 
   // ------------------------------------------------------------------------- what the core sees

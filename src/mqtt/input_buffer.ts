@@ -22,6 +22,11 @@ export class InputBuffer {
     return this.#at === 0 ? this.#bytes : this.#bytes.subarray(this.#at);
   }
 
+  /** The first `count` bytes of `space`. */
+  filled(count: number): Uint8Array {
+    return this.#bytes.subarray(this.#at, this.#at + count);
+  }
+
   /** `count` bytes were read into `space`; `held` when views of them are still in use. */
   used(count: number, held: boolean): void {
     const size = this.#bytes.length;

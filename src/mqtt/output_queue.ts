@@ -10,12 +10,20 @@ const LOOKS = 8;
 /** Bytes of one write, so that progress within a large message is seen. */
 const WRITE_BYTES = 32 * 1024;
 
-/** How a peer that reads slowly is told from one that does not read. */
-export interface SlowReading {
-  /** `limits.slowest_reader`. */
-  readonly bytesPerSecond: number | undefined;
-  /** How many deliveries the peer has answered. */
-  answers(): number;
+interface WriteLimits {
+  readonly writeTimeoutMs: number | undefined;
+  /** Bytes a second. */
+  readonly slowestReader: number | undefined;
+}
+
+/** The connection as its output sees it. */
+export interface Sender {
+  /** By this a peer that reads slowly is told from one that does not read. */
+  readonly deliveriesAnswered: number;
+  /** A write has left nothing behind. */
+  drained(): void;
+  /** Told once, when the peer is gone or took nothing in time. */
+  writeFailed(timedOut: boolean): void;
 }
 
 /**
@@ -36,22 +44,17 @@ export class OutputQueue {
   #answers = 0;
   #timer: Timer | undefined;
   #stopped = false;
-  #idle: (() => void)[] = [];
-  #taken: (() => void)[] = [];
+  #idle: PromiseWithResolvers<void> | undefined;
+  #taken: PromiseWithResolvers<void> | undefined;
 
-  /**
-   * `tally` counts what was written. `onDrained` runs after each write that left nothing behind;
-   * `onFailed` once, when the peer is gone or took nothing in time.
-   */
+  /** `tally` counts what was written. */
   constructor(
     private readonly link: ByteLink,
     private readonly tally: { bytesSent: number; packetsSent: number },
     private readonly clock: Clock,
     private readonly timers: Timers,
-    private readonly timeoutMs: number | undefined,
-    private readonly onDrained: () => void,
-    private readonly onFailed: (timedOut: boolean) => void,
-    private readonly slow?: SlowReading,
+    private readonly limits: WriteLimits,
+    private readonly sender: Sender,
   ) {}
 
   /** Bytes not yet taken by the socket. */
@@ -81,7 +84,7 @@ export class OutputQueue {
           const part = piece.length > WRITE_BYTES ? piece.subarray(at, at + WRITE_BYTES) : piece;
           this.#stoodMs = 0;
           this.#lookedAt = this.clock.monotonic();
-          this.#answers = this.slow?.answers() ?? 0;
+          this.#answers = this.sender.deliveriesAnswered;
           this.#watch();
           await this.link.write(part);
           this.tally.bytesSent += part.length;
@@ -92,12 +95,12 @@ export class OutputQueue {
         this.tally.packetsSent += this.packets.uncounted;
         this.packets.uncounted = 0;
         this.#settleTaken();
-        if (this.packets.length === 0) this.onDrained();
+        if (this.packets.length === 0) this.sender.drained();
         if (this.#stopped) break;
       }
     } catch {
       this.stop();
-      this.onFailed(false);
+      this.sender.writeFailed(false);
     } finally {
       this.#pending = 0;
       this.#writing = false;
@@ -110,8 +113,8 @@ export class OutputQueue {
    * one that stands still. A look that comes late says that the broker was late, not the peer.
    */
   #watch(): void {
-    if (this.timeoutMs === undefined || this.#timer !== undefined) return;
-    const timeoutMs = this.timeoutMs;
+    const timeoutMs = this.limits.writeTimeoutMs;
+    if (timeoutMs === undefined || this.#timer !== undefined) return;
     const stepMs = Math.max(1, Math.floor(timeoutMs / LOOKS));
     const look = () => {
       this.#timer = undefined;
@@ -119,13 +122,13 @@ export class OutputQueue {
       const now = this.clock.monotonic();
       this.#stoodMs += Math.min(now - this.#lookedAt, 2 * stepMs);
       this.#lookedAt = now;
-      const answers = this.slow?.answers() ?? 0;
+      const answers = this.sender.deliveriesAnswered;
       if (answers !== this.#answers) this.#stoodMs = 0;
       this.#answers = answers;
       const leftMs = timeoutMs + this.#unseenMs - this.#stoodMs;
       if (leftMs <= 0) {
         this.stop();
-        this.onFailed(true);
+        this.sender.writeFailed(true);
       } else this.#timer = this.timers.after(Math.min(stepMs, leftMs), look);
     };
     this.#timer = this.timers.after(stepMs, look);
@@ -133,28 +136,26 @@ export class OutputQueue {
 
   /** A connection that ends is not waited for that long: somebody waits for its last packet. */
   get #unseenMs(): number {
-    return this.#idle.length > 0 ? 0 : readingMs(this.#written, this.slow?.bytesPerSecond);
+    return this.#idle !== undefined ? 0 : readingMs(this.#written, this.limits.slowestReader);
   }
 
   /** Resolves once everything was written, or the connection failed. */
   flushed(): Promise<void> {
     this.schedule();
     if (this.#stopped || this.buffered === 0) return Promise.resolve();
-    return new Promise((resolve) => this.#idle.push(resolve));
+    return (this.#idle ??= Promise.withResolvers()).promise;
   }
 
   /** Resolves once the write at hand was taken, or the connection failed. */
   taken(): Promise<void> {
     this.schedule();
     if (this.#stopped || this.buffered === 0) return Promise.resolve();
-    return new Promise((resolve) => this.#taken.push(resolve));
+    return (this.#taken ??= Promise.withResolvers()).promise;
   }
 
   #settleTaken(): void {
-    if (this.#taken.length === 0) return;
-    const waiting = this.#taken;
-    this.#taken = [];
-    for (const resolve of waiting) resolve();
+    this.#taken?.resolve();
+    this.#taken = undefined;
   }
 
   /** Whether the connection ended with a write that could not be made. */
@@ -165,9 +166,8 @@ export class OutputQueue {
   #settleIdle(): void {
     this.#settleTaken();
     if (this.buffered > 0 && !this.#stopped) return this.schedule();
-    const waiting = this.#idle;
-    this.#idle = [];
-    for (const resolve of waiting) resolve();
+    this.#idle?.resolve();
+    this.#idle = undefined;
   }
 
   /** Nothing is written any more. */

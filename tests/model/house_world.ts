@@ -193,7 +193,7 @@ export class HouseWorld implements World {
       ending: () => {},
     });
     this.#connections.push(connection);
-    void connection.run();
+    connection.serve(new Set());
     return Promise.resolve({
       send: (bytes) => pipe.send(bytes),
       close: () => pipe.leave(),

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { ByteLink } from "../../src/doors/byte_link.ts";
-import { OutputQueue, type SlowReading } from "../../src/mqtt/output_queue.ts";
+import { OutputQueue } from "../../src/mqtt/output_queue.ts";
 import { ManualTime, quiet } from "../broker/rig.ts";
 
 const TIMEOUT_MS = 5_000;
@@ -27,7 +27,7 @@ class Standing implements ByteLink {
   }
 }
 
-function writing(slow?: SlowReading) {
+function writing(slow?: { bytesPerSecond: number | undefined; answers(): number }) {
   const time = new ManualTime();
   const link = new Standing();
   const failed: boolean[] = [];
@@ -36,10 +36,14 @@ function writing(slow?: SlowReading) {
     { bytesSent: 0, packetsSent: 0 },
     time,
     time,
-    TIMEOUT_MS,
-    () => {},
-    (timedOut) => failed.push(timedOut),
-    slow,
+    { writeTimeoutMs: TIMEOUT_MS, slowestReader: slow?.bytesPerSecond },
+    {
+      get deliveriesAnswered() {
+        return slow?.answers() ?? 0;
+      },
+      drained() {},
+      writeFailed: (timedOut) => failed.push(timedOut),
+    },
   );
   const write = async (bytes = 2) => {
     for (let i = 0; i < bytes; i += 2) output.packets.pingresp();

@@ -3,6 +3,7 @@ import type { QoS } from "../../storage/record.ts";
 import { matches } from "../../topics/filter.ts";
 import { inSlices } from "../../topics/partition.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
+import type { SessionAccess } from "./access.ts";
 
 /** What a session's subscriptions say of one topic: one copy, whatever number of them match. */
 export interface Grant {
@@ -24,6 +25,8 @@ export interface TopicGrants {
 /** One for all, so that deliveries that are alike are seen to be. */
 const NO_IDENTIFIERS: readonly number[] = [];
 
+const NO_SUBSCRIPTIONS: ReadonlyMap<string, StoredSubscription> = new Map();
+
 /** Topics whose grant is remembered; publishers repeat topics. */
 const CACHED_TOPICS = 1_024;
 
@@ -38,25 +41,24 @@ const SCANNED_FILTERS = 32;
 
 /** The filters one session holds, and what they grant together. */
 export class SessionFilters {
-  readonly subscriptions = new Map<string, StoredSubscription>();
-  /** Those of them with a declared slice. */
+  /** Subscriptions with a declared slice. */
   partitioned = 0;
   /** The slices that they declare, over all of them. */
   slices = 0;
   /** Moves with every change: a read begun before it is read again. */
   version = 0;
   /** Made when there is something to keep: many sessions only publish. */
+  #subscriptions: Map<string, StoredSubscription> | undefined;
   #several: Set<string> | undefined;
   #grants: Map<string, TopicGrants> | undefined;
   /** Once they are many; shared filters and names of queues are in it and match no topic. */
   #tree: SubscriptionTree<string, string> | undefined;
 
-  /** `deniesExactlyOnce`: whether the ACL file leaves the client QoS 1 at most. */
-  constructor(
-    private readonly deniesExactlyOnce: () => boolean,
-    /** Whether the filters count as not matching a topic, since the client may not read it. */
-    private readonly narrowedAway: (topic: string) => boolean = () => false,
-  ) {}
+  constructor(private readonly session: { readonly access: SessionAccess | undefined }) {}
+
+  get subscriptions(): ReadonlyMap<string, StoredSubscription> {
+    return this.#subscriptions ?? NO_SUBSCRIPTIONS;
+  }
 
   /** `several`: the filter reaches more than one channel. */
   add(subscription: StoredSubscription, several: boolean): void {
@@ -66,7 +68,7 @@ export class SessionFilters {
       this.partitioned++;
       this.slices += subscription.partitions.indices.length;
     }
-    this.subscriptions.set(filter, subscription);
+    (this.#subscriptions ??= new Map()).set(filter, subscription);
     if (several) (this.#several ??= new Set()).add(filter);
     this.#tree?.add(filter, filter, filter);
     if (this.#tree === undefined && this.subscriptions.size > SCANNED_FILTERS) this.#plant();
@@ -81,7 +83,7 @@ export class SessionFilters {
   /** False: it was not held. */
   remove(filter: string): boolean {
     this.#forgetSlice(filter);
-    if (!this.subscriptions.delete(filter)) return false;
+    if (!this.#subscriptions?.delete(filter)) return false;
     this.#several?.delete(filter);
     this.#tree?.remove(filter, filter);
     this.changed();
@@ -112,13 +114,19 @@ export class SessionFilters {
     let grants = known.get(topic);
     if (grants === undefined) {
       if (known.size >= (away ? CACHED_WHILE_AWAY : CACHED_TOPICS)) known.clear();
-      const matching = this.narrowedAway(topic) ? [] : this.#matching(topic);
+      const matching = this.#narrowedAway(topic) ? [] : this.#matching(topic);
       const others = this.#combine(matching, false);
       const alike = matching.every(({ noLocal }) => !noLocal);
       grants = { others, own: alike ? others : this.#combine(matching, true) };
       known.set(topic, grants);
     }
     return grants;
+  }
+
+  /** Whether the filters count as not matching `topic`, since the client may not read it. */
+  #narrowedAway(topic: string): boolean {
+    const { access } = this.session;
+    return access?.rules.narrows === true && !access.mayReceive(topic);
   }
 
   /** Subscriptions whose filter and slice `topic` is in. */
@@ -149,7 +157,7 @@ export class SessionFilters {
       if (subscription.identifier !== undefined) identifiers.push(subscription.identifier);
       if (this.#several?.has(subscription.filter)) several = true;
     }
-    if (qos === 2 && this.deniesExactlyOnce()) qos = 1;
+    if (qos === 2 && this.session.access?.rules.denies("qos2")) qos = 1;
     if (qos === undefined) return undefined;
     return {
       qos,

@@ -30,10 +30,7 @@ export class Session {
   readonly outbox: Outbox;
   /** Read and written through a `SessionSlot`. */
   readonly slots = emptySlots();
-  readonly #filters = new SessionFilters(
-    () => this.#access?.rules.denies("qos2") === true,
-    (topic) => this.#access?.rules.narrows === true && !this.#access.mayReceive(topic),
-  );
+  readonly #filters = new SessionFilters(this);
   #user: string;
   #access: SessionAccess | undefined;
 

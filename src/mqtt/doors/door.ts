@@ -80,10 +80,7 @@ export class Door {
 
   async #run(opening: Opening): Promise<void> {
     const connection = await opening.run();
-    if (connection === undefined) return;
-    this.#connections.add(connection);
-    // Not awaited: a connection may idle for months, and all of this would wait with it.
-    void connection.run().then(() => this.#connections.delete(connection));
+    connection?.serve(this.#connections);
   }
 
   /**

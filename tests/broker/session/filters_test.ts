@@ -31,7 +31,7 @@ function subscriptionOf(random: Random, filter: string): StoredSubscription {
 
 Deno.test("D4.6 a session of many filters is granted by those that match, and no others", () => {
   const random = new Random(4);
-  const filters = new SessionFilters(() => false);
+  const filters = new SessionFilters({ access: undefined });
   const held = new Map<string, StoredSubscription>();
   for (let step = 0; step < 3_000; step++) {
     const filter = filterOf(random);
