@@ -52,9 +52,11 @@ Deno.test("X36 S119 a writer that dies fails what it was given and what waits, a
     await withProvider(file, SPECS, async ({ provider, fatal }) => {
       const store = provider.append("readings");
       assert.equal(await publish(provider, appendRow(store, message("t", "kept"))), undefined);
-      workers.find((worker) => worker !== undefined)!.postMessage({ ask: "nonsense" });
+      // The next message kills the writer. The record is too large to go by the mailbox instead.
+      const [writer] = workers;
+      writer.postMessage = () => Worker.prototype.postMessage.call(writer, { ask: "nonsense" });
       const outcomes: (StorageFailure | undefined)[] = await Promise.all([
-        publish(provider, appendRow(store, message("t", "lost"))),
+        publish(provider, appendRow(store, message("t", new Uint8Array(1 << 20)))),
         new Promise<StorageFailure | undefined>((resolve) =>
           setTimeout(
             () => publish(provider, appendRow(store, message("t", "late"))).then(resolve),
@@ -98,7 +100,7 @@ Deno.test("S182 the log stays within its bound under load while consumers read",
       const reader = (async () => {
         while (!done) await store.readFrom(Math.max(1, store.next() - 40), 40, 1e6);
       })();
-      // 300 MiB through a log that is bounded at 64, and what arrives during a pass on top.
+      // 300 MiB through a log that is bounded at 112, and what comes between two looks on top.
       while (written < 300 * 1024 * 1024) {
         const outcomes = await Promise.all(
           Array.from({ length: 64 }, () =>
