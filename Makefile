@@ -115,7 +115,9 @@ test-built: deb npm
 
 # `test`, the suites that start a broker doing so with the executable that was built. Where it cannot be
 # built they run from source, so that one failure does not hide the others; it stays a failure.
-EXECUTABLE = SAGUIN_BIN=$(BUILT)-$(HOST)/saguin SAGUIN_CACHE=$(CURDIR)/.packaging/cache
+# The variable is the service's, for a compiled executable; a portable one drops it and sets its own.
+EXECUTABLE = DENO_TOKIO_EVENT_INTERVAL=1 \
+	SAGUIN_BIN=$(BUILT)-$(HOST)/saguin SAGUIN_CACHE=$(CURDIR)/.packaging/cache
 test-executable:
 	@if $(MAKE) build TARGETS=$(HOST); then $(MAKE) test $(EXECUTABLE); \
 	else $(MAKE) test; echo "test-executable: there is no executable to test" >&2; exit 1; fi
@@ -160,7 +162,7 @@ bin/saguin: Makefile packaging/run_flags | dependencies
 	'# and the exit status are the broker'"'"'s own. The smaller nursery costs no speed that the bench' \
 	'# can see and a sixth less memory for ten thousand idle connections.' \
 	'here=$$(dirname -- "$$(readlink -f -- "$$0")")/..' \
-	'export DENO_NO_UPDATE_CHECK=1' \
+	'export DENO_NO_UPDATE_CHECK=1 DENO_TOKIO_EVENT_INTERVAL=1' \
 	'exec "$$here/$(PINNED)" run --quiet --cached-only --no-lock --node-modules-dir=manual $(FLAGS) \' \
 	'  --config "$$here/deno.json" "$$here/main.ts" "$$@"' \
 	> $@.new

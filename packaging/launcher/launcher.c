@@ -153,7 +153,7 @@ static _Noreturn void execute(const struct package *package, const char *base, c
                               char *const environment[]) {
   const size_t own = package->arguments;
   char **arguments = sys_memory((own + count(given) + 1) * sizeof *arguments);
-  char **variables = sys_memory((count(environment) + 4) * sizeof *variables);
+  char **variables = sys_memory((count(environment) + 5) * sizeof *variables);
   if (arguments == NULL || variables == NULL) sys_exit(REFUSED);
   const char *runtime = NULL;
   size_t at = 0;
@@ -174,6 +174,7 @@ static _Noreturn void execute(const struct package *package, const char *base, c
   variables[kept_count++] = joined(joined("DENO_DIR=", compiled_code(base, environment)), "/compiled");
   variables[kept_count++] = "DENO_NO_UPDATE_CHECK=1";
   variables[kept_count++] = "DENO_NO_PACKAGE_JSON=1";
+  variables[kept_count++] = "DENO_TOKIO_EVENT_INTERVAL=1";
 
   const long error = sys_execute(runtime, arguments, variables);
   struct text message = {.used = 0};

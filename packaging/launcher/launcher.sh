@@ -128,7 +128,7 @@ fi
 for name in $(env | sed -n 's/^\(DENO_[A-Z0-9_]*\|NODE_[A-Z0-9_]*\|OTEL_[A-Z0-9_]*\)=.*/\1/p'); do
   if [ "$name" != DENO_V8_FLAGS ] || [ -z "$DENO_V8_FLAGS" ]; then unset "$name"; fi
 done
-export DENO_DIR="$base/compiled" DENO_NO_UPDATE_CHECK=1 DENO_NO_PACKAGE_JSON=1
+export DENO_DIR="$base/compiled" DENO_NO_UPDATE_CHECK=1 DENO_NO_PACKAGE_JSON=1 DENO_TOKIO_EVENT_INTERVAL=1
 trap - EXIT HUP INT TERM
 # shellcheck disable=SC2086 # one word an argument
 exec "$base/$runtime" @ARGUMENTS@ "$base/$entry" "$@"

@@ -198,6 +198,7 @@ for (const launcher of LAUNCHERS) {
       `DENO_DIR=${cache}/compiled`,
       "DENO_NO_PACKAGE_JSON=1",
       "DENO_NO_UPDATE_CHECK=1",
+      "DENO_TOKIO_EVENT_INTERVAL=1",
       "DENO_V8_FLAGS=--max-old-space-size=64",
       "HOME=/nowhere",
       "PATH=/usr/bin:/bin",
