@@ -1,3 +1,5 @@
+import { TurnoverMap } from "./turnover_map.ts";
+
 /** Called once, with what is to be done when everything before it has been. */
 export type Place = (work: () => void) => void;
 
@@ -14,7 +16,7 @@ interface Entry<Key> {
  * entered; a key under which nothing waits costs nothing.
  */
 export class InOrder<Key> {
-  readonly #last = new Map<Key, Entry<Key>>();
+  readonly #last = new TurnoverMap<Key, Entry<Key>>();
 
   /** Nothing waits under `key`. */
   idle(key: Key): boolean {

@@ -13,6 +13,7 @@ import type { Message, Offset, StoredRecord } from "./record.ts";
 import { ReturnedJobs } from "./returned_jobs.ts";
 import { Serial } from "../platform/serial.ts";
 import type { JobRows } from "./job_rows.ts";
+import { TurnoverMap } from "../platform/turnover_map.ts";
 
 export type { JobRows };
 
@@ -82,7 +83,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   readonly kind = "queue";
   readonly channel: string;
 
-  #out = new Map<Offset, Out>();
+  #out = new TurnoverMap<Offset, Out>();
   #returned = new ReturnedJobs();
   /** Every job below is out, returned, spent or gone; those from here on were not looked at. */
   #scanFrom: Offset = 0;

@@ -5,6 +5,7 @@ import { type Refusal, refuse, Reply } from "../reply.ts";
 import { withHeader } from "../wire/headers.ts";
 import { notesOf } from "../wire/properties.ts";
 import { integerField } from "../wire/table.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** Consumers of one connection, all of its channels together: more than any pool of workers has. */
 export const MOST_CONSUMERS = 10_000;
@@ -85,7 +86,7 @@ export class Consumer implements Taker {
 export class Deliveries {
   /** Delivery tags: per channel, from 1, never reused. */
   #tag = 0;
-  readonly #unacked = new Map<number, Unacked>();
+  readonly #unacked = new TurnoverMap<number, Unacked>();
   /** Of those, how many went to consumers. */
   #consumed = 0;
   readonly #consumers = new Map<string, Consumer>();

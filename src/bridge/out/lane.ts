@@ -2,6 +2,7 @@ import { Fifo } from "../../platform/fifo.ts";
 import type { Message } from "../../storage/record.ts";
 import type { Parts } from "../parts.ts";
 import { Retry } from "../retry.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** A message on its way out. */
 export interface Parcel {
@@ -46,7 +47,7 @@ export class Lane {
   readonly retry: Retry;
   /** Why the peer does not take something; undefined while it takes everything. */
   reason: string | undefined;
-  readonly #lines = new Map<string, Line>();
+  readonly #lines = new TurnoverMap<string, Line>();
   readonly #refused = new Set<Parcel>();
   #due: Parcel[] = [];
 

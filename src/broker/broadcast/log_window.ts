@@ -10,6 +10,7 @@ import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 import { Serial } from "../../platform/serial.ts";
 import type { Beyond } from "../../storage/beyond.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** Charged for a log message on the wire beside `ENTRY_BYTES` and its size. */
 export const LOG_ENTRY_BYTES = OWED_BYTES + 192;
@@ -106,7 +107,7 @@ class Changes {
  * first; what follows it then waits too, so that the order stays.
  */
 export class LogWindow implements WindowSource, Flushable {
-  readonly #out = new Map<number, Out>();
+  readonly #out = new TurnoverMap<number, Out>();
   /** On the wire, or acknowledged and not yet written: what a crash would send again. */
   #unwritten = 0;
   /** Somebody waits for the window not to be full. */

@@ -14,6 +14,7 @@ import { Acknowledged, sameStanding, type Standing } from "./acknowledged.ts";
 import type { AppendChannel } from "./append.ts";
 import { AppendCursor } from "./append_cursor.ts";
 import { Lanes, type OpenRecord } from "./group_lanes.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /**
  * How far a group reads ahead of its members: the next read is under way while they are served, and an
@@ -53,7 +54,7 @@ export interface Lag {
 export class GroupReader implements Feed, WindowSource, Flushable {
   readonly #cursor: AppendCursor;
   /** In ascending order. */
-  readonly #open = new Map<Offset, OpenRecord>();
+  readonly #open = new TurnoverMap<Offset, OpenRecord>();
   #lanes = new Lanes();
   #acknowledged: Acknowledged;
   /** Moves with every seek: what was sent before it counts no more. */

@@ -1,3 +1,5 @@
+import { TurnoverMap } from "../../platform/turnover_map.ts";
+
 interface Topic {
   entries: number;
   /** Highest order among them. */
@@ -11,7 +13,7 @@ interface Topic {
  * Bounded by the window.
  */
 export class TopicsOnWire {
-  readonly #topics = new Map<string, Topic>();
+  readonly #topics = new TurnoverMap<string, Topic>();
 
   /** The value at `order` of the topic was put on the wire. */
   enter(topic: string, order: number): void {

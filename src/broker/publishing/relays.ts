@@ -15,6 +15,7 @@ import type { Refusal } from "../reason.ts";
 import { ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 import { Succession, type Turn } from "./succession.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** The User Property of CONNECT and CONNACK by which a bridge and a broker know each other. */
 export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
@@ -54,7 +55,7 @@ export class Relays {
   #recent = new Set<string>();
   #older = new Set<string>();
   /** Arrivals at a store, with everybody who waits for the outcome. */
-  readonly #storing = new Map<string, Answer[]>();
+  readonly #storing = new TurnoverMap<string, Answer[]>();
   readonly #successions = new WeakMap<object, Succession>();
 
   constructor({ brokerId, mqtt, bridges }: Configuration) {

@@ -1,4 +1,5 @@
 import { Reason, type Refusal } from "../reason.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** A bridge's number for one sending of a record, and that of the record which has to be stored first. */
 export interface Turn {
@@ -24,7 +25,7 @@ const OUT_OF_TURN: Refusal = {
 export class Succession {
   readonly #stored = new Float64Array(KNOWN);
   /** Turns without an outcome, and what waits for each. The connection bounds its unanswered publishes. */
-  readonly #open = new Map<number, (() => void)[]>();
+  readonly #open = new TurnoverMap<number, (() => void)[]>();
 
   take({ own, after }: Turn, answer: Answer, store: (answer: Answer) => void): void {
     const followers: (() => void)[] = [];

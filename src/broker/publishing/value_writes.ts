@@ -1,4 +1,5 @@
 import type { StorageFailure } from "../../storage/contract.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** What becomes of a value whose first write found no room. */
 export type Verdict = "again" | "replaced" | StorageFailure;
@@ -26,7 +27,7 @@ export interface ValueWrite {
  * needs no write if one of them has replaced it.
  */
 export class ValueWrites {
-  readonly #lines = new Map<string, Line>();
+  readonly #lines = new TurnoverMap<string, Line>();
   #turns = 0;
 
   /** A write of the topic may be tried again, so those after it have to be known here. */
