@@ -293,10 +293,9 @@ export class Broker {
   ): Promise<Refusal | undefined> {
     const route = this.routes.route(publish.topic);
     if (route.kind !== "control") throw new Error("not a control topic");
-    return this.#answering(
-      session,
-      () => this.#control.handle(session, link, route.request, publish),
-    );
+    const handle = () => this.#control.handle(session, link, route.request, publish);
+    // The answer to a job waits for no write of its session.
+    return route.request.verb === "response" ? handle() : this.#answering(session, handle);
   }
 
   /** While a packet of the client waits for the store, its writes are answering ones. */

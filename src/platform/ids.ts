@@ -2,11 +2,10 @@
 export interface Ids {
   /** A Message ID: UUIDv7 (RFC 9562 5.7), lower case, 36 characters. */
   messageId(): string;
-  /** `bytes` random bytes as lower-case hexadecimal. */
+  /** `bytes` random bytes, 4,096 at most, as lower-case hexadecimal. */
   token(bytes: number): string;
 }
 
-const HEX = Array.from({ length: 256 }, (_, i) => i.toString(16).padStart(2, "0"));
 const DIGITS = Array.from("0123456789abcdef", (digit) => digit.charCodeAt(0));
 /** Where the pairs of random digits stand in a UUID. */
 const RANDOM_PAIRS = [14, 16, 19, 21, 24, 26, 28, 30, 32, 34];
@@ -49,9 +48,8 @@ export function randomIds(nowMs: () => number = Date.now): Ids {
       return String.fromCharCode.apply(null, codes);
     },
     token(bytes) {
-      let text = "";
-      for (let i = 0; i < bytes; i++) text += HEX[pool[take(1)]];
-      return text;
+      const at = take(bytes);
+      return pool.subarray(at, at + bytes).toHex();
     },
   };
 }

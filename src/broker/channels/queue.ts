@@ -23,6 +23,7 @@ import {
 } from "./queue_worker.ts";
 import { JobOutcomes, type QueueStatistics, RETRY_MS } from "./queue_outcomes.ts";
 import { OpenLetters } from "./open_letters.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** How long new jobs and new workers wait, so that those who come together share. Fixed. */
 const TICK_MS = 200;
@@ -50,7 +51,7 @@ export class QueueChannel implements WorkerEvents {
   readonly moves: DeadLetterMoves;
   readonly letters: OpenLetters;
   readonly #workers = new Workers();
-  readonly #held = new Map<string, LeasedJob>();
+  readonly #held = new TurnoverMap<string, LeasedJob>();
   readonly #outcomes: JobOutcomes;
   #serving = false;
   #tick: Timer | undefined;
@@ -335,14 +336,21 @@ export class QueueChannel implements WorkerEvents {
     if (held === undefined || held.acknowledged) return;
     if (held.offer.epoch !== entry.era || held.offer.offset !== entry.offset) return;
     held.acknowledged = true;
-    this.#startClock(held);
-    this.#outcomes.track(
-      this.store.lease(held.offer, this.context.clock.wall(), held.until).then(
-        () => this.#outcomes.step("leased a job", held),
-        (error) =>
-          this.#outcomes.report("cannot count an attempt of a job", held.offer.offset, error),
-      ),
-    );
+    this.#outcomes.track(this.#countAttempt(held));
+  }
+
+  /** An answer that came in the same read needs neither clock nor count: its own write says more. */
+  async #countAttempt(held: LeasedJob): Promise<void> {
+    await undefined;
+    try {
+      if (held.worker.held === held) {
+        this.#startClock(held);
+        await this.store.lease(held.offer, this.context.clock.wall(), held.until);
+      }
+      this.#outcomes.step("leased a job", held);
+    } catch (error) {
+      this.#outcomes.report("cannot count an attempt of a job", held.offer.offset, error);
+    }
   }
 
   #timedOut(held: LeasedJob): void {

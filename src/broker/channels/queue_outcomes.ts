@@ -27,7 +27,8 @@ export class JobOutcomes {
     returned: 0,
     redelivered: 0,
   };
-  readonly #work = new Set<Promise<void>>();
+  #unsettled = 0;
+  #allSettled: PromiseWithResolvers<void> | undefined;
 
   /** `available` hears of a job that can be offered again. */
   constructor(
@@ -85,22 +86,27 @@ export class JobOutcomes {
 
   /** Some answer, acknowledgement or return has no outcome yet. */
   get settling(): boolean {
-    return this.#work.size > 0;
+    return this.#unsettled > 0;
   }
 
   /** Resolves when every answer, acknowledgement and return so far has its outcome. */
   async settled(): Promise<void> {
-    while (this.#work.size > 0) await Promise.all(this.#work);
+    while (this.settling) await (this.#allSettled ??= Promise.withResolvers()).promise;
   }
 
   track(work: Promise<void>): void {
-    const tracked: Promise<void> = work.catch((error) =>
-      this.report("a job could not be settled", undefined, error)
-    ).then(() => {
-      this.#work.delete(tracked);
+    this.#unsettled++;
+    work.then(this.#settle, (error) => {
+      this.report("a job could not be settled", undefined, error);
+      this.#settle();
     });
-    this.#work.add(tracked);
   }
+
+  readonly #settle = () => {
+    if (--this.#unsettled > 0) return;
+    this.#allSettled?.resolve();
+    this.#allSettled = undefined;
+  };
 
   /** One line a step of a job, for who asks for as much. */
   step(msg: string, { offer, worker }: LeasedJob, why?: Loss): void {
