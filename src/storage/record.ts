@@ -1,3 +1,4 @@
+import { Buffer } from "node:buffer";
 import type { Nanoseconds } from "../platform/clock.ts";
 
 /**
@@ -70,17 +71,12 @@ export function ownedMessage(message: Message): Message {
 
 /** UTF-8 length of `text`, without encoding it. */
 export function utf8Length(text: string): number {
-  let bytes = text.length;
+  // The call costs as much as a look at a dozen characters.
+  if (text.length > 12) return Buffer.byteLength(text);
   for (let i = 0; i < text.length; i++) {
-    const code = text.charCodeAt(i);
-    if (code < 0x80) continue;
-    if (code < 0x800) bytes += 1;
-    else if (code >= 0xd800 && code <= 0xdbff) {
-      bytes += 2;
-      i++;
-    } else bytes += 2;
+    if (text.charCodeAt(i) >= 0x80) return Buffer.byteLength(text);
   }
-  return bytes;
+  return text.length;
 }
 
 /**

@@ -10,8 +10,8 @@ import {
   LONGEST_FIELD_BYTES,
   variableByteIntegerSize,
 } from "./primitives.ts";
-import { textSize } from "./text.ts";
 import { PropertyId } from "./properties.ts";
+import { utf8Length } from "../../storage/record.ts";
 
 /** The largest packet the standard can express: first byte, Remaining Length and what it counts. */
 export const LARGEST_PACKET_BYTES = 1 + 4 + LARGEST_VARIABLE_BYTE_INTEGER;
@@ -244,7 +244,7 @@ export class PacketWriter {
     if (!this.problemInformation) return size;
     if (reasonString !== undefined) {
       // Reasons quote what clients sent, so one may be longer than any string field.
-      const length = textSize(reasonString);
+      const length = utf8Length(reasonString);
       const more = 1 + 2 + length;
       if (length <= LONGEST_FIELD_BYTES && this.#fits(body, size + more)) {
         size += more;

@@ -1,6 +1,6 @@
 import { LONGEST_FIELD_BYTES, NO_BYTES } from "./primitives.ts";
-import { textSize } from "./text.ts";
 import { PAGE_BYTES, type PagePool } from "./pages.ts";
+import { utf8Length } from "../../storage/record.ts";
 
 /** A payload from this size on is sent from where it lies, not copied into the page. */
 export const SHARED_PAYLOAD_BYTES = 32 * 1024;
@@ -152,7 +152,7 @@ export class Output {
 
 /** Bytes of a string field; throws RangeError when the standard has no length for it. */
 export function textFieldSize(text: string): number {
-  const size = textSize(text);
+  const size = utf8Length(text);
   if (size > LONGEST_FIELD_BYTES) throw new RangeError(`a string of ${size} bytes fits no packet`);
   return 2 + size;
 }

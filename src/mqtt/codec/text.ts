@@ -115,23 +115,3 @@ function isText(text: string, bytes: Uint8Array, start: number, length: number):
   }
   return true;
 }
-
-/** UTF-8 length of `text` as an encoder writes it: a lone surrogate counts as U+FFFD. */
-export function textSize(text: string): number {
-  const length = text.length;
-  let size = length;
-  for (let i = 0; i < length; i++) {
-    const code = text.charCodeAt(i);
-    if (code < 0x80) continue;
-    if (code < 0x800) {
-      size += 1;
-    } else {
-      size += 2;
-      if (code >= 0xd800 && code <= 0xdbff && i + 1 < length) {
-        const next = text.charCodeAt(i + 1);
-        if (next >= 0xdc00 && next <= 0xdfff) i++; // a pair: two units, four bytes
-      }
-    }
-  }
-  return size;
-}

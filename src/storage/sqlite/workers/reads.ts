@@ -3,7 +3,7 @@ import { matches } from "../../../topics/filter.ts";
 import type { JobSketch, Position } from "../../contract.ts";
 import { SUMMARY_JOBS } from "../../index/job_ages.ts";
 import { NEVER } from "../../index/value_summary.ts";
-import { type IndexedLog, select, WORK_A_READ } from "../../index/selector.ts";
+import { type IndexedLog, select, type Wanted, WORK_A_READ } from "../../index/selector.ts";
 import type { Offset } from "../../record.ts";
 import type {
   JobsAnswer,
@@ -32,11 +32,16 @@ import {
 import { Segments } from "./segments.ts";
 import { ValueReads } from "./value_reads.ts";
 import { readBeyond } from "../../beyond.ts";
+import { MessageRows } from "./message_rows.ts";
 
 /** Rows of one pass over values, matching or not: what one read may take of a read worker's time. */
 const VALUES_PER_PASS = 4096;
 /** Rows of one page of positions or holds. */
 const ROWS_PER_PAGE = 1024;
+/** Records that are fetched together though fewer are wanted, since some may not match. */
+const FEWEST_WALKED = 16;
+
+type JobRow = [...MessageRow, attempts: number, first: string, last: string];
 
 /**
  * Every read a provider makes on a connection, prepared when it opens. Each is one read
@@ -46,8 +51,7 @@ export class Reads {
   #begin: StatementSync;
   #commit: StatementSync;
   #floor: StatementSync;
-  #window: StatementSync;
-  #stretch: StatementSync;
+  #records: MessageRows;
   #segments: Segments;
   #position: StatementSync;
   #lowestPositions: StatementSync;
@@ -56,7 +60,7 @@ export class Reads {
   #value: StatementSync;
   #values: ValueReads;
   #topics: StatementSync;
-  #jobs: StatementSync;
+  #jobs: MessageRows<JobRow>;
   #overdueJobs: StatementSync;
   #jobSummary: StatementSync;
   #worstJobs: StatementSync;
@@ -72,13 +76,8 @@ export class Reads {
     this.#commit = database.prepare("COMMIT");
     this.#floor = database.prepare("SELECT floor, next FROM channels WHERE name = ?");
     const rows = (sql: string) => arraysOf(database, sql);
-    const record = `SELECT offset, ${messageColumns(RECORD_FLAGS_SQL, "client", "only_for")} `;
-    this.#window = rows(
-      `${record} FROM records WHERE channel = ? AND offset >= ? ORDER BY offset LIMIT ?`,
-    );
-    this.#stretch = rows(
-      `${record} FROM records WHERE channel = ? AND offset >= ? AND offset < ? ORDER BY offset`,
-    );
+    const record = messageColumns(RECORD_FLAGS_SQL, "client", "only_for");
+    this.#records = new MessageRows(database, "records", record);
     this.#segments = new Segments(database);
     this.#position = database.prepare(
       "SELECT offset, expiry, last_seen, beyond FROM positions WHERE channel = ? AND reader = ?",
@@ -104,11 +103,11 @@ export class Reads {
       "SELECT json_group_array(topic) AS topics FROM (SELECT topic FROM latest_values " +
         "WHERE channel = ? AND topic > ? AND length(payload) > 0 ORDER BY topic LIMIT ?)",
     );
-    const job = `SELECT offset, ${messageColumns(FLAGS_SQL)}, ` +
-      "attempts, CAST(first_delivered AS TEXT), CAST(last_delivered AS TEXT) FROM queue_items ";
-    this.#jobs = rows(`${job} WHERE channel = ? AND offset >= ? ORDER BY offset LIMIT ?`);
+    const job = `${messageColumns(FLAGS_SQL)}, ` +
+      "attempts, CAST(first_delivered AS TEXT), CAST(last_delivered AS TEXT)";
+    this.#jobs = new MessageRows(database, "queue_items", job);
     this.#overdueJobs = rows(
-      `${job} WHERE channel = ? AND offset >= ? AND offset < ? AND ` +
+      `SELECT offset, ${job} FROM queue_items WHERE channel = ? AND offset >= ? AND offset < ? AND ` +
         "(timestamp > 0 AND timestamp < ? OR attempts >= ?) ORDER BY offset LIMIT ?",
     );
     this.#jobSummary = database.prepare(
@@ -177,21 +176,22 @@ export class Reads {
         return this.#readTopics(read);
       case "dueValues":
         return this.#inTransaction(() => this.#values.due(this.channels[read.store], read));
-      case "jobs":
-        return this.#packJobs(
-          this.#jobs,
-          [this.channels[read.store], read.from, read.max],
-          read.maxBytes,
-        );
+      case "jobs": {
+        const { store, from, max, maxBytes } = read;
+        const rows = this.#jobs.read(this.channels[store], from, Infinity, max, maxBytes);
+        return packJobs(this.#take(rows, maxBytes));
+      }
       case "overdueJobs":
-        return this.#packJobs(this.#overdueJobs, [
-          this.channels[read.store],
-          read.from,
-          read.end,
-          read.before,
-          read.spentAttempts,
-          read.max,
-        ], Infinity);
+        return packJobs(
+          this.#overdueJobs.all(
+            this.channels[read.store],
+            read.from,
+            read.end,
+            read.before,
+            read.spentAttempts,
+            read.max,
+          ) as unknown as JobRow[],
+        );
       case "jobSummary": {
         const row = this.#jobSummary.get(this.channels[read.store], read.from, read.end)!;
         return { ...row, oldest: BigInt(row.oldest as string | null ?? NEVER) };
@@ -234,7 +234,7 @@ export class Reads {
     const floor = this.#floor.get(channel)!.floor as Offset;
     if (read.from < floor) return { floor };
     const rows = this.#take(
-      this.#window.iterate(channel, read.from, read.max) as unknown as Iterable<MessageRow>,
+      this.#records.read(channel, read.from, Infinity, read.max, read.maxBytes),
       read.maxBytes,
     );
     return { floor, records: packRows(rows) };
@@ -255,24 +255,27 @@ export class Reads {
   #readMatching(read: Extract<Read, { op: "matching" }>): MatchingAnswer {
     const channel = this.channels[read.store];
     const { floor, next: end } = this.#floor.get(channel) as Record<string, Offset>;
-    const log: IndexedLog<MessageRow> = {
+    const log = ({ max, maxBytes }: Wanted): IndexedLog<MessageRow> => ({
       end,
       segment: (number, end) => this.#segments.get(channel, number, end),
       walk: (from, end, visit) => {
-        // An iterator costs more to make than one row does to read.
-        const found = end === from + 1
-          ? this.#stretch.all(channel, from, end)
-          : this.#stretch.iterate(channel, from, end);
-        for (const row of found as unknown as Iterable<MessageRow>) {
-          if (!visit(row, row[0], row[TOPIC_COLUMN], row[PAYLOAD_COLUMN].byteLength)) return;
+        const step = Math.max(max, FEWEST_WALKED);
+        for (let at = from; at < end; at += step) {
+          for (
+            const row of this.#records.read(channel, at, Math.min(at + step, end), step, maxBytes)
+          ) {
+            if (!visit(row, row[0], row[TOPIC_COLUMN], row[PAYLOAD_COLUMN].byteLength)) return;
+          }
         }
       },
-    };
+    });
     const rows: MessageRow[][] = [];
     const nexts: Offset[] = [];
     let work = 0;
     for (const wanted of read.reads) {
-      const found = wanted.from < floor ? { rows: [], next: floor, work: 0 } : select(log, wanted);
+      const found = wanted.from < floor
+        ? { rows: [], next: floor, work: 0 }
+        : select(log(wanted), wanted);
       rows.push(found.rows);
       nexts.push(found.next);
       if ((work += found.work) >= WORK_A_READ) break;
@@ -293,25 +296,16 @@ export class Reads {
     const topics = examined.filter((topic) => !outside.some((filter) => matches(filter, topic)));
     return { topics, after: examined.length === limit ? examined[limit - 1] : undefined };
   }
+}
 
-  #packJobs(
-    statement: StatementSync,
-    parameters: (string | number | bigint)[],
-    maxBytes: number,
-  ): JobsAnswer {
-    type JobRow = [...MessageRow, attempts: number, first: string, last: string];
-    const rows = this.#take(
-      statement.iterate(...parameters) as unknown as Iterable<JobRow>,
-      maxBytes,
-    );
-    const HISTORY = 12;
-    return {
-      records: packRows(rows),
-      attempts: rows.map((row) => row[HISTORY] as number),
-      firstDelivered: rows.map((row) => BigInt(row[HISTORY + 1] as string)),
-      lastDelivered: rows.map((row) => BigInt(row[HISTORY + 2] as string)),
-    };
-  }
+function packJobs(rows: readonly JobRow[]): JobsAnswer {
+  const HISTORY = 12;
+  return {
+    records: packRows(rows),
+    attempts: rows.map((row) => row[HISTORY] as number),
+    firstDelivered: rows.map((row) => BigInt(row[HISTORY + 1] as string)),
+    lastDelivered: rows.map((row) => BigInt(row[HISTORY + 2] as string)),
+  };
 }
 
 function positionOf(row: Record<string, SQLOutputValue>): Position {

@@ -1,0 +1,36 @@
+import type { DatabaseSync, StatementSync } from "node:sqlite";
+import type { MessageRow } from "../../database/packing.ts";
+import type { Offset } from "../../record.ts";
+import { arraysOf } from "./connection.ts";
+
+/**
+ * Reads records or jobs in the order of their offsets. A row that is fetched by itself costs twice as much
+ * as one of many, so rows are weighed first, and fetched together where they are small.
+ */
+export class MessageRows<Row extends MessageRow = MessageRow> {
+  readonly #rows: StatementSync;
+  readonly #weigh: StatementSync;
+
+  constructor(database: DatabaseSync, table: string, columns: string) {
+    const stretch =
+      `FROM ${table} WHERE channel = ? AND offset >= ? AND offset < ? ORDER BY offset`;
+    this.#rows = arraysOf(database, `SELECT offset, ${columns} ${stretch}`);
+    // SQLite compiles a statement anew for each value of a bare `LIMIT ?`.
+    this.#weigh = database.prepare(
+      "SELECT max(offset) AS last, total(bytes) AS bytes " +
+        `FROM (SELECT offset, length(payload) AS bytes ${stretch} LIMIT ? + 0)`,
+    );
+  }
+
+  /** Up to `max` rows below `end`. Past `maxBytes` of payloads, each is fetched only when it is asked for. */
+  read(channel: string, from: Offset, end: Offset, max: number, maxBytes: number): Iterable<Row> {
+    let together = true;
+    if (end > from + 1) {
+      const { last, bytes } = this.#weigh.get(channel, from, end, max)!;
+      if (last === null) return [];
+      end = last as Offset + 1;
+      together = bytes as number <= maxBytes;
+    }
+    return this.#rows[together ? "all" : "iterate"](channel, from, end) as unknown as Iterable<Row>;
+  }
+}
