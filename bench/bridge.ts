@@ -7,23 +7,38 @@ import { ConnLink } from "../src/doors/conn_link.ts";
 import { rule, Site, to } from "../tests/bridge/sites.ts";
 import { encodeConnect, encodePublish, encodeSubscribe } from "../tests/support/mqtt_bytes.ts";
 import { freePort } from "../tests/support/ports.ts";
-import { sleep, until } from "../tests/support/wait.ts";
+import { sleep, within } from "../tests/support/wait.ts";
 import { WireClient } from "../tests/support/wire.ts";
-import { load, mosquittoWith } from "./support/brokers.ts";
-import type { LoadResult } from "./support/load.ts";
-import { processorSeconds, residentBytes, table, whole } from "./support/measure.ts";
+import { mosquittoWith } from "./support/brokers.ts";
+import { percentile } from "./support/amqp_load.ts";
+import { BenchClient } from "./support/client.ts";
+import { publishPacket } from "./support/packets.ts";
+import {
+  alternating,
+  median,
+  processorSeconds,
+  residentBytes,
+  table,
+  whole,
+} from "./support/measure.ts";
 
 const { values } = parseArgs({
   options: { smoke: { type: "boolean" }, records: { type: "string" }, topics: { type: "string" } },
 });
 const RECORDS = Number(values.records ?? (values.smoke ? 10_000 : 1_000_000));
 const TOPICS = Number(values.topics ?? 500);
-const MEASURE_MS = values.smoke ? 100 : 1_500;
+const ROUNDS = values.smoke ? 1 : 5;
+/** Three stretches a round, and a quarter of the backlog to warm up. */
+const STRETCH = Math.floor(RECORDS / ROUNDS / 4);
+const PAUSES_MS = [0, 1];
 const BATCH = 1_000;
 
 /** Acknowledges every PUBLISH of MQTT 5 at QoS 1, and accepts a CONNECT with `window` as Receive Maximum. */
 class Taker implements Disposable {
-  count = 0;
+  #count = 0;
+  #wanted = 0;
+  #taken = () => {};
+  #goOn = () => {};
   readonly #link: ConnLink;
 
   constructor(conn: Deno.TcpConn, private readonly window: number) {
@@ -31,6 +46,13 @@ class Taker implements Disposable {
     this.#link = new ConnLink(conn);
     // A write fails when the measurement is over.
     this.#run().catch(() => {});
+  }
+
+  /** Takes so many records, and then stops reading. */
+  take(records: number): Promise<void> {
+    this.#wanted += records;
+    this.#goOn();
+    return within("a stretch of the backlog", new Promise((taken) => this.#taken = taken), 120_000);
   }
 
   async #run(): Promise<void> {
@@ -48,13 +70,17 @@ class Taker implements Disposable {
         } else if (bytes[at] >> 4 === 3) {
           const id = body + 2 + bytes[body + 1];
           answers.push(0x40, 2, bytes[id], bytes[id + 1]);
-          this.count++;
+          this.#count++;
         }
         at = next;
       }
       bytes.copyWithin(0, at, end);
       end -= at;
       if (answers.length > 0) await this.#link.write(Uint8Array.from(answers));
+      while (this.#count >= this.#wanted) {
+        this.#taken();
+        await new Promise<void>((go) => this.#goOn = go);
+      }
     }
   }
 
@@ -80,31 +106,65 @@ async function fill(port: number, records: number): Promise<void> {
 
 type Process = { readonly port: number; readonly pid: number };
 
-async function p99({ port }: Process): Promise<string> {
-  const options = { topic: "orders", warmup: MEASURE_MS / 5, measure: MEASURE_MS / 1.5 };
-  return whole(
-    (await load<LoadResult>({ name: "the gateway", port }, "load.ts", options)).p99 ?? NaN,
-  );
+/** The p99 in microseconds of a publisher that waits for each PUBACK and then `pauseMs`, during `work`. */
+async function p99({ port }: Process, pauseMs: number, work: () => Promise<void>): Promise<number> {
+  const client = await BenchClient.open(port, { level: 4, clientId: "press" });
+  const packet = publishPacket(4, "orders/1", 1, new Uint8Array(128));
+  const took: number[] = [];
+  let sent = 0;
+  const publishing = client.run(() => took.push(performance.now() - sent), async () => {
+    if (pauseMs > 0) await sleep(pauseMs);
+    sent = performance.now();
+    await client.write(packet);
+  });
+  await Promise.all([publishing, work().finally(() => client.close())]);
+  return percentile(took, 0.99) * 1_000;
 }
 
-const rows: string[][] = [];
+const down: string[][] = [];
+const alone: string[][] = [];
+const beside: string[][] = [];
 
 function mebibytes({ pid }: Process): string {
   return whole(residentBytes(pid) / 2 ** 20);
 }
 
-/** First the rate alone, then a publisher beside what is left of the backlog. */
-async function measure(name: string, gateway: Process, count: () => number | Promise<number>) {
-  await until(`the first record of ${name}`, async () => await count() > 0, 60_000);
-  await sleep(MEASURE_MS / 1.5);
-  const [before, began, used] = [await count(), performance.now(), processorSeconds(gateway.pid)];
-  while (performance.now() < began + MEASURE_MS && await count() < RECORDS) await sleep(100);
-  const taken = await count() - before;
-  const rate = taken / (performance.now() - began) * 1_000;
-  const cost = (processorSeconds(gateway.pid) - used) / taken * 1e6;
-  const latency = await p99(gateway);
-  const beside = await count() < RECORDS ? latency : "drained";
-  rows.push([name, whole(rate), cost.toFixed(1), beside, mebibytes(gateway)]);
+/** Records a second, and the gateway's microseconds of processor for each. `drain` says how many it took. */
+async function timed({ pid }: Process, drain: () => Promise<number>): Promise<number[]> {
+  const [began, used] = [performance.now(), processorSeconds(pid)];
+  const taken = await drain();
+  return [
+    taken / (performance.now() - began) * 1_000,
+    (processorSeconds(pid) - used) / taken * 1e6,
+  ];
+}
+
+/** The backlog leaves in stretches, so that times in which it waits alternate with those in which it drains. */
+async function measure(name: string, gateway: Process, taker: Taker): Promise<void> {
+  const stretch = () => timed(gateway, () => taker.take(STRETCH).then(() => STRETCH));
+  const withPublisher = (pauseMs: number) => async () => {
+    let rate = 0;
+    const draining = await p99(gateway, pauseMs, async () => void ([rate] = await stretch()));
+    return [rate, await p99(gateway, pauseMs, () => sleep(STRETCH / rate * 1_000)), draining];
+  };
+  await p99(gateway, 0, () => taker.take(ROUNDS * STRETCH));
+  const runs = await alternating(
+    ROUNDS,
+    [stretch, ...PAUSES_MS.map(withPublisher)],
+    (run) => run(),
+  );
+  const [[rate, cost], ...others] = runs.map((all) =>
+    all[0].map((_, i) => median(all.map((run) => run[i])))
+  );
+  alone.push([name, whole(rate), cost.toFixed(1), mebibytes(gateway)]);
+  for (const [i, figures] of others.entries()) {
+    beside.push([
+      name,
+      `${PAUSES_MS[i]}`,
+      ...figures.map(whole),
+      (figures[2] / figures[1]).toFixed(1),
+    ]);
+  }
 }
 
 async function farSide(port: number, window = 20): Promise<Taker> {
@@ -118,7 +178,7 @@ async function subscriber(site: Site, receiveMaximum: number): Promise<void> {
   const properties = { sessionExpiry: 60, receiveMaximum };
   await conn.write(encodeConnect({ level: 5, clientId: `local-${receiveMaximum}`, properties }));
   await conn.write(encodeSubscribe({ level: 5, subscriptions: [{ filter: "log/#", qos: 1 }] }));
-  await measure(`local subscriber, window ${receiveMaximum}`, site.broker, () => taker.count);
+  await measure(`local subscriber, window ${receiveMaximum}`, site.broker, taker);
 }
 
 /** With its defaults. A bridge of another name begins at the oldest record again. */
@@ -129,17 +189,21 @@ function begin(site: Site, port: number): Promise<void> {
 async function bridge(site: Site, window: number): Promise<void> {
   const port = freePort();
   await begin(site, port);
-  // The subscribers met a process that had published before, and a cold one would show in the p99.
-  await p99(site.broker);
   using taker = await farSide(port, window);
-  await measure(`bridge, peer's window ${window}`, site.broker, () => taker.count);
+  await measure(`bridge, peer's window ${window}`, site.broker, taker);
 }
 
 async function intoSaguin(site: Site): Promise<void> {
   await using central = await Site.start();
   await begin(site, central.port);
   const sent = async () => (await site.bridge(undefined, `to${central.port}`)).sent;
-  await measure("bridge into saguin", site.broker, sent);
+  await sleep(3_000);
+  const before = await sent();
+  const [rate, cost] = await timed(
+    site.broker,
+    () => sleep(3_000).then(async () => await sent() - before),
+  );
+  alone.push(["bridge into saguin", whole(rate), cost.toFixed(1), mebibytes(site.broker)]);
 }
 
 async function mosquittoBridge(): Promise<void> {
@@ -154,18 +218,25 @@ async function mosquittoBridge(): Promise<void> {
   (await first)[Symbol.dispose]();
   await fill(port, RECORDS);
   using taker = await farSide(far);
-  await measure("mosquitto's bridge, window 20", gateway, () => taker.count);
+  // It fills the system's buffers while nobody reads, so it is timed in one stretch.
+  await taker.take(STRETCH);
+  const half = Math.floor(RECORDS / 2);
+  const [rate, cost] = await timed(gateway, () => taker.take(half).then(() => half));
+  alone.push(["mosquitto's bridge", whole(rate), cost.toFixed(1), mebibytes(gateway)]);
 }
 
 {
   await using site = await Site.start({
     bridges: { up: to({ port: freePort() }, [rule("out", "log/#")]) },
   });
-  for (const share of [0.2, 0.8]) {
+  const quiet = (pauseMs: number) =>
+    p99(site.broker, pauseMs, () => sleep(values.smoke ? 30 : 1_000));
+  await alternating(ROUNDS, [0], quiet);
+  for (const share of [0, 0.2, 0.8]) {
     await fill(site.port, RECORDS * share);
     const { lag_records } = await site.bridge(() => true);
-    const figures = [await p99(site.broker), mebibytes(site.broker)];
-    rows.push([`link down, ${whole(lag_records)} waiting`, "", "", ...figures]);
+    const [runs] = await alternating(ROUNDS, [1], quiet);
+    down.push([whole(lag_records), whole(median(runs)), mebibytes(site.broker)]);
   }
   const windows = values.smoke ? [20] : [20, 256];
   for (const window of windows) await subscriber(site, window);
@@ -174,4 +245,15 @@ async function mosquittoBridge(): Promise<void> {
 }
 await mosquittoBridge();
 console.log(`${whole(RECORDS)} records of 128 bytes on ${TOPICS} topics`);
-console.log(table(["", "records/s", "processor us each", "PUBACK p99 us", "resident MiB"], rows));
+console.log(table(["waiting, link down", "p99 us", "resident MiB"], down));
+console.log(table(["alone", "records/s", "processor us each", "resident MiB"], alone));
+console.log(
+  table([
+    "beside a publisher",
+    "its pause, ms",
+    "records/s",
+    "p99 us, waiting",
+    "draining",
+    "times",
+  ], beside),
+);

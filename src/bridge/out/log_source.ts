@@ -5,6 +5,7 @@ import { type Offset, ownedMessage, type StoredRecord } from "../../storage/reco
 import { Bookmark } from "./bookmark.ts";
 import type { Lane } from "./lane.ts";
 import { BYTES_IN_HAND, type OutboundRule, type Source } from "./rule.ts";
+import { ReadSize } from "./read_size.ts";
 
 /** Records beyond the window that are in hand, so that the next read runs while they are sent. */
 const READ_AHEAD = 256;
@@ -43,6 +44,7 @@ export class LogSource implements Source {
   readonly #read = new Fifo<StoredRecord>();
   readonly #bookmark: Bookmark;
   readonly #cursor: AppendCursor;
+  readonly #readSize: ReadSize;
   /** Of payloads that are read or in the lane. */
   #bytes = 0;
   #reading = false;
@@ -57,6 +59,7 @@ export class LogSource implements Source {
     const { reader, parts: { context: { clock, drain } } } = rule;
     const filters = [rule.filter];
     this.#cursor = new AppendCursor(log.channel, stored ?? log.start, () => filters);
+    this.#readSize = new ReadSize(rule.parts.context);
     this.#bookmark = new Bookmark(
       `${reader} on ${log.channel.store.channel}`,
       stored ?? 0,
@@ -166,7 +169,7 @@ export class LogSource implements Source {
     const { rule, log: { channel: { store } } } = this;
     this.#reading = true;
     const good = await rule.guarded(store.channel, async () => {
-      const passed = await this.#cursor.fetch();
+      const passed = await this.#cursor.fetch(this.#readSize.next());
       if (passed !== undefined) this.#stepToFloor(passed.floor);
     });
     // A store in memory answers at once, and a long stretch of other topics would hold the loop.

@@ -9,6 +9,7 @@ import type { Connection, Terms } from "../client/connection.ts";
 import { type Answer, refusalText } from "../client/server_packets.ts";
 import type { Parts } from "../parts.ts";
 import { aheadOf, Lane, type Parcel } from "./lane.ts";
+import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** Packet identifiers: the first few are for QoS 2, the last ones are left to subscriptions. */
 const QOS_2_IDS = 16;
@@ -17,7 +18,7 @@ export const LAST_PUBLISH_ID = 65_000;
 /** Messages of one lane in a row. */
 const TURN = 16;
 /** Messages with QoS after which local clients are served, however wide the window is. */
-const BURST = 32;
+const BURST = 20;
 
 /** Connections that end on the same message before the peer counts as refusing it. */
 const STRIKES = 3;
@@ -48,7 +49,7 @@ export class Outbox {
   #link: { readonly connection: Connection; readonly terms: Terms } | undefined;
   readonly #turns = new Set<Lane>();
   /** Oldest first. */
-  readonly #flights = new Map<number, Flight>();
+  readonly #flights = new TurnoverMap<number, Flight>();
   /** Flights that this connection has not carried yet. */
   readonly #again = new Fifo<Flight>();
   /** QoS 2 identifiers under which the peer may hold what is forgotten here. */
@@ -244,7 +245,9 @@ export class Outbox {
       retain: message.retain && terms.retains,
       identifiers: [],
       labels: NO_HEADERS,
-      expiry: channelExpiry(message, this.parts.context.clock.wall()),
+      expiry: message.properties.messageExpiry === undefined
+        ? undefined
+        : channelExpiry(message, this.parts.context.clock.wall()),
     };
     const labelled = bare ? delivery : this.relays.labelled(delivery, this.#turnOf(flight));
     if (!connection.packets.publish(labelled, packetId, dup)) {

@@ -64,6 +64,7 @@ export class OutboundRule {
   /** A message that it takes, as the peer gets it; undefined, and counted, if it has no topic there. */
   addressed(message: Message): Message | undefined {
     const topic = this.#mapping.map(message.topic);
+    if (topic === message.topic) return message;
     if (topic !== undefined && utf8Length(topic) <= LONGEST_FIELD_BYTES) {
       return { ...message, topic };
     }
