@@ -44,6 +44,8 @@ export const FIRST_OF_ENTRY = 16;
 export interface PackedPublishes {
   readonly ask: "publish";
   readonly pack: Pack;
+  /** One client has the store to itself, so nobody would join a group while this one commits. */
+  readonly lone?: boolean;
 }
 
 /** Writes with an answer each, in one transaction that gives way where `yields`. */

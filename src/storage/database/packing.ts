@@ -46,6 +46,9 @@ export class Packer {
   #numbers: number[] = [];
   #heldAt: bigint[] = [];
   #payloadBytes = 0;
+  #client = "";
+  /** How many of the latest rows, of earlier packs too, are of one client. */
+  streak = 0;
 
   get rows(): number {
     return this.#messages.length;
@@ -65,6 +68,8 @@ export class Packer {
     heldAt: bigint,
   ): void {
     this.#messages.push(message);
+    this.streak = message.clientId === this.#client ? this.streak + 1 : 1;
+    this.#client = message.clientId;
     this.#numbers.push(kind, tag, extra, size);
     this.#heldAt.push(heldAt);
     this.#payloadBytes += message.payload.byteLength;

@@ -76,6 +76,7 @@ export class WriteQueue {
   #running = 0;
   #lastAsked: WriteRequest["ask"] | undefined;
   #pumpIsDue = false;
+  #held = false;
   #lastTurn: "publish" | "session" = "session";
   #publishesRanLast = false;
   /** Releases among the publishes that wait: they are due whatever the interval says. */
@@ -179,6 +180,12 @@ export class WriteQueue {
     this.#pumpSoon();
   }
 
+  /** While `held`, writes wait and none is refused. */
+  hold(held: boolean): void {
+    this.#held = held;
+    this.#pumpSoon();
+  }
+
   /** Refuses new work, and resolves when all that is queued has been answered. */
   drain(closed: StorageFailure): Promise<void> {
     this.#closed = closed;
@@ -235,6 +242,7 @@ export class WriteQueue {
   #pump(): void {
     if (this.#running > 0 && !this.#mayRunAhead()) return;
     if (this.#resets.length > 0) return this.#runReset();
+    if (this.#held) return;
     const publish = this.#publishTurnWaits();
     const session = this.sessions.waiting > 0;
     if (publish && (!session || this.#lastTurn === "session")) {
@@ -246,12 +254,12 @@ export class WriteQueue {
     } else this.#idle();
   }
 
-  /** A group that is worth a commit waits at the writer, unless something else waits for a turn. */
+  /** A full group waits at the writer, unless something else waits for a turn. */
   #mayRunAhead(): boolean {
     return this.#running === 1 && this.#lastAsked === "publish" &&
       this.options.runsAhead === true &&
       this.options.publishCommit.kind === "collecting" &&
-      this.#publishes.length >= (this.options.groupSizes?.entries ?? ENTRIES_PER_GROUP / 2) &&
+      this.#publishes.length >= this.publishMost &&
       this.#resets.length + this.#ungrouped.length + this.sessions.waiting === 0;
   }
 
@@ -325,8 +333,9 @@ export class WriteQueue {
       return this.#pumpSoon();
     }
     const pack = group.pack();
+    const lone = this.#packer.streak > 2 * pack.rows;
     this.#groupsUnanswered++;
-    this.#ask<PublishAnswer>({ ask: "publish", pack }, [pack.buffer], (answer) => {
+    this.#ask<PublishAnswer>({ ask: "publish", pack, lone }, [pack.buffer], (answer) => {
       group.discharge();
       this.#groupsUnanswered--;
       if (answer === undefined) {

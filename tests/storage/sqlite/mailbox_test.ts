@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { Message } from "../../../src/storage/record.ts";
 import { Mailbox } from "../../../src/storage/sqlite/mailbox.ts";
+import { Spin } from "../../../src/storage/sqlite/spin.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
 
 const pack = (text: string, bytes = 3) => ({
@@ -25,6 +26,50 @@ Deno.test("a mailbox takes one group that fits, and only while the writer is at 
   assert.equal(loop.put(pack("late")), false);
 });
 
+Deno.test("a writer's answer is a message unless the loop waits for it at the mailbox", () => {
+  const writer = new Mailbox();
+  const loop = new Mailbox(writer.memory);
+  const answer = { offsets: Float64Array.of(1), counters: [] };
+  writer.open();
+  assert.equal(loop.put(pack("one")), true);
+  assert.equal(writer.reply(answer), false);
+  assert.equal(loop.answer(), undefined);
+  assert.equal(writer.reply(answer), false);
+  assert.deepEqual(writer.take(0, 0), pack("one"));
+});
+
+Deno.test("spins that are in vain become rare, and come back when they pay", () => {
+  const spin = new Spin(0.1);
+  const words = new Int32Array(1);
+  const spinsOf = (waits: number, value: number) =>
+    Array.from({ length: waits }).filter(() =>
+      spin.worthwhile() && (spin.while(words, 0, value), true)
+    ).length;
+  assert.equal(spinsOf(200, 0), 9);
+  spinsOf(65, 1);
+  assert.equal(spinsOf(100, 1), 100);
+});
+
+Deno.test("a client that waits for each answer gets its own offsets, beside other writes", () =>
+  inTempDir((file) =>
+    withProvider(file, [{ channel: "log", kind: "append" }], async ({ provider }) => {
+      const store = provider.append("log");
+      for (let round = 0, next = 1; round < 3_000; round++) {
+        const rows = Array.from(
+          { length: 1 + round % 3 },
+          () => appendRow(store, message("t", "x")),
+        );
+        const position = { reader: "bridge:b", offset: next, expiry: 0, lastSeen: 0n };
+        await Promise.all([
+          ...rows.map((row) => publish(provider, row)),
+          round % 50 === 0 && store.savePosition(position, "connected"),
+        ]);
+        assert.deepEqual(rows.map(({ offset }) => offset), rows.map(() => next++));
+        assert.equal(store.next(), next);
+      }
+    })
+  ));
+
 Deno.test("groups of any size are stored as they came, whatever their records have in common", () =>
   inTempDir((file) =>
     withProvider(file, [{ channel: "log", kind: "append" }], async ({ provider }) => {
@@ -33,6 +78,9 @@ Deno.test("groups of any size are stored as they came, whatever their records ha
         {},
         { headers: [["unit", "°C"]] },
         { retain: true },
+        { clientId: "another" },
+        { timestamp: 7_000_000n },
+        { topic: "elsewhere" },
         { bridge: "up" },
         { qos: 0 },
         { groupCopy: true },
@@ -45,7 +93,8 @@ Deno.test("groups of any size are stored as they came, whatever their records ha
           const from = store.next();
           const group = Array.from(
             { length: size },
-            (_, i) => message(`küche/${i}`, String(from + i), i === size >> 1 ? more : {}),
+            (_, i) =>
+              message(`küche/${size % 2 * i}`, String(from + i), i === size >> 1 ? more : {}),
           );
           // The second follows upon an answer, when the writer is at its mailbox.
           for (let i = 0; i < 2; i++) {

@@ -10,6 +10,8 @@ const MIB = 1024 * 1024;
 const COPY_AFTER_BYTES = 16 * MIB;
 /** Size past which the writer starts the log again in a turn of its own. */
 const RESET_AFTER_BYTES = 64 * MIB;
+/** Further growth during a copy at which writes wait for it: the disk is slower than they are. */
+const HOLD_AFTER_BYTES = 48 * MIB;
 /** Growth after a reset that an outside reader prevented, before the next try. */
 const RETRY_AFTER_BYTES = 16 * MIB;
 /** What may be left for the writer to copy in its turn; more is copied by another pass first. */
@@ -25,6 +27,8 @@ export interface LogKeeperOptions {
   keeper(): Promise<WorkerLink<KeeperRequest>>;
   readonly clock: Clock;
   readonly log: Log;
+  /** The writer is given nothing new while this says true. */
+  holdWrites(held: boolean): void;
   /** Gives the writer a turn to start the log again; reads are held back meanwhile. */
   resetLog(answered: (answer: Answer | undefined) => void): void;
 }
@@ -42,6 +46,7 @@ export class LogKeeper {
   #notFullBefore = -Infinity;
   #failing = false;
   #busy = false;
+  #holding = false;
   #closed = false;
 
   constructor(private readonly options: LogKeeperOptions) {
@@ -51,6 +56,8 @@ export class LogKeeper {
   looked({ logFrames }: Sizes): void {
     this.#frames = logFrames;
     if (logFrames < this.#copiedAtFrames) this.#started();
+    const beyond = (logFrames - this.#resetAfterFrames) * this.options.pageSize;
+    if (this.#busy && beyond >= HOLD_AFTER_BYTES) this.options.holdWrites(this.#holding = true);
     if (this.#busy || this.#closed) return;
     if (logFrames >= this.#resetAfterFrames) this.#copy(1, true);
     else if (logFrames - this.#copiedAtFrames >= COPY_AFTER_BYTES / this.options.pageSize) {
@@ -84,16 +91,24 @@ export class LogKeeper {
     this.options.keeper().then(
       (keeper) =>
         keeper.ask<Answer>({ ask: "checkpoint" }, [], (answer, death) => {
-          this.#busy = false;
+          const held = this.#done();
           if (death !== undefined || this.#closed) return;
           if ("failure" in answer) this.#notCopied(answer.failure.text);
-          else this.#copied(answer.value as Copied, pass, thenReset);
+          else this.#copied(answer.value as Copied, held ? MOST_PASSES : pass, thenReset || held);
         }),
       (error) => {
-        this.#busy = false;
+        this.#done();
         if (!this.#closed) this.#notCopied(errorText(error));
       },
     );
+  }
+
+  /** A copy or a reset has ended. True when writes have waited for it. */
+  #done(): boolean {
+    const held = this.#holding;
+    this.#busy = this.#holding = false;
+    if (held) this.options.holdWrites(false);
+    return held;
   }
 
   /** Said once until a copy succeeds. */
@@ -118,7 +133,7 @@ export class LogKeeper {
   #reset(): void {
     this.#busy = true;
     this.options.resetLog((answer) => {
-      this.#busy = false;
+      this.#done();
       if (answer === undefined) return;
       const outcome = "value" in answer ? answer.value as Sizes & { reset: boolean } : undefined;
       if (outcome?.reset) return this.#started();

@@ -224,6 +224,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
       clock: options.clock,
       keeper: () => this.#threads.keeper(),
       log,
+      holdWrites: (held) => writes.hold(held),
       resetLog,
     });
     const writes: WriteQueue = new WriteQueue({

@@ -4,6 +4,9 @@ import { Mailbox } from "../mailbox.ts";
 import { post } from "../post.ts";
 import { Fifo } from "../../../platform/fifo.ts";
 
+/** Answers that the loop waits for before it looks at its sockets again, where each leads to the next group. */
+const AWAITED_A_TURN = 8;
+
 /**
  * The event loop's end of one worker: requests go out in order, each answer goes to the handler of the
  * oldest request not answered. When the worker dies every handler still waiting hears of it.
@@ -14,6 +17,7 @@ export class WorkerLink<Request> {
   /** A writer sends its own with its first publish group. */
   #mailbox: Mailbox | undefined;
   #posted = 0;
+  #awaited = 0;
 
   /** @param died called once, after the waiting handlers were, when the worker ended by itself */
   constructor(private readonly worker: Worker, died: (cause: Error) => void, say?: Say) {
@@ -46,13 +50,26 @@ export class WorkerLink<Request> {
       return;
     }
     this.#waiting.push(answered as (answer: unknown, death: Error | undefined) => void);
-    const { ask, pack } = request as PackedPublishes;
+    const { ask, pack, lone } = request as PackedPublishes;
     // Behind another request a group could overtake it.
-    if (ask === "publish" && this.outstanding === 1 && this.#mailbox?.put(pack)) return;
+    if (ask === "publish" && this.outstanding === 1 && this.#mailbox?.put(pack)) {
+      // What this turn has to send leaves first.
+      if (lone) queueMicrotask(this.#awaitAnswer);
+      return;
+    }
     this.#posted++;
     this.#mailbox?.posted(this.#posted);
     post(this.worker, request, transfer);
   }
+
+  readonly #awaitAnswer = () => {
+    // With a second request under way, the answer in the mailbox could be that one's.
+    if (this.outstanding !== 1 || this.#awaited === AWAITED_A_TURN) return;
+    const answer = this.#mailbox!.answer();
+    if (answer === undefined) return;
+    if (++this.#awaited === AWAITED_A_TURN) setImmediate(() => this.#awaited = 0);
+    this.#waiting.shift()!(answer, undefined);
+  };
 
   /** Ends the worker; nothing is asked any more. */
   terminate(): void {

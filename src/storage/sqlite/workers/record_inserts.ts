@@ -2,10 +2,14 @@ import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import type { Unpacker } from "../../database/packing.ts";
 import type { Offset } from "../../record.ts";
 
-/** What records that follow each other mostly have in common, and then what they do not. */
-const COMMON = ["channel", "headers", "props", "retain", "bridge", "qos", "group_copy", "only_for"];
-const OWN = ["offset", "topic", "message_id", "timestamp", "payload", "client"];
-const COLUMNS = COMMON.length + OWN.length;
+/** Those that records which follow each other are most likely to have in common come first. */
+const COLUMNS = [
+  ...["channel", "headers", "props", "retain", "bridge", "qos", "group_copy", "only_for"],
+  ...["timestamp", "client", "topic", "offset", "message_id", "payload"],
+];
+const WIDTH = COLUMNS.length;
+const USUALLY_COMMON = COLUMNS.indexOf("timestamp");
+const AT_MOST_COMMON = COLUMNS.indexOf("offset");
 
 const ROWS_AT_ONCE = 32;
 /** A statement keeps a copy of what was last bound to it, so larger records all go through the same one. */
@@ -16,9 +20,8 @@ const ALONE_BYTES = 4096;
  * costs, so what all rows of a statement have in common is bound once.
  */
 export class RecordInserts {
-  /** By number of rows, each prepared when it is first needed. */
-  readonly #alike: StatementSync[] = [];
-  readonly #unlike: StatementSync[] = [];
+  /** By number of common columns and of rows, each prepared when it is first needed. */
+  readonly #statements = COLUMNS.map((): StatementSync[] => []);
   #values: SQLInputValue[] = [];
 
   constructor(private readonly database: DatabaseSync) {}
@@ -28,20 +31,20 @@ export class RecordInserts {
     const alone = row.size > ALONE_BYTES;
     if (alone) this.flush();
     this.#values.push(channel, headers, props, retain, bridge, qos, groupCopy, onlyFor);
-    this.#values.push(offset, row.topic, row.messageId, row.timestamp, row.payload, row.client);
-    if (alone || this.#values.length === ROWS_AT_ONCE * COLUMNS) this.flush();
+    this.#values.push(row.timestamp, row.client, row.topic, offset, row.messageId, row.payload);
+    if (alone || this.#values.length === ROWS_AT_ONCE * WIDTH) this.flush();
   }
 
   /** Inserts what was added. */
   flush(): void {
     const values = this.#values;
-    const rows = values.length / COLUMNS;
+    const rows = values.length / WIDTH;
     if (rows === 0) return;
     this.drop();
-    const alike = rows > 1 && areAlike(values);
-    if (alike) dropRepeats(values);
-    const prepared = alike ? this.#alike : this.#unlike;
-    (prepared[rows] ??= this.database.prepare(insertOf(rows, alike))).run(...values);
+    const common = rows === 1 ? 0 : commonColumns(values, rows);
+    dropRepeats(values, common);
+    const prepared = this.#statements[common];
+    (prepared[rows] ??= this.database.prepare(insertOf(rows, common))).run(...values);
   }
 
   drop(): void {
@@ -49,26 +52,28 @@ export class RecordInserts {
   }
 }
 
-function areAlike(values: readonly SQLInputValue[]): boolean {
-  for (let row = COLUMNS; row < values.length; row += COLUMNS) {
-    for (let i = 0; i < COMMON.length; i++) if (values[row + i] !== values[i]) return false;
+/** How many of the first columns are bound once. Short statements have two shapes only, to keep them few. */
+function commonColumns(values: readonly SQLInputValue[], rows: number): number {
+  let common = rows === ROWS_AT_ONCE ? AT_MOST_COMMON : USUALLY_COMMON;
+  for (let row = WIDTH; row < values.length; row += WIDTH) {
+    for (let i = 0; i < common; i++) if (values[row + i] !== values[i]) common = i;
   }
-  return true;
+  return rows === ROWS_AT_ONCE || common === USUALLY_COMMON ? common : 0;
 }
 
 /** Leaves the common values in the first row only. */
-function dropRepeats(values: SQLInputValue[]): void {
-  let end = COLUMNS;
-  for (let row = COLUMNS; row < values.length; row += COLUMNS) {
-    for (let i = COMMON.length; i < COLUMNS; i++) values[end++] = values[row + i];
+function dropRepeats(values: SQLInputValue[], common: number): void {
+  let end = WIDTH;
+  for (let row = WIDTH; row < values.length; row += WIDTH) {
+    for (let i = common; i < WIDTH; i++) values[end++] = values[row + i];
   }
   values.length = end;
 }
 
 /** Numbered parameters would be simpler, and cost more in this runtime than they save. */
-function insertOf(rows: number, alike: boolean): string {
+function insertOf(rows: number, common: number): string {
   const times = (count: number, text: string) => new Array(count).fill(text).join(", ");
-  const values = `VALUES ${times(rows, `(${times(alike ? OWN.length : COLUMNS, "?")})`)}`;
-  const source = alike ? `SELECT ${times(COMMON.length, "?")}, * FROM (${values})` : values;
-  return `INSERT INTO records (${COMMON},${OWN}) ${source}`;
+  const values = `VALUES ${times(rows, `(${times(WIDTH - common, "?")})`)}`;
+  const source = common > 0 ? `SELECT ${times(common, "?")}, * FROM (${values})` : values;
+  return `INSERT INTO records (${COLUMNS}) ${source}`;
 }

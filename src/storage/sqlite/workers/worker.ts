@@ -5,9 +5,10 @@ import { Mailbox } from "../mailbox.ts";
 import { type Port, post } from "../post.ts";
 import { roleOf } from "../worker_name.ts";
 import { Writer } from "./writer.ts";
+import type { PublishAnswer } from "../../database/messages.ts";
 
 /** How long the writer waits at its mailbox before it goes back to its event loop. */
-const LINGER_MS = 5;
+const LINGER_MS = 250;
 const GROUPS_A_TURN = 256;
 
 /** The part of a worker's global scope that this module uses. */
@@ -45,8 +46,9 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
     // The runtime frees memory in turns of the event loop, so the writer returns to it now and then.
     for (let left = GROUPS_A_TURN; left > 0; left--) {
       mailbox.open();
-      scope.postMessage(answer);
-      const pack = mailbox.take(received, LINGER_MS);
+      const awaited = mailbox.reply(answer as PublishAnswer);
+      if (!awaited) scope.postMessage(answer);
+      const pack = mailbox.take(received, LINGER_MS, awaited);
       if (pack === undefined) return;
       answer = handle({ ask: "publish", pack });
     }

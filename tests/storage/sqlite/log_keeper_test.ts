@@ -1,0 +1,39 @@
+import assert from "node:assert/strict";
+import { until } from "../../support/wait.ts";
+import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
+
+const MIB = 1024 * 1024;
+
+Deno.test("S182 writes wait for a disk that copies the log too slowly, and none is refused", () =>
+  inTempDir((file) => {
+    const disk = Promise.withResolvers<void>();
+    const spawn = (name: string) => {
+      const entry = new URL("./support/worker_entry.ts", import.meta.url);
+      const worker = new Worker(entry, { type: "module", name });
+      const post = worker.postMessage.bind(worker);
+      if (name.includes("keeper")) {
+        worker.postMessage = (request) => void disk.promise.then(() => post(request));
+      }
+      return worker;
+    };
+    return withProvider(file, [{ channel: "log", kind: "append" }], async ({ provider }) => {
+      const store = provider.append("log");
+      const logMib = () => Deno.statSync(file + "-wal").size / MIB;
+      const publishing = (async () => {
+        for (let i = 0; i < 160; i++) {
+          const row = appendRow(store, message("t", new Uint8Array(MIB)));
+          assert.equal(await publish(provider, row), undefined);
+        }
+      })();
+      try {
+        let before = 0;
+        const standsStill = () => before === (before = logMib()) && before >= 112;
+        await until("the log to stand still", standsStill, 60_000, 300);
+        assert.ok(logMib() < 135, `the log has ${logMib()} MiB`);
+      } finally {
+        disk.resolve();
+        await publishing;
+      }
+      assert.equal(store.next(), 161);
+    }, { spawn });
+  }));
