@@ -8,9 +8,9 @@ import { DatabaseSync } from "node:sqlite";
 import { parseArgs } from "node:util";
 import { BrokerProcess, configurationText, type Place } from "../tests/support/broker_process.ts";
 import { freePort } from "../tests/support/ports.ts";
-import { median, processorSeconds, table, whole } from "./support/measure.ts";
+import { alternating, median, processorSeconds, table, whole } from "./support/measure.ts";
 import { connectPacket, PubackCounter, publishPacket } from "./support/packets.ts";
-import { readings } from "./support/readings.ts";
+import { type Reading, readings } from "./support/readings.ts";
 
 const { values } = parseArgs({
   options: {
@@ -20,8 +20,11 @@ const { values } = parseArgs({
   },
 });
 const ROWS = values.smoke ? 10_000 : Number(values.rows);
-const PUBLISHES = values.smoke ? 2_000 : 100_000;
+const PUBLISHES = values.smoke ? 1_024 : 64_000;
 const CONNECTIONS = 8;
+const AT_ONCE = 64;
+const ONE = "[[device, ts, value]]";
+const THREE = "[[device, ts, value], ts, value]";
 
 const QUESTIONS = {
   "last value of each device": "last?by=device&values=value",
@@ -59,7 +62,7 @@ function fill(path: string, rows: number): void {
 
 async function questions(rows: number): Promise<string[]> {
   const port = freePort();
-  await using broker = await BrokerProcess.start(configuration(port, "[[device, ts, value]]"));
+  await using broker = await BrokerProcess.start(configuration(port, ONE));
   await broker.stop();
   fill(broker.database, rows);
   await broker.startAgain();
@@ -103,17 +106,61 @@ async function publishAll(
   }
 }
 
-async function ingest(index: string | undefined, window: number): Promise<string> {
+/** Publishes a second, after as many that warm the broker up. */
+async function ingest(index: string | undefined, window: number): Promise<number> {
   await using broker = await BrokerProcess.start(configuration(freePort(), index));
-  const packets = Array.from({ length: CONNECTIONS }, (): Uint8Array[] => []);
-  readings().take(PUBLISHES).forEach(({ topic, payload }, i) => {
-    const own = packets[i % CONNECTIONS];
-    own.push(publishPacket(4, topic, own.length % 65_535 + 1, Buffer.from(payload)));
+  return await rateOfSecond(async (some) => {
+    const packets = Array.from({ length: CONNECTIONS }, (): Uint8Array[] => []);
+    some.forEach(({ topic, payload }, i) => {
+      const own = packets[i % CONNECTIONS];
+      own.push(publishPacket(4, topic, own.length % 65_535 + 1, Buffer.from(payload)));
+    });
+    const began = performance.now();
+    await Promise.all(packets.map((own, i) => publishAll(broker.port, i, own, window)));
+    return performance.now() - began;
   });
-  const [began, before] = [performance.now(), processorSeconds(broker.pid)];
-  await Promise.all(packets.map((own, i) => publishAll(broker.port, i, own, window)));
-  const spent = (processorSeconds(broker.pid) - before) / PUBLISHES * 1e6;
-  return `${whole(PUBLISHES / (performance.now() - began) * 1000)} (${whole(spent)})`;
+}
+
+/**
+ * Rows a second that SQLite takes into the broker's table with nothing else to do: no client, no record, no
+ * flush, no time for copying the log, and every publish that the windows allow in one commit.
+ */
+async function bare(window: number): Promise<number> {
+  await using broker = await BrokerProcess.start(configuration(freePort(), THREE));
+  await broker.stop();
+  using database = new DatabaseSync(broker.database);
+  database.exec(
+    "PRAGMA synchronous=OFF; PRAGMA wal_autocheckpoint=0; PRAGMA cache_size=-65536; PRAGMA temp_store=MEMORY",
+  );
+  const insert = database.prepare(
+    `INSERT INTO readings (_topic, _received_at, doc) VALUES ${
+      new Array(AT_ONCE).fill("(?, ?, ?)")
+    }`,
+  );
+  return await rateOfSecond((some) => {
+    let ms = 0;
+    while (some.length > 0) {
+      const cells = some.splice(0, CONNECTIONS * window).flatMap((
+        { topic, at, payload },
+      ) => [topic, at, payload]);
+      const began = performance.now();
+      database.exec("BEGIN");
+      for (let at = 0; at < cells.length; at += 3 * AT_ONCE) {
+        insert.run(...cells.slice(at, at + 3 * AT_ONCE));
+      }
+      database.exec("COMMIT");
+      ms += performance.now() - began;
+      database.exec("PRAGMA wal_checkpoint(RESTART)");
+    }
+    return ms;
+  });
+}
+
+/** Gives `store` readings twice; it answers with the milliseconds that they took. */
+async function rateOfSecond(store: (some: Reading[]) => number | Promise<number>): Promise<number> {
+  const all = [...readings().take(2 * PUBLISHES)];
+  await store(all.slice(0, PUBLISHES));
+  return PUBLISHES / await store(all.slice(PUBLISHES)) * 1000;
 }
 
 if (values.only.includes("questions")) {
@@ -125,16 +172,19 @@ if (values.only.includes("questions")) {
 }
 if (values.only.includes("ingest")) {
   const windows = values.smoke ? [64] : [64, 1000];
-  const rows = [];
-  for (const index of [undefined, "[[device, ts, value]]", "[[device, ts, value], ts, value]"]) {
-    const row = [index ?? "the channel alone"];
-    for (const window of windows) row.push(await ingest(index, window));
-    rows.push(row);
+  const ways = {
+    "the channel alone": (window: number) => ingest(undefined, window),
+    [ONE]: (window: number) => ingest(ONE, window),
+    [THREE]: (window: number) => ingest(THREE, window),
+    "SQLite alone, that table only": bare,
+  };
+  const rows = Object.keys(ways).map((name) => [name]);
+  for (const window of windows) {
+    const runs = await alternating(values.smoke ? 1 : 3, Object.values(ways), (way) => way(window));
+    const rates = runs.map(median);
+    rates.forEach((rate, i) => rows[i].push(`${whole(rate)} (${(rate / rates[0]).toFixed(2)})`));
   }
   console.log(
-    table([
-      "publishes a second (µs of processor)",
-      ...windows.map((window) => `window ${window}`),
-    ], rows),
+    table(["a second (of the channel)", ...windows.map((window) => `window ${window}`)], rows),
   );
 }

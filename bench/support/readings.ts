@@ -5,7 +5,9 @@ export const DEVICES = 200;
 export const FIRST_READING = Date.UTC(2026, 0, 1);
 const APART_MS = 864;
 
-export function* readings(): Generator<{ topic: string; at: number; payload: string }, never> {
+export type Reading = { topic: string; at: number; payload: string };
+
+export function* readings(): Generator<Reading, never> {
   const random = new Random(1);
   for (let i = 0;; i++) {
     const [device, at] = [i % DEVICES, FIRST_READING + i * APART_MS];
