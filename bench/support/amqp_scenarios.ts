@@ -274,7 +274,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: "W3-c",
     what: "persistent, confirmed, consumed and acknowledged",
-    run: async ({ amqp }, times) => ({ rate: await throughDurable(amqp, times(5_000)) }),
+    run: async ({ amqp }, times) => ({ rate: await throughDurable(amqp, times(20_000)) }),
   },
   {
     name: "W4",

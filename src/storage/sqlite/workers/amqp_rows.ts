@@ -1,11 +1,11 @@
 import { amqpCopyOf } from "../../database/extension_packing.ts";
-import type { DatabaseSync, StatementSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import {
   type AmqpChange,
-  type AmqpCopy,
   type AmqpSettlement,
   DROPPED,
   MESSAGES_PER_REMOVAL,
+  REMOVED,
   type StoredAmqpObjects,
   type StoredAmqpQueue,
   type StoredBinding,
@@ -14,15 +14,11 @@ import {
 import type { AmqpWrite } from "../../database/amqp_messages.ts";
 import { RowKind } from "../../database/messages.ts";
 import type { Unpacker } from "../../database/packing.ts";
+import { AmqpInserts } from "./amqp_inserts.ts";
+import { prepareAll, type Statements } from "./connection.ts";
 
 const SQL = {
-  // A queue that was deleted meanwhile takes nothing, and fails nobody else's row.
-  insertCopy: `INSERT INTO amqp_msg
-    (queue_id, seq, exchange, rkey, props, body, priority, ttl_ms, enqueued_at)
-    SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9 WHERE EXISTS (SELECT 1 FROM amqp_queue WHERE id = ?1)`,
-  // Most messages have neither a priority nor a time, and binding those would slow every one.
-  insertPlainCopy: `INSERT INTO amqp_msg (queue_id, seq, exchange, rkey, props, body)
-    SELECT ?1, ?2, ?3, ?4, ?5, ?6 WHERE EXISTS (SELECT 1 FROM amqp_queue WHERE id = ?1)`,
+  deleteRun: "DELETE FROM amqp_msg WHERE queue_id = ? AND seq BETWEEN ? AND ?",
   deleteCopy: "DELETE FROM amqp_msg WHERE queue_id = ? AND seq = ?",
   countDeliveries: "UPDATE amqp_msg SET deliveries = ? WHERE queue_id = ? AND seq = ?",
   countDropped: "UPDATE amqp_queue SET dropped = dropped + 1 WHERE id = ?",
@@ -51,31 +47,24 @@ const SQL = {
     VALUES ('', '', 0, zeroblob(?))`,
 };
 
-type Statements = Record<keyof typeof SQL, StatementSync>;
+/** Messages that follow each other in a queue, and that one statement removes. */
+const LONGEST_RUN = 64;
 
 /** Every write to the AMQP tables. The transaction is the caller's. */
 export class AmqpRows {
-  readonly #sql: Statements;
+  readonly #sql: Statements<typeof SQL>;
+  readonly inserts: AmqpInserts;
 
   constructor(private readonly database: DatabaseSync) {
-    const prepared = Object.entries(SQL).map(([name, text]) => [name, database.prepare(text)]);
-    this.#sql = Object.fromEntries(prepared) as Statements;
+    this.#sql = prepareAll(database, SQL);
+    this.inserts = new AmqpInserts(database);
   }
 
   /** Writes a row of a publish entry. */
   publish(row: Unpacker, kind: number): void {
-    if (kind === RowKind.AmqpDrop) return void this.#sql.deleteCopy.run(row.tag, row.heldAt);
-    this.#insert(amqpCopyOf(row));
-  }
-
-  #insert(copy: AmqpCopy): void {
-    const { queue, seq, exchange, routingKey: key, priority, ttlMs = null, enqueuedAt } = copy;
-    const props = copy.content.subarray(0, copy.propertyBytes);
-    const body = copy.content.subarray(copy.propertyBytes);
-    const { insertCopy, insertPlainCopy } = this.#sql;
-    if (priority === 0 && ttlMs === null) {
-      insertPlainCopy.run(queue, seq, exchange, key, props, body);
-    } else insertCopy.run(queue, seq, exchange, key, props, body, priority, ttlMs, enqueuedAt);
+    if (kind === RowKind.AmqpCopy) return this.inserts.add(amqpCopyOf(row));
+    this.inserts.flush();
+    this.#sql.deleteCopy.run(row.tag, row.heldAt);
   }
 
   run(write: AmqpWrite): unknown {
@@ -132,13 +121,21 @@ export class AmqpRows {
 
   #settle({ queues, seqs, fates, copies }: AmqpSettlement): void {
     const sql = this.#sql;
+    const goesOn = (i: number) =>
+      fates[i] === REMOVED && fates[i + 1] === REMOVED && queues[i + 1] === queues[i] &&
+      seqs[i + 1] === seqs[i] + 1;
     for (let i = 0; i < queues.length; i++) {
       if (fates[i] > 0) sql.countDeliveries.run(fates[i], queues[i], seqs[i]);
-      else if (sql.deleteCopy.run(queues[i], seqs[i]).changes > 0 && fates[i] === DROPPED) {
+      else if (goesOn(i)) {
+        const first = i;
+        while (i - first < LONGEST_RUN - 1 && goesOn(i)) i++;
+        sql.deleteRun.run(queues[i], seqs[first], seqs[i]);
+      } else if (sql.deleteCopy.run(queues[i], seqs[i]).changes > 0 && fates[i] === DROPPED) {
         sql.countDropped.run(queues[i]);
       }
     }
-    for (const copy of copies) this.#insert(copy);
+    for (const copy of copies) this.inserts.add(copy);
+    this.inserts.flush();
   }
 
   #load(): StoredAmqpObjects {

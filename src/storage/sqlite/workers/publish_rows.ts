@@ -169,12 +169,14 @@ export class PublishRows {
 
   /** Inserts what was queued. */
   flush(): void {
+    this.amqp?.inserts.flush();
     this.ingest?.flush();
     this.#records.flush();
   }
 
   /** Forgets what was not inserted, after a failure. */
   drop(): void {
+    this.amqp?.inserts.drop();
     this.ingest?.drop();
     this.#records.drop();
   }
