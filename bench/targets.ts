@@ -1,5 +1,5 @@
 /**
- * The targets of speed, each beside its peer, and the table of who stores before it answers. It takes about six
+ * The targets of speed, each beside its peer, and the table of who stores before it answers. It takes about seven
  * minutes and wants a quiet machine. `--write` puts the tables into RESULTS.md and draws the README's graph.
  *
  *     make bench BENCHES=bench/targets.ts ARGS=--write

@@ -29,16 +29,17 @@ export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
 
   const timed = (connections: number, window: number, ms: number) => (each: Subject) =>
     each.run({ connections, window, warmup: smoke ? 0 : 150, measure: smoke ? 30 : ms });
-  const measured = async (subjects: Subject[], run: ReturnType<typeof timed>) => {
-    if (!smoke) await alternating(1, subjects, run);
+  const measured = async (subjects: Subject[], run: ReturnType<typeof timed>, warmUp = run) => {
+    if (!smoke) await alternating(1, subjects, warmUp);
     return await alternating(rounds, subjects, run);
   };
   const rateOf = (runs: { rate: number }[]) => median(runs.map(({ rate }) => rate));
   const heavy = (await measured(all, timed(8, 64, 1_400))).map(rateOf);
-  const lone = (await measured(all, timed(1, 1, 400))).map((runs) =>
+  // What runs once a commit is compiled only after some ten thousand of them.
+  const lone = (await measured(all, timed(1, 1, 1_000), timed(1, 1, 5_000))).map((runs) =>
     runs.map(({ p50 }) => p50! / 1000)
   );
-  const single = (await measured([ours[0], ...mosquittos], timed(1, 20, 600))).map(rateOf);
+  const single = (await measured([ours[0], ...mosquittos], timed(1, 20, 1_000))).map(rateOf);
 
   const storing = all.map((each, i): Storing => ({
     name: each.name,

@@ -32,7 +32,7 @@ export async function jobRows(
     };
     return (await load<WorkersResult>(broker, "workers.ts", options)).rate;
   };
-  if (!smoke) await work(8, 2_000)(committed);
+  if (!smoke) await work(8, 4_000)(committed);
   for (const workers of smoke ? [8] : [1, 8, 64]) {
     const [ours, theirs] = await alternating(
       rounds,

@@ -40,12 +40,17 @@ export function jobDelivery(
 /** The Delivery ID in Correlation Data; empty for what cannot be one. */
 export function deliveryIdOf(correlationData: Uint8Array | undefined): string {
   if (correlationData?.byteLength !== 2 * DELIVERY_ID_BYTES) return "";
-  return String.fromCharCode(...correlationData);
+  return textOf(correlationData);
+}
+
+/** Of a few bytes. Spreading them would run their iterator, which costs several times as much. */
+function textOf(bytes: Uint8Array): string {
+  return Reflect.apply(String.fromCharCode, undefined, bytes);
 }
 
 /** Undefined for a payload that is no answer. */
 export function verdictOf(payload: Uint8Array): Verdict | undefined {
   if (payload.byteLength !== 3 && payload.byteLength !== 6) return undefined;
-  const text = String.fromCharCode(...payload);
+  const text = textOf(payload);
   return text === "ack" || text === "return" ? text : undefined;
 }

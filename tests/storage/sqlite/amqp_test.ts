@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { type AmqpCopyRow, DROPPED, INDEX_NUMBERS, REMOVED } from "../../../src/storage/amqp.ts";
-import type { AmqpStore } from "../../../src/storage/amqp.ts";
+import type { AmqpStore, StoredAmqpMessage } from "../../../src/storage/amqp.ts";
 import { type Provider, type PublishRow, StorageFailure } from "../../../src/storage/contract.ts";
+import { seeded } from "../../support/random.ts";
 import { openProvider } from "./support/amqp_provider.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -286,4 +287,41 @@ Deno.test("a binding between exchanges takes its last user, and goes with either
   await store.change({ change: "unbind", binding: between("c", "d", "bob") });
   await store.change({ change: "delete-exchange", name: "b" });
   assert.deepEqual((await store.load()).bindings, [between("a", "1", "bob")]);
+});
+
+Deno.test("runs of messages are stored and removed one for one, wherever something breaks them", async () => {
+  await using house = await openProvider();
+  const { provider, store } = house;
+  await declare(store, 1, "one");
+  await declare(store, 2, "two");
+  const random = seeded("runs of messages");
+  const GONE = 3;
+  const odd = [{ queue: 2 }, { queue: GONE }, { exchange: "other" }, { routingKey: "c" }, {
+    priority: 3,
+  }, { content: bytes("x".repeat(5_000)) }];
+  const copies = Array.from({ length: 900 }, (_, i) => ({
+    ...copy(i < 40 ? GONE : 1, i + 1, `m${i}`),
+    ...random.chance(0.04) && random.pick(odd),
+  }));
+  const isDropped = ({ seq }: AmqpCopyRow) => seq % 100 === 0;
+  const rows = copies.flatMap((row) => isDropped(row) ? [row, drop(row.queue, row.seq)] : [row]);
+  assert.equal(await submit(provider, ...rows), undefined);
+  const holds = async (wanted: AmqpCopyRow[]) => {
+    const shown = (
+      each: StoredAmqpMessage,
+    ) => [each.seq, each.exchange, each.routingKey, each.propertyBytes, text(each.content)];
+    for (const id of [1, 2]) {
+      const found = await store.read(id, copies.map(({ seq }) => seq));
+      assert.deepEqual(
+        found.toSorted((a, b) => a.seq - b.seq).map(shown),
+        wanted.filter((row) => row.queue === id && !isDropped(row)).map(shown),
+      );
+    }
+  };
+  await holds(copies);
+  const settled = copies.filter(() => random.chance(0.98));
+  const fates = settled.map(() => random.chance(0.98) ? REMOVED : 1);
+  const [queues, seqs] = [settled.map(({ queue }) => queue), settled.map(({ seq }) => seq)];
+  await store.settle({ queues, seqs, fates, copies: [] }, true);
+  await holds(copies.filter((row) => fates[settled.indexOf(row)] !== REMOVED));
 });
