@@ -6,6 +6,7 @@ import { arraysOf } from "./connection.ts";
 /**
  * Reads records or jobs in the order of their offsets. A row that is fetched by itself costs twice as much
  * as one of many, so rows are weighed first, and fetched together where they are small.
+ * Both steps have to see one moment, and the transaction is the caller's.
  */
 export class MessageRows<Row extends MessageRow = MessageRow> {
   readonly #rows: StatementSync;

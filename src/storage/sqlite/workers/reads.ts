@@ -178,8 +178,10 @@ export class Reads {
         return this.#inTransaction(() => this.#values.due(this.channels[read.store], read));
       case "jobs": {
         const { store, from, max, maxBytes } = read;
-        const rows = this.#jobs.read(this.channels[store], from, Infinity, max, maxBytes);
-        return packJobs(this.#take(rows, maxBytes));
+        return this.#inTransaction(() => {
+          const rows = this.#jobs.read(this.channels[store], from, Infinity, max, maxBytes);
+          return packJobs(this.#take(rows, maxBytes));
+        });
       }
       case "overdueJobs":
         return packJobs(

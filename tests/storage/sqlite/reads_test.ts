@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
+import type { JobsAnswer } from "../../../src/storage/database/messages.ts";
+import { Reads } from "../../../src/storage/sqlite/workers/reads.ts";
+import { inTempDir, message, publish, withProvider } from "./support/provider.ts";
+
+Deno.test("a page of jobs is full though some are resolved between the statements of its read", () =>
+  inTempDir(async (file) => {
+    await withProvider(file, [{ channel: "jobs", kind: "queue" }], async ({ provider }) => {
+      const store = provider.queue("jobs");
+      for (let i = 0; i < 4; i++) {
+        await publish(provider, { kind: "enqueue", store, message: message("t", "x"), offset: 0 });
+      }
+    });
+    using writer = new DatabaseSync(file);
+    using reader = new DatabaseSync(file, { readOnly: true });
+    let resolved = 0;
+    // Weighing the jobs asks for their lengths.
+    reader.function("length", (_payload) => {
+      resolved += Number(writer.prepare("DELETE FROM queue_items WHERE offset <= 2").run().changes);
+      return 1;
+    });
+    const read = { op: "jobs", store: 0, from: 1, max: 2, maxBytes: 100 } as const;
+    const { attempts } = new Reads(reader, ["jobs"]).read(read) as JobsAnswer;
+    assert.deepEqual({ resolved, read: attempts.length }, { resolved: 2, read: 2 });
+  }));
