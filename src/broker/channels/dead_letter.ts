@@ -12,6 +12,7 @@ import type { Message, Offset } from "../../storage/record.ts";
 import { deadLetterTopic } from "../../topics/deadletter.ts";
 import type { Context } from "../context.ts";
 import type { AppendChannel } from "./append.ts";
+import { Serial } from "../../platform/serial.ts";
 
 export type DeadLetterReason = "attempts_exhausted" | "expired";
 
@@ -82,6 +83,8 @@ export class DeadLetterMoves {
   expiredWaiting = 0;
   #sweep: Promise<number> | undefined;
   #retrying = false;
+  /** Reads beside each other end in any order, and the letters would be stored in that. */
+  readonly #reads = new Serial();
 
   constructor(
     private readonly store: QueueStore,
@@ -113,7 +116,7 @@ export class DeadLetterMoves {
     attempt: number | undefined,
   ): Promise<boolean> {
     try {
-      const job = await this.store.job(lease);
+      const job = await this.#reads.run(() => this.store.job(lease));
       if (job === undefined) return false;
       const at = this.context.clock.wall();
       const counted = attempt === undefined ? job : withAttempt(job, attempt, at);

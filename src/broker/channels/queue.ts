@@ -305,6 +305,7 @@ export class QueueChannel implements WorkerEvents {
       worker,
       offeredAt,
       acknowledged: false,
+      uncounted: false,
       timeout: undefined,
       until: 0,
     };
@@ -335,22 +336,22 @@ export class QueueChannel implements WorkerEvents {
     const { held } = worker;
     if (held === undefined || held.acknowledged) return;
     if (held.offer.epoch !== entry.era || held.offer.offset !== entry.offset) return;
-    held.acknowledged = true;
-    this.#outcomes.track(this.#countAttempt(held));
+    held.acknowledged = held.uncounted = true;
+    // An `ack` in the same read needs neither clock nor count, since it removes the job.
+    queueMicrotask(() => this.#countAttempt(held));
   }
 
-  /** An answer that came in the same read needs neither clock nor count: its own write says more. */
-  async #countAttempt(held: LeasedJob): Promise<void> {
-    await undefined;
-    try {
-      if (held.worker.held === held) {
-        this.#startClock(held);
-        await this.store.lease(held.offer, this.context.clock.wall(), held.until);
-      }
-      this.#outcomes.step("leased a job", held);
-    } catch (error) {
-      this.#outcomes.report("cannot count an attempt of a job", held.offer.offset, error);
-    }
+  #countAttempt(held: LeasedJob): void {
+    if (!held.uncounted) return;
+    held.uncounted = false;
+    this.#startClock(held);
+    this.#outcomes.track(
+      this.store.lease(held.offer, this.context.clock.wall(), held.until).then(
+        () => this.#outcomes.step("leased a job", held),
+        (error) =>
+          this.#outcomes.report("cannot count an attempt of a job", held.offer.offset, error),
+      ),
+    );
   }
 
   #timedOut(held: LeasedJob): void {
@@ -381,6 +382,10 @@ export class QueueChannel implements WorkerEvents {
   /** The worker is done with a job, and free for the next. */
   #end(held: LeasedJob, verdict: Verdict | "untouched"): Promise<void> {
     const { worker } = held;
+    if (verdict === "ack" && held.uncounted) {
+      held.uncounted = false;
+      this.#outcomes.step("leased a job", held);
+    }
     this.#endDelivery(held);
     const done = verdict === "ack"
       ? this.#outcomes.resolve(held)
@@ -405,6 +410,7 @@ export class QueueChannel implements WorkerEvents {
   /** The Delivery ID is dead from here on, and the worker free. */
   #endDelivery(held: LeasedJob): void {
     const { worker } = held;
+    this.#countAttempt(held);
     this.#held.delete(held.deliveryId);
     held.timeout?.cancel();
     worker.held = undefined;

@@ -16,6 +16,8 @@ export interface LeasedJob {
   readonly offeredAt: number;
   /** PUBACK came: the attempt counts and the visibility timeout runs. */
   acknowledged: boolean;
+  /** It came in this turn, and the store has not been told yet. */
+  uncounted: boolean;
   timeout: Timer | undefined;
   /** Monotonic ms at which the visibility timeout ends; set with `timeout`. */
   until: number;

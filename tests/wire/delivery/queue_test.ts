@@ -5,6 +5,7 @@ import { durable, left, nothingMore, published, subscribed, taken } from "../../
 import { type House, overBoth, property, rules, text } from "../../support/house.ts";
 import type { Pair } from "../../support/mqtt_bytes.ts";
 import type { Received, WireClient } from "../../support/wire.ts";
+import { sleep } from "../../support/wait.ts";
 
 const CHANNELS = `
 jobs:
@@ -383,4 +384,22 @@ overBoth(
     assert.equal((await next(client)).topic, "jobs/d");
   },
   ["sqlite"],
+);
+
+overBoth(
+  "D14.15 dead letters stand in the order in which their jobs failed, however long each takes to read",
+  { channels: CHANNELS },
+  async (house) => {
+    const queue = house.broker.routes.channel("once");
+    assert.ok(queue?.kind === "queue");
+    const job = queue.store.job.bind(queue.store);
+    queue.store.job = (lease) => sleep(lease.offset === 1 ? 200 : 0).then(() => job(lease));
+    using reader = await house.client({ clientId: "r" });
+    for (const topic of ["once/1", "once/2"]) await published(reader, topic, "work");
+    await subscribed(reader, "once/+/__dlq");
+    using client = await worker(house, "a", "once");
+    await house.time.pass(200);
+    for (let i = 0; i < 2; i++) await answer(client, await next(client), "return");
+    for (const topic of ["once/1/__dlq", "once/2/__dlq"]) await taken(reader, topic);
+  },
 );
