@@ -2,7 +2,7 @@ import type { Broker } from "../broker/broker.ts";
 import type { BridgeConfiguration } from "../config/bridges.ts";
 import { PacketType } from "../mqtt/packet.ts";
 import type { Provider } from "../storage/contract.ts";
-import type { Message } from "../storage/record.ts";
+import type { Headers, Message } from "../storage/record.ts";
 import { DISCONNECT } from "./client/client_packets.ts";
 import { Connection, type ConnectionEvents, type Ending, type Terms } from "./client/connection.ts";
 import type { Answer, Incoming } from "./client/server_packets.ts";
@@ -124,6 +124,10 @@ export class Bridge implements ConnectionEvents {
     context.log.debug("a bridge tries to connect", { bridge: settings.name, mqtt_level: level });
     this.#connection = new Connection(settings, level, this, context);
     void this.#connection.run();
+  }
+
+  isOwn(greeting: Headers): boolean {
+    return this.broker.publisher.relays.isOwn(greeting);
   }
 
   opened(terms: Terms): void {

@@ -1,6 +1,5 @@
 import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { Limits } from "../config/configuration.ts";
-import { BRIDGE_GREETING, greets } from "../broker/publishing/relays.ts";
 import { Reason } from "../broker/reason.ts";
 import { LARGEST_VARIABLE_BYTE_INTEGER } from "./codec/primitives.ts";
 import type { ConnackPacket, ConnectPacket } from "./packet.ts";
@@ -35,7 +34,6 @@ export function acceptance(
     // Client libraries take no larger figure.
     maximumPacketSize: Math.min(limits.maxMessageSize, LARGEST_VARIABLE_BYTE_INTEGER),
     retainAvailable: 1,
-    ...greets(packet.userProperties) ? { userProperties: [BRIDGE_GREETING] } : {},
     ...rules?.denies("qos2") ? { maximumQoS: 1 as const } : {},
     ...rules?.denies("share") ? { sharedSubscriptionAvailable: 0 as const } : {},
     ...granted.expiry === (packet.sessionExpiry ?? 0) ? {} : { sessionExpiry: granted.expiry },

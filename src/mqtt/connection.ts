@@ -256,8 +256,12 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
     const rules = request.access?.rules;
     const { context: { limits }, exactlyOnce: { receiveMaximum } } = this.#broker;
     this.#relays = greets(packet.userProperties);
-    this.#broker.publisher.relays.active ||= this.#relays;
-    const connack = acceptance(packet, claim, assignedClientId, limits, receiveMaximum, rules);
+    const { relays } = this.#broker.publisher;
+    relays.active ||= this.#relays;
+    const connack = {
+      ...acceptance(packet, claim, assignedClientId, limits, receiveMaximum, rules),
+      ...this.#relays && { userProperties: relays.greeting },
+    };
     const { packets } = this.output;
     return packets.connack(connack) || packets.connack(shortened(connack));
   }

@@ -7,7 +7,7 @@ import { SECRET } from "../support/guarded.ts";
 import { freePort } from "../support/ports.ts";
 import { crosses } from "./cargo.ts";
 import { ScriptedPeer } from "./peers.ts";
-import { publish, rule, Site, to } from "./sites.ts";
+import { Ear, publish, rule, Site, to } from "./sites.ts";
 
 Deno.test("D18.13 every transport carries, and every failure has its one line", async (t) => {
   const place = temporaryPlace();
@@ -96,6 +96,20 @@ Deno.test("D18.13 every transport carries, and every failure has its one line", 
     for (const name of ["password", "own"]) await gateway.bridge(undefined, name);
     assert.ok(!gateway.broker.lines.join().includes(SECRET));
   });
+});
+
+Deno.test("D18.13 a bridge to its own broker stays down, and keeps its records for the right peer", async () => {
+  const place = temporaryPlace();
+  const towards = (peer: { port: number }) => ({
+    bridges: { up: to(peer, [rule("out", "log/#")]) },
+  });
+  await using gateway = await Site.start(towards(place), place);
+  await publish(gateway, "log/a=1");
+  assert.equal(await gateway.said(/the peer is this broker itself/), 1);
+  await using central = await Site.start();
+  using ear = await Ear.at(central, "log/#");
+  await gateway.crash(towards(central));
+  assert.deepEqual(await ear.upTo(["log/a=1"]), ["log/a=1"]);
 });
 
 Deno.test("D18.13 a link that is silent, or swallows a message, is ended and made again", async () => {

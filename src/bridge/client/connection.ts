@@ -10,7 +10,7 @@ import { toMilliseconds } from "../../platform/clock.ts";
 import { readNamedFile } from "../../platform/files.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
-import type { Message, QoS } from "../../storage/record.ts";
+import type { Headers, Message, QoS } from "../../storage/record.ts";
 import { connectPacket, PINGREQ } from "./client_packets.ts";
 import { dial } from "./dial.ts";
 import { ownCertificateFault, readSecrets } from "./secrets.ts";
@@ -33,6 +33,8 @@ export interface Ending {
 }
 
 export interface ConnectionEvents {
+  /** Whether the User Properties of a CONNACK are those of this very broker. */
+  isOwn(greeting: Headers): boolean;
   opened(terms: Terms): void;
   published(packet: Incoming): void;
   answered(packet: Answer): void;
@@ -174,6 +176,11 @@ export class Connection {
       return this.end({
         reason: `the peer refused the connection: ${refusalText({ code, properties })}`,
         kind: code === Reason.UnsupportedProtocolVersion ? "version" : undefined,
+      });
+    }
+    if (this.events.isOwn(properties.userProperties ?? [])) {
+      return this.end({
+        reason: "the peer is this broker itself; write the other broker's address as peer",
       });
     }
     this.#open = true;

@@ -20,6 +20,7 @@ import { TurnoverMap } from "../../platform/turnover_map.ts";
 /** The User Property of CONNECT and CONNACK by which a bridge and a broker know each other. */
 export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
 
+const NAME_HEADER = "broker";
 const VIA_HEADER = "saguin-via";
 /** A trail names the last 32 brokers; nobody builds a longer ring. */
 const NAME_LENGTH = 10;
@@ -65,6 +66,16 @@ export class Relays {
     const doors = mqtt.doors.map((door) => "address" in door ? door.address.text : "");
     this.#name = createHash("sha256").update(JSON.stringify([brokerId, doors, sessions]))
       .digest("base64url").slice(0, NAME_LENGTH);
+  }
+
+  /** The User Properties of a CONNACK to a bridge that has greeted. */
+  get greeting(): Headers {
+    return [BRIDGE_GREETING, [NAME_HEADER, this.#name]];
+  }
+
+  /** Whether a peer greets under this broker's name. It would acknowledge every record and drop it as a loop. */
+  isOwn(greeting: Headers): boolean {
+    return greeting.some(([key, name]) => key === NAME_HEADER && name === this.#name);
   }
 
   /** A delivery as it leaves for another broker, which has no use for labels but id and trail. */
