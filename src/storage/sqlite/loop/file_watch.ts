@@ -56,8 +56,8 @@ export class FileWatch {
   guard(file: SyncedFile): SyncedFile {
     return {
       syncData: async () => {
-        await file.syncData();
-        const failure = await this.look();
+        // Both begin after the commits that they are about, so neither has to wait for the other.
+        const [, failure] = await Promise.all([file.syncData(), this.look()]);
         if (failure !== undefined) throw failure;
       },
       close: () => file.close(),
