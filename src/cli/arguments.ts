@@ -99,6 +99,9 @@ function command(
   }
   const taken = chosen === "acl" ? 2 : chosen === "route" || chosen === "from-mosquitto" ? 1 : 0;
   if (operands.length > taken) {
+    if (file.startsWith("--")) {
+      return { refusal: `--${chosen} takes the file itself; remove ${plain(file)}` };
+    }
     return { refusal: `--${chosen} takes nothing more; remove ${plain(operands[taken])}` };
   }
   switch (chosen) {

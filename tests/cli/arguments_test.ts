@@ -54,6 +54,10 @@ Deno.test("what is no command line is refused in one sentence", () => {
   assert.equal(refusal("--config="), "--config names no file; write --config FILE");
   assert.equal(refusal("--config", "a", "b"), "--config takes nothing more; remove b");
   assert.equal(refusal("--config", "a", "--", "--b"), "--config takes nothing more; remove --b");
+  assert.equal(
+    refusal("--check-config", "--config", "a"),
+    "--check-config takes the file itself; remove --config",
+  );
   assert.equal(refusal("--version", "a"), "--version takes nothing more; remove a");
   assert.equal(refusal("--version=a"), "--version takes no value; remove a");
   assert.equal(refusal("--config", "a", "--config", "b"), "--config is given twice; give it once");
