@@ -53,9 +53,13 @@ Deno.test("A18, A14 who is returned more than it reads is read no further; what 
   const { counters } = house.amqp.host;
   assert.ok(counters.published < messages, `${counters.published} were read`);
   await house.time.pass(15_000);
-  await count(client, "return", 10);
+  // The broker sees reading only once the system's buffers have room again.
+  let taken = 0;
+  for (const before = counters.published; counters.published === before; taken++) {
+    await count(client, "return", 1);
+  }
   await house.time.pass(15_000);
-  await count(client, "return", messages - 10);
+  await count(client, "return", messages - taken);
   await writing;
   assert.equal(counters.returned, messages);
 });

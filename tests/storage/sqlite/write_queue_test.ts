@@ -487,7 +487,7 @@ Deno.test("D20.1 a release is heard of before the publishes that one flush answe
   assert.deepEqual(heard, ["release", "a@2"]);
 });
 
-Deno.test("one large group waits at the writer, but never before a session's write", async () => {
+Deno.test("one full group waits at the writer, but never before a session's write", async () => {
   const rig = new Rig(undefined, undefined, true);
   let published = 0;
   const requestsAfter = async (count: number) => {
@@ -496,9 +496,9 @@ Deno.test("one large group waits at the writer, but never before a session's wri
     return rig.requests.length;
   };
   assert.equal(await requestsAfter(1), 1);
-  assert.equal(await requestsAfter(127), 1);
+  assert.equal(await requestsAfter(255), 1);
   assert.equal(await requestsAfter(1), 2);
-  assert.equal(await requestsAfter(200), 2);
+  assert.equal(await requestsAfter(300), 2);
   void rig.write("answering", "late");
   await rig.commit();
   assert.deepEqual(rig.settled, ["1@1"]);
