@@ -89,9 +89,9 @@ export async function loginRows({ rounds, smoke }: Plan): Promise<Target[]> {
       warmup: smoke ? 0 : 250,
       measure: smoke ? 30 : ms,
     })).p99! / 1000;
-  if (!smoke) await p99(ours, 2_000);
-  const results = await alternating(rounds, [ours, theirs], async (broker) => {
-    const idle = await p99(broker, 600);
+  if (!smoke) await p99(ours, 5_000);
+  const round = async (broker: typeof ours) => {
+    const idle = await p99(broker, 1_600);
     // At the default max_connect_rate this takes two seconds at least, so the publisher's time lies within.
     const storm = { ca, count: smoke ? 10 : 1_000, rate: 500, abreast: 32, measure: 60_000 };
     const [during] = await Promise.all([
@@ -99,7 +99,9 @@ export async function loginRows({ rounds, smoke }: Plan): Promise<Target[]> {
       load({ ...broker, port: broker.tls }, "logins.ts", storm),
     ]);
     return [during, idle];
-  });
+  };
+  if (!smoke) await alternating(2, [ours, theirs], round);
+  const results = await alternating(rounds, [ours, theirs], round);
   const [mine, its] = results.map((runs) => [0, 1].map((i) => median(runs.map((run) => run[i]))));
   const both = (pair: number[]) => pair.map((ms) => ms.toFixed(2)).join(" and ");
   return [{

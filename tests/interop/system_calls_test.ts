@@ -33,6 +33,13 @@ function calls({ directory }: BrokerProcess): string {
   return Deno.readTextFileSync(`${directory}/calls`).replaceAll(directory, ".");
 }
 
+/** How many worker threads the broker has. */
+function workers({ pid }: BrokerProcess): number {
+  const { stdout } = new Deno.Command("sh", { args: ["-c", `cat /proc/${pid}/task/*/comm`] })
+    .outputSync();
+  return new Set(new TextDecoder().decode(stdout).match(/^worker-\d+/gm)).size;
+}
+
 /** `name` came into `directory` by a rename, with the file synced before it and the directory after. */
 function assertReplacedDurably(seen: string, directory: string, name: string): void {
   const renamed = new RegExp(`rename[^"]*"([^"]+)".*"${directory}/${name}"`).exec(seen);
@@ -64,8 +71,11 @@ Deno.test("a checkpoint syncs the database file, under load and at the stop", as
   const syncs = () => calls(broker).split(`<${file}>`).length;
   using client = await WireClient.connected(broker.port);
   const atStart = syncs();
-  // Past what the keeper copies at, and short of what makes the writer take a turn for it.
-  for (let i = 0; i < 40; i++) await published(client, "log/a", "x".repeat(900_000));
+  // SQLite syncs only after a copy that has caught up, so the load ends when the keeper is started.
+  for (let i = 0, before = workers(broker); workers(broker) === before; i++) {
+    assert.ok(i < 40, "no keeper was started");
+    await published(client, "log/a", "x".repeat(900_000));
+  }
   await until("the keeper's sync", () => syncs() > atStart);
   await broker.stop();
 
