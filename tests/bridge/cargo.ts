@@ -33,7 +33,11 @@ export async function crosses(
   ];
   using near = await Ear.at(from, `${root}/#`);
   using far = await Ear.at(into, `${root}/#`);
-  const lines = messages.map(lineOf);
+  // What a latest channel finds while it still reads its state comes with RETAIN. A deletion follows the state.
+  const begin = `${root}/begin=`;
+  await publish(from, begin);
+  for (const ear of [near, far]) await ear.upTo([begin]);
+  const lines = [begin, ...messages.map(lineOf)];
   await publish(from, ...messages);
   assert.equal((await far.upTo(lines)).length, lines.length);
   for (const { topic, qos, retain = false, properties } of whole ? messages : []) {
