@@ -102,8 +102,9 @@ Deno.test("S6 a database that another file replaced is not written, and the stop
   using client = await Client.connected(broker.port);
   assert.equal(await client.publish("before"), 0);
   const other = new Uint8Array(4096).fill(7);
-  Deno.removeSync(broker.database);
-  Deno.writeFileSync(broker.database, other);
+  // In one step, or a look in between would find no file.
+  Deno.writeFileSync(broker.database + ".other", other);
+  Deno.renameSync(broker.database + ".other", broker.database);
   const refused = await until("a refusal", async () => await client.publish("lost") || undefined);
   assert.equal(refused, 0x83);
   assert.match(await broker.line(SAID), /error="another file stands at .*broker\.db/);

@@ -16,16 +16,24 @@ export interface FileWatchOptions {
   changed(failure: StorageFailure | undefined): void;
 }
 
+interface OpenedFile {
+  readonly path: string;
+  readonly identity: string;
+}
+
 /**
  * Whether the database and its log are still the files at their paths. What was deleted, moved away or
  * replaced under a running broker goes on taking commits, and all of them are gone with the process: a
  * promise that cannot be kept. Asks for names only; no descriptor of the database is opened.
  */
 export class FileWatch {
-  readonly #opened: readonly { readonly path: string; readonly identity: string }[];
+  readonly #opened: readonly OpenedFile[];
   #failure: StorageFailure | undefined;
   #timer: Timer | undefined;
   #closed = false;
+  #looksBegun = 0;
+  /** Looks overlap and end in any order: one that began before this one has no news. */
+  #latestLook = 0;
 
   /** Notes which files are open. Both are there: the writer has just opened them. */
   constructor(private readonly options: FileWatchOptions) {
@@ -44,11 +52,15 @@ export class FileWatch {
 
   /** Why what was committed until now is not kept; undefined when it is. */
   async look(): Promise<StorageFailure | undefined> {
-    let missing: string | undefined;
-    for (const { path, identity } of this.#opened) {
-      missing ??= await whyNot(path, identity);
+    const look = ++this.#looksBegun;
+    const [database, log] = this.#opened;
+    // The database is asked for last, so that it is the one named when both go between the questions.
+    const logMissing = await whyNot(log);
+    const missing = await whyNot(database) ?? logMissing;
+    if (!this.#closed && look > this.#latestLook) {
+      this.#latestLook = look;
+      this.#found(missing);
     }
-    if (!this.#closed) this.#found(missing);
     return this.#failure;
   }
 
@@ -72,8 +84,8 @@ export class FileWatch {
 
   /** After the close: why the database, which has taken its log in, does not hold what was kept. */
   async lost(): Promise<StorageFailure | undefined> {
-    const [{ path, identity }] = this.#opened;
-    const missing = await whyNot(path, identity);
+    const [database] = this.#opened;
+    const missing = await whyNot(database);
     return missing === undefined ? undefined : this.#failureOf(missing);
   }
 
@@ -119,7 +131,7 @@ function identityOf({ dev, ino }: Deno.FileInfo): string {
 }
 
 /** The end of a sentence when `path` is not the file that was opened. */
-async function whyNot(path: string, identity: string): Promise<string | undefined> {
+async function whyNot({ path, identity }: OpenedFile): Promise<string | undefined> {
   try {
     if (identityOf(await Deno.stat(path)) === identity) return undefined;
     return `another file stands at ${path} than the one that is open`;

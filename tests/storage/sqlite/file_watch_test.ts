@@ -1,0 +1,45 @@
+import assert from "node:assert/strict";
+import { HeapTimers } from "../../../src/platform/timers.ts";
+import { FileWatch } from "../../../src/storage/sqlite/loop/file_watch.ts";
+import { inTempDir, RecordedLog } from "./support/provider.ts";
+
+/** A watch of `filePath` on a slow disk: `meanwhile` happens before its `nth` answer arrives. */
+function watched(filePath: string, nth: number, meanwhile: (watch: FileWatch) => unknown) {
+  for (const ending of ["", "-wal"]) Deno.writeTextFileSync(filePath + ending, "");
+  const timers = new HeapTimers({ monotonic: () => 0, wall: () => 0n }, assert.ifError);
+  const log = new RecordedLog();
+  const watch = new FileWatch({ provider: "plant", filePath, timers, log, changed() {} });
+  const { stat } = Deno;
+  Deno.stat = async (path) => {
+    const answer = await stat(path);
+    if (--nth === 0) await meanwhile(watch);
+    return answer;
+  };
+  return Object.assign(watch, {
+    [Symbol.dispose]() {
+      Deno.stat = stat;
+      timers.stop();
+    },
+  });
+}
+
+function takeAway(filePath: string): void {
+  for (const ending of ["", "-wal"]) Deno.removeSync(filePath + ending);
+}
+
+Deno.test("S6 a database that goes with its log in the middle of a look is the file that is named", () =>
+  inTempDir(async (file) => {
+    using watch = watched(file, 1, () => takeAway(file));
+    const failure = await watch.look();
+    assert.equal(failure?.message, `storage ${file}: there is no file at ${file} any more`);
+  }));
+
+Deno.test("S6 the late answer to an earlier look does not bring a missing database back", () =>
+  inTempDir(async (file) => {
+    using watch = watched(file, 2, (watch) => {
+      takeAway(file);
+      return watch.look();
+    });
+    assert.notEqual(await watch.look(), undefined);
+    assert.ok(watch.missing);
+  }));
