@@ -4,13 +4,13 @@
  *     make bench ARGS="--only questions --rows 3000000"
  */
 import { Buffer } from "node:buffer";
-import { DatabaseSync } from "node:sqlite";
 import { parseArgs } from "node:util";
 import { BrokerProcess, configurationText, type Place } from "../tests/support/broker_process.ts";
 import { freePort } from "../tests/support/ports.ts";
 import { alternating, median, processorSeconds, table, whole } from "./support/measure.ts";
 import { connectPacket, PubackCounter, publishPacket } from "./support/packets.ts";
 import { type Reading, readings } from "./support/readings.ts";
+import { openDatabase } from "../tests/support/database.ts";
 
 const { values } = parseArgs({
   options: {
@@ -47,7 +47,7 @@ function configuration(port: number, index: string | undefined) {
 
 /** The indexes are made after the rows, which is several times faster. */
 function fill(path: string, rows: number): void {
-  using database = new DatabaseSync(path);
+  using database = openDatabase(path);
   const indexes = database.prepare(
     "SELECT name, sql FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'readings'",
   ).all();
@@ -128,7 +128,7 @@ async function ingest(index: string | undefined, window: number): Promise<number
 async function bare(window: number): Promise<number> {
   await using broker = await BrokerProcess.start(configuration(freePort(), THREE));
   await broker.stop();
-  using database = new DatabaseSync(broker.database);
+  using database = openDatabase(broker.database);
   database.exec(
     "PRAGMA synchronous=OFF; PRAGMA wal_autocheckpoint=0; PRAGMA cache_size=-65536; PRAGMA temp_store=MEMORY",
   );

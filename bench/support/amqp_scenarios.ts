@@ -1,9 +1,9 @@
 /** The scenarios of AMQP and of its crossing with MQTT, W1 to W12, on one running broker. */
-import { DatabaseSync } from "node:sqlite";
 import * as amqp from "../../tests/amqp/support/amqp_bytes.ts";
 import { until } from "../../tests/support/wait.ts";
 import { WireClient } from "../../tests/support/wire.ts";
 import { AmqpLoad, percentile, publishes } from "./amqp_load.ts";
+import { openDatabase } from "../../tests/support/database.ts";
 
 /** A broker under load. */
 export interface Running extends AsyncDisposable {
@@ -228,9 +228,8 @@ async function consumed(
 
 /** Reads ranges of an indexed column as any client of the file may, among `rows` rows. */
 async function ranges(path: string, rows: number): Promise<Figure> {
-  const database = new DatabaseSync(path);
+  const database = openDatabase(path);
   try {
-    database.exec("PRAGMA busy_timeout = 10000");
     // As they are stored; a million publishes would only measure W11 for longer.
     database.prepare(
       "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?) " +

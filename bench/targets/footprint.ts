@@ -1,5 +1,4 @@
 /** What the broker takes of disk and memory. */
-import { DatabaseSync } from "node:sqlite";
 import { parse, stringify } from "yaml";
 import { sleep } from "../../tests/support/wait.ts";
 import { WireClient } from "../../tests/support/wire.ts";
@@ -8,6 +7,7 @@ import { idleMemory } from "../support/idle_memory.ts";
 import type { LoadResult } from "../support/load.ts";
 import { alternating, median, whole, writtenBytes } from "../support/measure.ts";
 import type { Plan, Target } from "./report.ts";
+import { openDatabase } from "../../tests/support/database.ts";
 
 const PACED_MS = 100;
 
@@ -69,7 +69,7 @@ export async function diskRows({ rounds, smoke }: Plan): Promise<Target[]> {
         measure: smoke ? 30 : 700,
       });
       await broker.process.stop();
-      const database = new DatabaseSync(broker.process.database);
+      const database = openDatabase(broker.process.database);
       const { records } = database.prepare("SELECT count(*) AS records FROM records").get()!;
       database.close();
       return Deno.statSync(broker.process.database).size / Number(records);

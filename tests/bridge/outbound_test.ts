@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { BadLink, ScriptedPeer } from "./peers.ts";
 import { Ear, lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
+import { openDatabase } from "../support/database.ts";
 
 const EVERYTHING = [rule("out", "#")];
 
@@ -58,7 +58,7 @@ Deno.test("D18.8 a crash repeats one window at most, a stop nothing; other posit
   await peer.got("publish", 300);
   await site.broker.ended;
   {
-    using db = new DatabaseSync(site.broker.database);
+    using db = openDatabase(site.broker.database);
     db.exec(`CREATE TEMP TABLE other AS SELECT * FROM positions WHERE channel = 'log';
       UPDATE other SET reader = 'bridge:gone'; INSERT INTO positions SELECT * FROM other`);
   }

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { readArguments } from "../../src/cli/arguments.ts";
 import { checkStorage } from "../../src/cli/check_storage.ts";
 import { snapshotsToSqlite } from "../../src/storage/migrate/snapshots_to_sqlite.ts";
@@ -11,6 +10,7 @@ import {
   STAMP,
   writeSnapshots,
 } from "../storage/migrate/support.ts";
+import { openDatabase } from "../support/database.ts";
 
 async function run(path: string) {
   const outcome = { stdout: "", stderr: "" };
@@ -49,7 +49,7 @@ Deno.test("--check-storage says ok with 0, every finding with 1, and notes besid
       stdout: `${snapshots}: ok, ${size}\n`,
       stderr: `note: ${snapshots}/x.tmp was never finished; the next start removes it\n`,
     });
-    const database = new DatabaseSync(file);
+    const database = openDatabase(file);
     database.exec("UPDATE channels SET bytes = -1, name = 'a\nb'; DELETE FROM positions");
     database.exec("UPDATE records SET channel = 'a\nb'");
     database.close();

@@ -1,6 +1,5 @@
 /** Where operators put a broker's files, and how they start and stop it. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { readArguments } from "../../src/cli/arguments.ts";
 import { replaceFile } from "../../src/platform/files.ts";
 import {
@@ -19,6 +18,7 @@ import {
 import { left, published, subscribed, taken } from "../support/clients.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 const LOG = "log: {type: append}";
 const onDisk = (place: Place) => configurationText(place, { channels: LOG });
@@ -138,7 +138,7 @@ Deno.test("a position past its channel's end is told, and its reader misses noth
   await left(before);
   await broker.stop();
   {
-    using database = new DatabaseSync(broker.database);
+    using database = openDatabase(broker.database);
     database.exec("UPDATE positions SET offset = 50 WHERE channel = 'log'");
   }
   await broker.startAgain();

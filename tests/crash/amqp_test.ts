@@ -3,7 +3,6 @@
  * confirms and acknowledgements again and again, and every one it gave is held against its database.
  */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient, text } from "../amqp/support/client.ts";
 import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
@@ -12,6 +11,7 @@ import { freePort } from "../support/ports.ts";
 import { type Random, seeded } from "../support/random.ts";
 import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 const KILLS = 50 * CAMPAIGN;
 const PUBLISHERS = 3;
@@ -140,7 +140,7 @@ class Worker {
 
 /** Bodies of a queue in the order of their positions. */
 function stored(database: string, queue: string): string[] {
-  const reader = new DatabaseSync(database, { readOnly: true });
+  const reader = openDatabase(database, { readOnly: true });
   try {
     return reader.prepare(
       "SELECT CAST(body AS TEXT) AS body FROM amqp_msg JOIN amqp_queue ON id = queue_id " +
@@ -196,7 +196,7 @@ const MS = 1_000_000;
 
 /** Unix ms at which the Will of `client` is due; 0 while it does not wait. */
 function willDue(database: string, client: string): number {
-  const reader = new DatabaseSync(database, { readOnly: true });
+  const reader = openDatabase(database, { readOnly: true });
   try {
     const row = reader.prepare(
       `SELECT will_due / ${MS} AS due FROM sessions WHERE client = ?`,

@@ -1,11 +1,11 @@
 /** A copy taken while publishers run is a whole provider, and a broker goes on from it. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { check } from "../storage/check/support.ts";
 import { BrokerProcess, configurationText, temporaryPlace } from "../support/broker_process.ts";
 import { until } from "../support/wait.ts";
 import { CHANNELS, checkChannels, checkSessions, live, said } from "./household.ts";
 import { Publisher } from "./publisher.ts";
+import { openDatabase } from "../support/database.ts";
 
 const PUBLISHERS = 2;
 
@@ -28,7 +28,7 @@ function has(name: string): boolean {
 
 const WAYS: Record<string, (from: string, into: string) => Promise<void>> = {
   "VACUUM INTO": (from, into) => {
-    const database = new DatabaseSync(from, { readOnly: true });
+    const database = openDatabase(from, { readOnly: true });
     database.exec(`VACUUM INTO '${into}'`);
     database.close();
     return Promise.resolve();
@@ -61,7 +61,7 @@ for (const [way, copy] of Object.entries(WAYS)) {
       (place) => configurationText(place, { channels, ingest: "routes: ['crash/#:readings']" }),
       place,
     );
-    const database = new DatabaseSync(place.database, { readOnly: true });
+    const database = openDatabase(place.database, { readOnly: true });
     const stored = database.prepare("SELECT count(*) AS n FROM records WHERE channel = 'crash'")
       .get()!.n as number;
     // A publish and its row are one transaction in the copy too.

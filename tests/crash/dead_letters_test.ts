@@ -1,6 +1,5 @@
 /** Messages circle between queues by every way there is to die, while the broker is killed at random. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient, text } from "../amqp/support/client.ts";
 import { deadTo, declareAll, persistent } from "../amqp/support/shortcuts.ts";
@@ -9,6 +8,7 @@ import { CAMPAIGN } from "../support/campaign.ts";
 import { freePort } from "../support/ports.ts";
 import { seeded } from "../support/random.ts";
 import { sleep, until } from "../support/wait.ts";
+import { openDatabase } from "../support/database.ts";
 
 const KILLS = 10 * CAMPAIGN;
 const REASONS = ["rejected", "delivery_limit", "expired", "maxlen"];
@@ -62,7 +62,7 @@ Deno.test("A63 over kill -9 under dead letters, expiry and requeues a confirmed 
     const killing = broker.kill();
     killed = true;
     await Promise.all([killing, load]);
-    const database = new DatabaseSync(broker.database, { readOnly: true });
+    const database = openDatabase(broker.database, { readOnly: true });
     const rows = database.prepare("SELECT CAST(body AS TEXT) AS body FROM amqp_msg").all();
     database.close();
     const stored = new Set(rows.map(({ body }) => body));

@@ -1,6 +1,5 @@
 /** The database file itself at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { TABLE_NAMES } from "../../src/storage/sqlite/workers/schema.ts";
 import { check } from "../storage/check/support.ts";
 import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
@@ -11,6 +10,7 @@ import { sleep } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { label, publishAll, resumed } from "./household.ts";
 import { diesAt, killable, killableCommand, rows } from "./support/killable_broker.ts";
+import { openDatabase } from "../support/database.ts";
 
 const CHANNELS = "events:\n  type: append";
 
@@ -137,7 +137,7 @@ Deno.test("X34 two providers that went back to moments of their own agree with e
     );
   await using broker = await BrokerProcess.start(two("now"));
   const copy = (provider: string, name: string) => {
-    const database = new DatabaseSync(`${broker.directory}/${provider}-now.db`, { readOnly: true });
+    const database = openDatabase(`${broker.directory}/${provider}-now.db`, { readOnly: true });
     database.exec(`VACUUM INTO '${broker.directory}/${provider}-${name}.db'`);
     database.close();
   };
@@ -161,7 +161,7 @@ Deno.test("X34 two providers that went back to moments of their own agree with e
   // Records, positions and holds, and no session: the hold is dropped, the position waits for its expiry.
   broker.configure(two("recordsOnly"));
   await broker.startAgain();
-  const database = new DatabaseSync(`${broker.directory}/records-recordsOnly.db`, {
+  const database = openDatabase(`${broker.directory}/records-recordsOnly.db`, {
     readOnly: true,
   });
   assert.equal(database.prepare("SELECT count(*) AS n FROM held_publishes").get()!.n, 0);

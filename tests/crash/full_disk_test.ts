@@ -3,13 +3,13 @@
  * broker's own, filled by another program and emptied again.
  */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { check } from "../storage/check/support.ts";
 import { BrokerProcess, configurationText, executable } from "../support/broker_process.ts";
 import { freePort } from "../support/ports.ts";
 import { Metrics } from "../support/metrics.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 const DISK = "12m";
 const PAYLOAD = "x".repeat(2_000);
@@ -86,7 +86,7 @@ Deno.test("S178 S85 a full disk refuses publishes, loses nothing that was acknow
     Deno.copyFileSync(`${disk}/broker.db${ending}`, copy + ending);
   }
   assert.deepEqual((await check(copy)).findings, []);
-  const database = new DatabaseSync(copy, { readOnly: true });
+  const database = openDatabase(copy, { readOnly: true });
   const { stored } = database.prepare("SELECT count(*) AS stored FROM records").get()!;
   database.close();
   assert.equal(stored, acknowledged);

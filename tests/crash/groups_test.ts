@@ -1,12 +1,12 @@
 /** One, four and one member again over a stored log, while members and the broker are killed. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { EagerClient, filled } from "../support/eager_client.ts";
 import { text } from "../support/house.ts";
 import { type Random, seeded } from "../support/random.ts";
 import { patient, until, within } from "../support/wait.ts";
+import { openDatabase } from "../support/database.ts";
 
 const RECORDS = 100_000;
 const TOPICS = 200;
@@ -103,7 +103,7 @@ class Team {
   }
 
   stored(): Uint8Array {
-    using database = new DatabaseSync(this.broker.database, { readOnly: true, timeout: 20_000 });
+    using database = openDatabase(this.broker.database, { readOnly: true });
     const { offset, beyond } = database.prepare(
       "SELECT offset, beyond FROM positions WHERE reader = ?",
     )

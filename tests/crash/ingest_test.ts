@@ -3,7 +3,7 @@
  * number it acknowledged is a row, once where it came at QoS 2, and never without its record.
  */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import { check } from "../storage/check/support.ts";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
@@ -12,6 +12,7 @@ import { seeded } from "../support/random.ts";
 import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { cutOff, Publisher } from "./publisher.ts";
+import { openDatabase } from "../support/database.ts";
 
 const KILLS = 8 * CAMPAIGN;
 const PUBLISHERS = 3;
@@ -139,7 +140,7 @@ Deno.test("N9, P5 every acknowledged publish is a row after kill -9, QoS 2 ones 
       broker.configure(text(random.pick(["committed", "synced"])));
       await broker.startAgain();
     }
-    using database = new DatabaseSync(broker.database, { readOnly: true });
+    using database = openDatabase(broker.database, { readOnly: true });
     for (const publisher of publishers) {
       const { records, rows } = kept(database, publisher.topic);
       assert.deepEqual(rows, records.map((payload) => JSON.stringify({ payload })));

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import { Publisher } from "./publisher.ts";
+import { openDatabase } from "../support/database.ts";
 
 /** What a record of the channel was when it was first seen. */
 interface Seen {
@@ -117,7 +118,7 @@ export class Ledger {
   }
 
   #read<T>(use: (database: DatabaseSync) => T): T {
-    const database = new DatabaseSync(this.path, { readOnly: true });
+    const database = openDatabase(this.path, { readOnly: true });
     try {
       return use(database);
     } finally {

@@ -1,6 +1,5 @@
 /** Migrations by the executable: between brokers that run, and killed half-way. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { NO_HEADERS, NO_PROPERTIES } from "../../src/storage/record.ts";
 import {
   BrokerProcess,
@@ -13,6 +12,7 @@ import {
 import { until } from "../support/wait.ts";
 import { contents, readSnapshots, writeSnapshots } from "../storage/migrate/support.ts";
 import { CHANNELS, checkChannels, checkSessions, live, said } from "./household.ts";
+import { openDatabase } from "../support/database.ts";
 
 type Kind = "memory" | "sqlite";
 
@@ -145,7 +145,7 @@ Deno.test("Z1 a migration killed half-way leaves its source whole, and has to be
       `saguin: ${database} exists; name a database that does not, or remove it\n`,
     );
     // What a kill leaves is whole files of channels.
-    const partial = new DatabaseSync(database);
+    const partial = openDatabase(database);
     const counts = partial.prepare("SELECT count(*) AS n FROM records GROUP BY channel").all();
     partial.close();
     assert.ok(counts.length < CHANNELS_TO_KILL, "the kill came too late");

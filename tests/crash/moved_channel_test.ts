@@ -1,6 +1,5 @@
 /** What a channel's name is worth in one provider and in another. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import {
   BrokerProcess,
   configurationText,
@@ -9,6 +8,7 @@ import {
   temporaryPlace,
 } from "../support/broker_process.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 function twoProviders(storage: "store" | "other"): (place: Place) => string {
   return (place) =>
@@ -34,7 +34,7 @@ async function publish(broker: BrokerProcess, ...payloads: string[]): Promise<vo
 
 /** The channels of a database, and the payloads of `plant` by offset. */
 function stored(path: string): { readonly channels: string[]; readonly plant: string[] } {
-  const database = new DatabaseSync(path, { readOnly: true });
+  const database = openDatabase(path, { readOnly: true });
   try {
     const channels = database.prepare("SELECT name FROM channels WHERE next > 1 ORDER BY name");
     const records = database.prepare(
@@ -82,7 +82,7 @@ Deno.test("S82 S90 a configuration is judged without its databases, and has no s
       Deno.writeTextFileSync(path, configurationText(place, parts));
       return await runToEnd(["--check-config", path]);
     };
-    const database = new DatabaseSync(place.database);
+    const database = openDatabase(place.database);
     database.exec("PRAGMA user_version=19; CREATE TABLE t (n INTEGER)");
     database.close();
     assert.equal((await checked()).code, 0);

@@ -1,9 +1,9 @@
 /** Publishes as rows of tables, over the wire. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { House } from "../support/house.ts";
 import { until } from "../support/wait.ts";
 import type { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 const CHANNELS = `
 readings:
@@ -251,7 +251,7 @@ Deno.test("N8, N9, T4 a row that fails refuses the publish, and nothing else of 
   await using house = await House.open({ channels: CHANNELS, ingest: ROUTES });
   await house.stop();
   {
-    using database = new DatabaseSync(house.database);
+    using database = openDatabase(house.database);
     database.exec(
       'CREATE TRIGGER no BEFORE INSERT ON readings WHEN NEW.doc = \'{"payload":"bad"}\' ' +
         "BEGIN SELECT RAISE(ABORT, 'not that one'); END",

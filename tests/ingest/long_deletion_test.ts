@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { WireClient } from "../support/wire.ts";
 import { Plant, readings } from "./plant.ts";
+import { openDatabase } from "../support/database.ts";
 
 Deno.test("N21, N22 a deletion and a publish outlast a write lock of 20 s, and the deletion answers 202", async () => {
   await using plant = await Plant.start({ ingest: readings() });
   await plant.publish([["plant/a/gone", "1"]]);
   using client = await WireClient.connected(plant.broker.port, { keepAlive: 0 });
-  using other = new DatabaseSync(plant.broker.database, { timeout: 20_000 });
+  using other = openDatabase(plant.broker.database);
   other.exec("BEGIN IMMEDIATE");
   await client.publish({ topic: "plant/a/kept", payload: "2", qos: 1, packetId: 1 });
   const { status, body } = await plant.request("ingest/readings?device=gone", "DELETE");

@@ -1,6 +1,5 @@
 /** The executable with ingest tables and an operator who may act. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { hashPassword, writeHash } from "../../src/auth/hash.ts";
 import {
   BrokerProcess,
@@ -12,6 +11,7 @@ import {
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 export type Row = Record<string, string | number | null>;
 export type Reading = readonly [topic: string, payload: string | Uint8Array | object];
@@ -81,7 +81,7 @@ export class Plant implements AsyncDisposable {
   }
 
   sql(statement: string): Row[] {
-    using database = new DatabaseSync(this.broker.database, { timeout: 20_000 });
+    using database = openDatabase(this.broker.database);
     return database.prepare(statement).all().map((row) => ({ ...row }) as Row);
   }
 

@@ -1,10 +1,10 @@
 /** Ingest in the executable: what the start says, what a reload leaves alone, a table in the way. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { BrokerProcess, configurationText, temporaryPlace } from "../support/broker_process.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 async function publish(broker: BrokerProcess, topic: string): Promise<void> {
   using client = await WireClient.connected(broker.port);
@@ -48,7 +48,7 @@ Deno.test("C5, C6, N12 the start says its routes, the scrape its rows, and a rel
   assert.deepEqual(await broker.stop(), { code: 0, signal: null });
   await broker.startAgain();
   await publish(broker, "other/c");
-  using database = new DatabaseSync(broker.database, { readOnly: true });
+  using database = openDatabase(broker.database, { readOnly: true });
   assert.equal(database.prepare("SELECT count(*) AS n FROM others").get()!.n, 1);
   assert.equal(database.prepare("SELECT count(*) AS n FROM readings").get()!.n, 2);
 });
@@ -58,7 +58,7 @@ Deno.test("N2 a start over somebody else's table ends with one sentence that nam
   await using broker = await BrokerProcess.start((at) => configurationText(at), place);
   await broker.stop();
   {
-    using database = new DatabaseSync(place.database);
+    using database = openDatabase(place.database);
     database.exec("CREATE TABLE readings (a)");
   }
   broker.configure((at) => configurationText(at, { ingest: "routes: ['plant/#:readings']" }));

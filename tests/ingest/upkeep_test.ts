@@ -9,13 +9,14 @@ import { seeded } from "../support/random.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { Plant, type Reading, readings } from "./plant.ts";
+import { openDatabase } from "../support/database.ts";
 
 Deno.test("N16 an index that is built in pieces is whole, whatever is written or undone between them", () => {
   const random = seeded("index");
   const place = temporaryPlace();
   using stack = new DisposableStack();
   stack.defer(() => Deno.removeSync(place.directory, { recursive: true }));
-  const [own, other] = [0, 1].map(() => stack.use(new DatabaseSync(place.database)));
+  const [own, other] = [0, 1].map(() => stack.use(openDatabase(place.database)));
   for (const each of [own, other]) each.exec("PRAGMA journal_mode=WAL; PRAGMA synchronous=OFF");
   const table: IngestTable = {
     name: "t",
@@ -189,7 +190,7 @@ Deno.test("N21 a device's rows go with their part of the figures, for an operato
 Deno.test("N22 publishes wait out another program's write lock, and questions are answered meanwhile", async () => {
   await using plant = await Plant.start({ ingest: readings() });
   using client = await WireClient.connected(plant.broker.port, { keepAlive: 0 });
-  using other = new DatabaseSync(plant.broker.database, { timeout: 20_000 });
+  using other = openDatabase(plant.broker.database);
   other.exec("BEGIN IMMEDIATE");
   await client.publish({ topic: "plant/a/d", payload: '{"ts":5}', qos: 1, packetId: 1 });
   await plant.broker.line(/another program holds the write lock/);

@@ -1,6 +1,5 @@
 /** A real broker whose wall clock is set while it runs, or between two runs. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { replaceFile } from "../../src/platform/files.ts";
 import {
   BrokerProcess,
@@ -13,6 +12,7 @@ import { left, nothingMore, published, subscribed, taken } from "../support/clie
 import { request } from "../support/requests.ts";
 import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 const LIBRARY = `/usr/lib/${Deno.build.arch}-linux-gnu/faketime/libfaketimeMT.so.1`;
 const DAY_MS = 86_400_000;
@@ -80,7 +80,7 @@ async function seek(broker: BrokerProcess, to: string): Promise<string> {
 }
 
 function receipts(broker: BrokerProcess): number[] {
-  using database = new DatabaseSync(broker.database, { readOnly: true, timeout: 5_000 });
+  using database = openDatabase(broker.database, { readOnly: true });
   return database.prepare("SELECT _received_at AS at FROM t").all().map(({ at }) => Number(at));
 }
 

@@ -1,6 +1,5 @@
 /** The page in Chromium. Screenshots stay below run/operations; a campaign takes them of every view. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { fill, forEach, kept } from "../../bench/support/traffic.ts";
 import { CHANNELS, PASSWORD, Plant } from "../operations/plant.ts";
 import { left, published, subscribed } from "../support/clients.ts";
@@ -9,6 +8,7 @@ import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { Browser } from "./browser.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
+import { openDatabase } from "../support/database.ts";
 
 const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
 const MARKUP = "<img src=x onerror=alert(1)>";
@@ -18,7 +18,7 @@ const ADA = { user: "ada", password: PASSWORD };
 /** Stretches the history that a stop wrote to a day, with an outage in it. */
 async function liveADay({ broker }: Plant): Promise<void> {
   await broker.stop();
-  const database = new DatabaseSync(broker.database);
+  const database = openDatabase(broker.database);
   const where = "WHERE topic LIKE 'history/%'";
   const { series } = JSON.parse(
     database.prepare(`SELECT CAST(payload AS TEXT) AS text FROM latest_values ${where}`).get()!

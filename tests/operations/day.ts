@@ -2,7 +2,6 @@
  * A scripted day of one broker, the executable as operators run it: everything that a metric or a route
  * can show happens once, and then everything is read.
  */
-import { DatabaseSync } from "node:sqlite";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../amqp/support/client.ts";
 import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
@@ -10,6 +9,7 @@ import { ask, type RawAnswer, type Where } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 /**
  * Stands in every client id, topic, filter, user name and payload of the day, and in the name of every
@@ -286,7 +286,7 @@ export const ROUTES: readonly string[] = [
 
 /** The last hour: a table of the database is gone, and a publish fails. */
 async function fail(broker: BrokerProcess, client: WireClient): Promise<void> {
-  const database = new DatabaseSync(broker.database, { timeout: 20_000 });
+  const database = openDatabase(broker.database);
   database.prepare("ALTER TABLE latest_values RENAME TO gone").run();
   await client.publish({ topic: `st/${MARK}`, payload: PAYLOAD, qos: 1, packetId: 60 });
   for (;;) {

@@ -1,9 +1,9 @@
 /** Rows of ingest tables over HTTP. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { START } from "../broker/rig.ts";
 import type { WireClient } from "../support/wire.ts";
 import { OperationsHouse } from "./house.ts";
+import { openDatabase } from "../support/database.ts";
 
 const INGEST = "routes:\n" +
   "  - filter: plant/#\n    table: readings\n" +
@@ -217,7 +217,7 @@ Deno.test("N12 a document that another program broke leaves as text", async () =
   await using house = await open();
   const { ops } = house;
   {
-    using database = new DatabaseSync(ops.house.database, { timeout: 20_000 });
+    using database = openDatabase(ops.house.database);
     database.exec("INSERT INTO bare (_topic, _received_at, doc) VALUES ('t', 1, '{broken')");
   }
   const body: Body = await ops.json("ingest/bare");

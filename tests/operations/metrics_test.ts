@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { gunzipSync } from "node:zlib";
 import { familyText } from "../../src/operations/metrics/exposition.ts";
 import { Metrics } from "../support/metrics.ts";
@@ -7,6 +6,7 @@ import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { CATALOGUE, ON_EVENT } from "./catalogue.ts";
 import { OperationsHouse, SCRAPE_MS } from "./house.ts";
+import { openDatabase } from "../support/database.ts";
 
 const CHANNELS = "events:\n  type: append\n  filter: ev/{a,b}/#\n" +
   "state:\n  type: latest\n  filter: st/#\n" +
@@ -319,7 +319,7 @@ Deno.test("05 9 publish transactions by provider, and storage errors once there 
   assert.equal(metrics.get("saguin_provider_max_bytes"), 0);
   assert.ok(metrics.get("saguin_provider_bytes")! >= metrics.sum("saguin_channel_bytes"));
   assert.equal(metrics.get("saguin_storage_errors_total"), undefined);
-  const database = new DatabaseSync(house.database, { timeout: 20_000 });
+  const database = openDatabase(house.database);
   database.prepare("DROP TABLE latest_values").run();
   database.close();
   await client.publish({ topic: "st/1", payload: "x", qos: 1, packetId: 1 });

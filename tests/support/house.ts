@@ -9,7 +9,6 @@
  * await house.time.pass(60_000);
  * ```
  */
-import { DatabaseSync } from "node:sqlite";
 import { Amqp } from "../../src/amqp/amqp.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import type { Context } from "../../src/broker/context.ts";
@@ -33,6 +32,7 @@ import type { ConnectOptions } from "./mqtt_bytes.ts";
 import { until } from "./wait.ts";
 import { WireClient } from "./wire.ts";
 import { Bursts } from "../../src/broker/bursts.ts";
+import { openDatabase } from "./database.ts";
 
 const RUN = new URL("../../run/tests/", import.meta.url).pathname;
 const WORKER = new URL("../storage/sqlite/support/worker_entry.ts", import.meta.url);
@@ -241,7 +241,7 @@ export class House implements AsyncDisposable {
    */
   async killed(downtimeMs = 0): Promise<House> {
     const directory = Deno.makeTempDirSync({ dir: RUN });
-    const database = new DatabaseSync(this.#database, { readOnly: true });
+    const database = openDatabase(this.#database, { readOnly: true });
     database.exec(`VACUUM INTO '${directory}/broker.db'`);
     database.close();
     const house = new House(this.parts, directory);
@@ -257,7 +257,7 @@ export class House implements AsyncDisposable {
 
   /** Rows of the database as an operator would see them. SQLite only. */
   rows(sql: string, ...values: (string | number)[]): Record<string, unknown>[] {
-    const database = new DatabaseSync(this.#database, { readOnly: true });
+    const database = openDatabase(this.#database, { readOnly: true });
     try {
       return database.prepare(sql).all(...values).map((row) => ({ ...row }));
     } finally {

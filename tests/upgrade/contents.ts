@@ -1,6 +1,5 @@
 /** Something of everything that a broker keeps: how an earlier release is given it, and how it is found again. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { amqpListener, fill, receive } from "../../bench/support/traffic.ts";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../amqp/support/client.ts";
@@ -10,6 +9,7 @@ import type { ConnectOptions } from "../support/mqtt_bytes.ts";
 import { freePort } from "../support/ports.ts";
 import { sleep } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 /** A database after a stop, one with the log that a SIGKILL left, and the snapshots of a memory provider. */
 export const KINDS = ["stopped", "killed", "snapshots"] as const;
@@ -157,7 +157,7 @@ async function session(
 
 /** The first column of what a statement answers. */
 export function query(path: string, sql: string): unknown[] {
-  const database = new DatabaseSync(path, { timeout: 5_000 });
+  const database = openDatabase(path);
   try {
     return database.prepare(sql).all().map((row) => Object.values(row)[0]);
   } finally {

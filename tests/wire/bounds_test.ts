@@ -1,6 +1,5 @@
 /** Bounds of channels and providers, as clients meet them. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { check } from "../storage/check/support.ts";
 import {
   BrokerProcess,
@@ -11,6 +10,7 @@ import {
 import { encodeDisconnect } from "../support/mqtt_bytes.ts";
 import { until } from "../support/wait.ts";
 import { ConnectionEnded, type Received, WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 type Kind = "memory" | "sqlite";
 
@@ -222,7 +222,7 @@ Deno.test("S178 what cannot be written for another reason than room is refused w
   );
   using client = await WireClient.connected(broker.port);
   assert.equal(await put(client, "events/a", "1"), 0);
-  const other = new DatabaseSync(broker.database, { timeout: 20_000 });
+  const other = openDatabase(broker.database);
   other.exec("BEGIN IMMEDIATE");
   const refused = await put(client, "events/a", "2");
   other.exec("COMMIT");

@@ -1,11 +1,11 @@
 /** What a start makes of filters that are others than those of the last run. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { RETAINED } from "../../src/storage/contract.ts";
 import { BrokerProcess, configurationText, runToEnd } from "../support/broker_process.ts";
 import { left, nothingMore, published, subscribed, takenAll } from "../support/clients.ts";
 import { type House, overBoth, text } from "../support/house.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 const CHANNELS = [
   "state: {type: latest, filter: t/+}",
@@ -82,7 +82,7 @@ overBoth("02b 12 of a channel's value and a retained one the newer stays", {
   assert.deepEqual(await kept(house, "t/+", 1), ["t/a=newer @"]);
   // A start that ended between the two writes finds the value in both places.
   await house.stop();
-  const database = new DatabaseSync(house.database);
+  const database = openDatabase(house.database);
   database.prepare(
     "INSERT INTO latest_values SELECT ?, topic, offset, message_id, timestamp, headers, props, " +
       "CAST('twice' AS BLOB), retain, bridge, client, qos FROM latest_values WHERE channel = 'state'",

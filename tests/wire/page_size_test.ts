@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import {
   BrokerProcess,
   configurationText,
@@ -8,6 +7,7 @@ import {
 } from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 const withPages = (size: number) => (place: Place) =>
   configurationText(place, { providerKeys: `page_size: ${size}`, channels: "log: {type: append}" });
@@ -27,7 +27,7 @@ Deno.test("with page_size 512 a lone publish adds under 3 KB to the log, and the
   broker.configure(withPages(4096));
   await broker.startAgain();
   await broker.stop();
-  const database = new DatabaseSync(broker.database);
+  const database = openDatabase(broker.database);
   const found = database.prepare(
     "SELECT page_size, sum(length(payload)) AS bytes FROM pragma_page_size, records WHERE channel = 'log'",
   ).get();

@@ -1,6 +1,5 @@
 /** What a reload ends when it takes a right away, and whose a client id is. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { AmqpClient } from "../amqp/support/client.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { BrokerProcess, configurationText, temporaryPlace } from "../support/broker_process.ts";
@@ -9,6 +8,7 @@ import { nothingMore, publishedTwice, subscribed, taken } from "../support/clien
 import { Guarded, SECRET } from "../support/guarded.ts";
 import { freePort } from "../support/ports.ts";
 import { WireClient } from "../support/wire.ts";
+import { openDatabase } from "../support/database.ts";
 
 const ROLES = `roles:
   all: [{topic: "#", allow: [read, write]}]
@@ -203,7 +203,7 @@ Deno.test("R4 a session stored without a login is its Will's user's, or else the
   using _plain = await guarded.client("ann", { clientId: "plain", ...KEPT });
   await guarded.broker.stop();
   {
-    using database = new DatabaseSync(guarded.broker.database);
+    using database = openDatabase(guarded.broker.database);
     database.exec("UPDATE sessions SET login = NULL");
   }
   await guarded.broker.startAgain();

@@ -1,5 +1,4 @@
 /** A broker in the test's own process with an AMQP door, on a clock that a test moves by hand. */
-import { DatabaseSync } from "node:sqlite";
 import type { Amqp } from "../../../src/amqp/amqp.ts";
 import { AmqpDoor } from "../../../src/amqp/door.ts";
 import type { Access } from "../../../src/amqp/connection/login.ts";
@@ -7,8 +6,9 @@ import { Admission } from "../../../src/doors/admission.ts";
 import type { Provider } from "../../../src/storage/contract.ts";
 import type { Parts } from "../../support/broker_process.ts";
 import { House } from "../../support/house.ts";
-import { ANSWER_MS, until } from "../../support/wait.ts";
+import { until } from "../../support/wait.ts";
 import { AmqpClient, type Connect } from "./client.ts";
+import { openDatabase } from "../../support/database.ts";
 
 export interface AmqpParts extends Parts {
   /** The lines below `amqp:`, not indented, without its door. */
@@ -89,7 +89,7 @@ export class AmqpHouse implements AsyncDisposable {
 
   /** Changes the database from outside. */
   execute(sql: string): void {
-    const database = new DatabaseSync(this.house.database, { timeout: ANSWER_MS });
+    const database = openDatabase(this.house.database);
     database.exec(sql);
     database.close();
   }

@@ -8,11 +8,11 @@
  * ```
  */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { check } from "../../storage/check/support.ts";
 import { BrokerProcess, configurationText, type Parts } from "../../support/broker_process.ts";
 import { within } from "../../support/wait.ts";
 import { cutOff } from "../publisher.ts";
+import { openDatabase } from "../../support/database.ts";
 
 export interface KillPoint {
   /** Regular expression that a statement of the transaction matches. */
@@ -73,7 +73,7 @@ export async function diesAt(
 
 /** Rows of its database, whether it runs or not. */
 export function rows(broker: BrokerProcess, sql: string): Record<string, unknown>[] {
-  const database = new DatabaseSync(broker.database, { readOnly: true });
+  const database = openDatabase(broker.database, { readOnly: true });
   try {
     return database.prepare(sql).all().map((row) => ({ ...row }));
   } finally {

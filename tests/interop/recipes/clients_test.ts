@@ -1,6 +1,5 @@
 /** The manual's recipes for programs that read from the broker, taken from the page itself. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { example, ROOT } from "../../manual/pages.ts";
 import { BrokerProcess } from "../../support/broker_process.ts";
 import { freePort } from "../../support/ports.ts";
@@ -8,6 +7,7 @@ import { WireClient } from "../../support/wire.ts";
 import { Browser } from "../browser.ts";
 import { quickstart } from "../quickstart.ts";
 import { Program } from "./program.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const PAGE = "rfcs/manual/recipes.md";
 const READING = "iot/hall/devices/telemetry/kiln";
@@ -20,10 +20,7 @@ async function publish(broker: BrokerProcess, topic: string, payload: string): P
 }
 
 function rows(broker: BrokerProcess, query: string) {
-  const database = new DatabaseSync(`${broker.directory}/run/quickstart.db`, {
-    readOnly: true,
-    timeout: 20_000,
-  });
+  const database = openDatabase(`${broker.directory}/run/quickstart.db`, { readOnly: true });
   try {
     return database.prepare(query).all();
   } finally {

@@ -1,6 +1,5 @@
 /** The checker on databases: silent on what a broker keeps, and every rule says so when it is broken. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { BROADCAST_LOG, RETAINED } from "../../../src/storage/contract.ts";
 import type { Message } from "../../../src/storage/record.ts";
 import { type Deliveries, Dice, draw } from "../conformance/random_steps.ts";
@@ -18,6 +17,7 @@ import { inDirectory } from "../migrate/support.ts";
 import { session } from "../snapshot/world.ts";
 import { testProvider } from "../sqlite/support/provider.ts";
 import { check } from "./support.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const SEEDS = 8;
 const STEPS = 300;
@@ -256,7 +256,7 @@ for (const [name, sql, ...findings] of BROKEN) {
       const file = `${path}/a.db`;
       await filled(file);
       assert.deepEqual((await check(file)).findings, []);
-      const database = new DatabaseSync(file);
+      const database = openDatabase(file);
       database.exec(sql);
       database.close();
       const before = Deno.readFileSync(file);
@@ -269,7 +269,7 @@ Deno.test("the checker names the first of many alike and counts the rest", () =>
   inDirectory(async (path) => {
     const file = `${path}/a.db`;
     await filled(file);
-    const database = new DatabaseSync(file);
+    const database = openDatabase(file);
     database.exec(
       "INSERT INTO positions SELECT 'events', 'mqtt:' || value, 9, 0, 0, NULL FROM " +
         "json_each('[11,12,13,14,15,16,17]')",
@@ -292,7 +292,7 @@ Deno.test("the checker finds a damaged page, another version and what is no data
     Deno.writeFileSync(file, damaged);
     assert.ok((await check(file)).findings.length > 0);
     Deno.writeFileSync(file, bytes);
-    const database = new DatabaseSync(file);
+    const database = openDatabase(file);
     database.exec("PRAGMA user_version = 19");
     database.close();
     const [version, ...more] = (await check(file)).findings;

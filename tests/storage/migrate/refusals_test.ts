@@ -1,6 +1,5 @@
 /** What a migration refuses, what it reports and goes on after, and what it leaves as it was. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { ProviderLock } from "../../../src/storage/lock.ts";
 import { snapshotsToSqlite } from "../../../src/storage/migrate/snapshots_to_sqlite.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
@@ -18,6 +17,7 @@ import {
   STAMP,
   writeSnapshots,
 } from "./support.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const MOVES = { snapshotsToSqlite, sqliteToSnapshots };
 
@@ -119,11 +119,11 @@ Deno.test("a source that is not there, or is something else, is refused", () =>
 
 Deno.test("S89 a database of another version is refused with its version and its build", () =>
   inDirectory(async (path) => {
-    const file = new DatabaseSync(`${path}/old.db`);
+    const file = openDatabase(`${path}/old.db`);
     file.exec(`CREATE TABLE meta (created_by TEXT, created_at INTEGER); PRAGMA user_version = 5;
       INSERT INTO meta VALUES ('0123456789abcdef', 1767225600000000000)`);
     file.close();
-    const foreign = new DatabaseSync(`${path}/foreign.db`);
+    const foreign = openDatabase(`${path}/foreign.db`);
     foreign.exec("CREATE TABLE t (x)");
     foreign.close();
     const refused = (from: string) => refusal("sqliteToSnapshots", path, from, "new");
@@ -300,7 +300,7 @@ Deno.test("S166 a channel of a database that contradicts itself is reported, and
     await writeSnapshots(`${path}/snapshots`, drawState(new Dice(9)));
     const from = `${path}/full.db`;
     await snapshotsToSqlite(`${path}/snapshots`, from, STAMP, new RecordedReport());
-    const file = new DatabaseSync(from);
+    const file = openDatabase(from);
     const payload = "x'00', 0, NULL, NULL, 1";
     file.exec(`
       INSERT INTO channels VALUES ('past', 'append', 3, 1, 0), ('below', 'append', 9, 5, 0),

@@ -1,6 +1,5 @@
 /** What crosses a migration, both ways. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { BROADCAST_LOG, type Provider, RETAINED } from "../../../src/storage/contract.ts";
 import { snapshotsToSqlite } from "../../../src/storage/migrate/snapshots_to_sqlite.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
@@ -20,6 +19,7 @@ import {
   STAMP,
   writeSnapshots,
 } from "./support.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const SEEDS = 25;
 
@@ -135,7 +135,7 @@ Deno.test("S160 sessions, groups, the log and holds stay behind, and the retaine
     const names = (rows.channels as { name: string }[]).map(({ name }) => name);
     assert.ok(names.includes(RETAINED) && !names.includes(BROADCAST_LOG));
 
-    const file = new DatabaseSync(database);
+    const file = openDatabase(database);
     file.exec(`
       CREATE TABLE amqp_queue (id INTEGER); INSERT INTO amqp_queue VALUES (1);
       INSERT INTO sessions (client, expiry, away_since, window, will_due) VALUES ('a', 0, 0, 10, 0);

@@ -1,5 +1,4 @@
 /** What migrations are tried on: providers' contents of every shape, and who hears of a migration. */
-import { DatabaseSync } from "node:sqlite";
 import type { Position, SessionImage } from "../../../src/storage/contract.ts";
 import { BROADCAST_LOG, RETAINED } from "../../../src/storage/contract.ts";
 import type { ChannelState, ProviderState } from "../../../src/storage/memory/state.ts";
@@ -20,6 +19,7 @@ import { saveSnapshot } from "../../../src/storage/snapshot/save.ts";
 import { TABLE_NAMES } from "../../../src/storage/sqlite/workers/schema.ts";
 import type { Dice } from "../conformance/random_steps.ts";
 import { session } from "../snapshot/world.ts";
+import { openDatabase } from "../../support/database.ts";
 
 export const STAMP = { revision: "0123456789ab", now: 1_767_225_600_000_000_000n };
 
@@ -238,7 +238,7 @@ export function movable(state: ProviderState): Map<string, ChannelState> {
 
 /** Every row of every table, in key order, but for `meta` and the counters of the log. */
 export function rowsOf(path: string): Record<string, unknown[]> {
-  const database = new DatabaseSync(path, { readOnly: true });
+  const database = openDatabase(path, { readOnly: true });
   try {
     const rows: Record<string, unknown[]> = {};
     for (const table of TABLE_NAMES) {

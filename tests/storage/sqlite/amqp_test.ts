@@ -1,11 +1,11 @@
 /** The AMQP tables of a sqlite provider: rows of publishes, changes of what is declared, and a crash. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { type AmqpCopyRow, DROPPED, INDEX_NUMBERS, REMOVED } from "../../../src/storage/amqp.ts";
 import type { AmqpStore, StoredAmqpMessage } from "../../../src/storage/amqp.ts";
 import { type Provider, type PublishRow, StorageFailure } from "../../../src/storage/contract.ts";
 import { seeded } from "../../support/random.ts";
 import { openProvider } from "./support/amqp_provider.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (content: Uint8Array) => new TextDecoder().decode(content);
@@ -209,7 +209,7 @@ Deno.test("A59 a message whose queue was taken away is deleted and counted", asy
   await declare(house.store, 1, "q");
   await submit(house.provider, copy(1, 1, "m"), copy(1, 2, "n"));
   await house.close();
-  const database = new DatabaseSync(house.filePath);
+  const database = openDatabase(house.filePath);
   database.exec("PRAGMA foreign_keys=0; DELETE FROM amqp_queue");
   database.close();
   await house.again();

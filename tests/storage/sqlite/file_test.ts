@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { BROADCAST_LOG, RETAINED, type StoreSpec } from "../../../src/storage/contract.ts";
 import { createSchema } from "../../../src/storage/sqlite/workers/schema.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const SPECS: StoreSpec[] = [
   { channel: "readings", kind: "append" },
@@ -19,7 +19,7 @@ function* sources(directory: string): Generator<string> {
 }
 
 function rowsOf(file: string, sql: string): unknown[] {
-  const database = new DatabaseSync(file, { readOnly: true });
+  const database = openDatabase(file, { readOnly: true });
   try {
     return database.prepare(sql).all().map((row) => Object.values(row));
   } finally {
@@ -29,7 +29,7 @@ function rowsOf(file: string, sql: string): unknown[] {
 
 Deno.test("S80 the runtime's own SQLite has what the file needs", () =>
   inTempDir((file) => {
-    const database = new DatabaseSync(file);
+    const database = openDatabase(file);
     const one = (sql: string) => Object.values(database.prepare(sql).get()!)[0];
     assert.equal(one("PRAGMA journal_mode=WAL"), "wal");
     database.prepare("CREATE TABLE t (n INTEGER, b BLOB) STRICT").run();
@@ -90,7 +90,7 @@ Deno.test("S179 pages are of 4 KiB in a file made here, and of the file's own si
     await withProvider(file, SPECS, () => Promise.resolve());
     assert.deepEqual(rowsOf(file, "PRAGMA page_size"), [[4096]]);
     const other = file + ".other";
-    const database = new DatabaseSync(other);
+    const database = openDatabase(other);
     database.exec("PRAGMA page_size=8192");
     createSchema(database, "elsewhere", 0n);
     database.close();

@@ -1,11 +1,11 @@
 /** Queries of ingest tables: what they find, in which pieces, and what they cannot do. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { type Provider, StorageFailure } from "../../../src/storage/contract.ts";
 import { openForReading } from "../../../src/storage/sqlite/workers/connection.ts";
 import { readIngested } from "../../../src/storage/sqlite/tables/query.ts";
 import { type AmqpHouse, openProvider } from "./support/amqp_provider.ts";
 import { filled, PLAIN, rowOf, stored, WITH_COLUMNS } from "./support/ingest.ts";
+import { openDatabase } from "../../support/database.ts";
 
 Deno.test("N12 a query answers the newest rows that meet its conditions, and where they go on", async () => {
   await using house = await openProvider({ ingest: [WITH_COLUMNS] });
@@ -148,7 +148,7 @@ Deno.test("N12 values are values: SQL in one finds nothing and changes nothing",
 Deno.test("N12 the connection that reads refuses to write", () => {
   const path = Deno.makeTempFileSync({ dir: "/var/tmp", suffix: ".db" });
   try {
-    using writing = new DatabaseSync(path);
+    using writing = openDatabase(path);
     writing.exec("CREATE TABLE t (a)");
     using reading = openForReading(path);
     for (const sql of ["INSERT INTO t VALUES (1)", "DROP TABLE t", "CREATE TABLE u (a)"]) {

@@ -10,6 +10,7 @@ import { IngestRows } from "../../../src/storage/sqlite/tables/rows.ts";
 import { createIngestTables } from "../../../src/storage/sqlite/tables/schema.ts";
 import { openProvider } from "./support/amqp_provider.ts";
 import { bytes, filled, PLAIN, rowOf, stored, submit, WITH_COLUMNS } from "./support/ingest.ts";
+import { openDatabase } from "../../support/database.ts";
 
 Deno.test("N6, 11.3 a row keeps topic, receipt in ms, Message ID and document; _id is never used again", async () => {
   await using house = await openProvider({ ingest: [PLAIN] });
@@ -176,7 +177,7 @@ Deno.test("N10 what an operator added to a table stays", async () => {
   await using house = await openProvider({ ingest: [PLAIN] });
   await house.close();
   {
-    using database = new DatabaseSync(house.filePath);
+    using database = openDatabase(house.filePath);
     database.exec(
       "ALTER TABLE readings ADD COLUMN mine GENERATED ALWAYS AS (length(doc)) VIRTUAL",
     );
@@ -215,7 +216,7 @@ for (
     await using house = await openProvider({ ingest: [] });
     await house.close();
     {
-      using database = new DatabaseSync(house.filePath);
+      using database = openDatabase(house.filePath);
       database.exec(sql);
     }
     const schema = () => house.rows("SELECT * FROM sqlite_schema ORDER BY name");
@@ -264,7 +265,7 @@ Deno.test("N9 a row that cannot be inserted fails its publish and no other one",
   await using house = await openProvider({ ingest: [PLAIN] });
   await house.close();
   {
-    using database = new DatabaseSync(house.filePath);
+    using database = openDatabase(house.filePath);
     database.exec(
       "CREATE TRIGGER no BEFORE INSERT ON readings WHEN NEW._topic = 'bad' " +
         "BEGIN SELECT RAISE(ABORT, 'not that one'); END",
@@ -314,7 +315,7 @@ Deno.test("S198 the checker counts rows of ingest tables, and names what another
   };
   assert.deepEqual(checked(), { entries: 3, findings: [] });
   {
-    using database = new DatabaseSync(house.filePath);
+    using database = openDatabase(house.filePath);
     database.exec(
       "INSERT INTO readings (_id, _topic, _received_at, doc) VALUES (7, 't', 1, '{broken'), " +
         "(8, 'a/+', 1, '{}'), (9, 't', 'now', '{}')",

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const CHILD = new URL("./support/loaded_child.ts", import.meta.url).pathname;
 const ROUNDS = 5;
@@ -46,7 +46,7 @@ for (const acknowledge of ["committed", "synced"]) {
           assert.equal(acknowledged.get(Number(offset)), undefined, `offset ${offset} twice`);
           acknowledged.set(Number(offset), name);
         }
-        const database = new DatabaseSync(file, { readOnly: true });
+        const database = openDatabase(file, { readOnly: true });
         const rows = database.prepare(
           "SELECT offset, CAST(payload AS TEXT) AS name FROM records ORDER BY offset",
         ).all() as { offset: number; name: string }[];

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { type StorageFailure, type StoreSpec } from "../../../src/storage/contract.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const SPECS: StoreSpec[] = [{ channel: "readings", kind: "append" }];
 
@@ -35,7 +35,7 @@ Deno.test("S149 sqlite3 reads the running file, what is not checkpointed include
 Deno.test("S81 S158 a program that holds the write lock for a moment delays a publish and fails none", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
-      const other = new DatabaseSync(file);
+      const other = openDatabase(file);
       other.exec("BEGIN IMMEDIATE");
       const outcome = publish(provider, appendRow(provider.append("readings"), message("t", "x")));
       await new Promise((resolve) => setTimeout(resolve, 200));

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { BROADCAST_LOG, StorageFailure, type StoreSpec } from "../../../src/storage/contract.ts";
 import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../../../src/storage/sqlite/workers/schema.ts";
 import {
@@ -10,6 +9,7 @@ import {
   testProvider,
   withProvider,
 } from "./support/provider.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const READINGS: StoreSpec[] = [{ channel: "readings", kind: "append" }];
 
@@ -36,7 +36,7 @@ async function refusal(
 }
 
 function query(filePath: string, sql: string): Record<string, unknown>[] {
-  const database = new DatabaseSync(filePath);
+  const database = openDatabase(filePath);
   try {
     return database.prepare(sql).all();
   } finally {
@@ -120,7 +120,7 @@ Deno.test("S89 another version is refused with its version, its build and its da
 
 Deno.test("S89 a file with a log beside it is refused without taking the log in", () =>
   inTempDir(async (file) => {
-    const other = new DatabaseSync(file);
+    const other = openDatabase(file);
     other.exec("PRAGMA journal_mode=WAL; CREATE TABLE notes (a); PRAGMA user_version=7");
     Deno.copyFileSync(file, `${file}.copy`);
     Deno.copyFileSync(`${file}-wal`, `${file}.copy-wal`);

@@ -1,6 +1,5 @@
 /** What a power cut leaves of the write-ahead log: a stretch of it from its beginning. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import type { StoreSpec } from "../../../src/storage/contract.ts";
 import { check } from "../check/support.ts";
 import { Dice } from "../conformance/random_steps.ts";
@@ -12,6 +11,7 @@ import {
   testProvider,
   withProvider,
 } from "./support/provider.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const SPECS: StoreSpec[] = [
   { channel: "events", kind: "append" },
@@ -115,7 +115,7 @@ Deno.test("X32 S84 S197 whatever of the log a power cut leaves, a prefix of the 
 
 /** The next offset, with every record between floor and it there under the number it was sent with. */
 function nextOf(file: string): number {
-  const database = new DatabaseSync(file);
+  const database = openDatabase(file);
   try {
     const tables = database.prepare("SELECT count(*) AS n FROM sqlite_schema").get()!.n;
     if (tables === 0) return 1;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import type { Hold, PublishRow, StorageFailure, StoreSpec } from "../../../src/storage/contract.ts";
 import type { PublishCommit } from "../../../src/config/configuration.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const SPECS: StoreSpec[] = [
   { channel: "readings", kind: "append" },
@@ -195,7 +195,7 @@ Deno.test("S144 S176 depth and bytes of a queue are summed at open", () =>
 Deno.test("S45 an offset past 2^53-1 is refused, never rounded", () =>
   inTempDir(async (file) => {
     await withProvider(file, SPECS, () => Promise.resolve());
-    const database = new DatabaseSync(file);
+    const database = openDatabase(file);
     database.exec("UPDATE channels SET next = 9007199254740993 WHERE name = 'readings'");
     database.close();
     await assert.rejects(withProvider(file, SPECS, () => Promise.resolve()), /9007199254740993/);
@@ -217,7 +217,7 @@ Deno.test("S44 S94 S95 times, headers and properties are stored as an operator r
         }),
       );
       await publish(provider, row, appendRow(provider.append("readings"), message("t", "y")));
-      const database = new DatabaseSync(file, { readOnly: true });
+      const database = openDatabase(file, { readOnly: true });
       const rows = database.prepare("SELECT timestamp = 0 AS unset, headers, props FROM records")
         .all();
       database.close();
@@ -275,7 +275,7 @@ Deno.test("05 9 what a bound or SQLite turned away is no stored entry, and a fai
       assert.equal(kinds(outcomes), "stored full failed");
       assert.equal(provider.statistics().file!.publishRecords, 2);
       const { errors } = provider.statistics();
-      const database = new DatabaseSync(file);
+      const database = openDatabase(file);
       database.prepare("DROP TABLE queue_items").run();
       database.close();
       await assert.rejects(provider.queue("jobs").worst(1));

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import type { JobsAnswer } from "../../../src/storage/database/messages.ts";
 import { Reads } from "../../../src/storage/sqlite/workers/reads.ts";
 import { inTempDir, message, publish, withProvider } from "./support/provider.ts";
+import { openDatabase } from "../../support/database.ts";
 
 Deno.test("a page of jobs is full though some are resolved between the statements of its read", () =>
   inTempDir(async (file) => {
@@ -12,8 +12,8 @@ Deno.test("a page of jobs is full though some are resolved between the statement
         await publish(provider, { kind: "enqueue", store, message: message("t", "x"), offset: 0 });
       }
     });
-    using writer = new DatabaseSync(file);
-    using reader = new DatabaseSync(file, { readOnly: true });
+    using writer = openDatabase(file);
+    using reader = openDatabase(file, { readOnly: true });
     let resolved = 0;
     // Weighing the jobs asks for their lengths.
     reader.function("length", (_payload) => {

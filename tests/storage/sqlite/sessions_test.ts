@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import {
   BROADCAST_LOG,
   type Provider,
@@ -7,6 +6,7 @@ import {
   type StoreSpec,
 } from "../../../src/storage/contract.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const SPECS: StoreSpec[] = [
   { channel: BROADCAST_LOG, kind: "append" },
@@ -55,7 +55,7 @@ async function fillUp(provider: Provider): Promise<void> {
 }
 
 function change(file: string, ...statements: string[]): void {
-  const database = new DatabaseSync(file);
+  const database = openDatabase(file);
   for (const statement of statements) database.exec(statement);
   database.close();
 }
@@ -184,7 +184,7 @@ Deno.test("S42 S65 S98 at the start half-kept sessions are put right", () =>
       assert.equal(provider.append(BROADCAST_LOG).lowestPosition(), 3);
     });
     change(file, "SELECT 1");
-    const database = new DatabaseSync(file, { readOnly: true });
+    const database = openDatabase(file, { readOnly: true });
     assert.deepEqual(
       database.prepare("SELECT reader FROM positions").all().map((row) => row.reader),
       ["mqtt:a"],

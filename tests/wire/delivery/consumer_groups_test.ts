@@ -1,6 +1,5 @@
 /** Shared groups that read append channels. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import {
   durable,
   left,
@@ -21,6 +20,7 @@ import {
 } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const PARTS: HouseParts = {
   snapshots: true,
@@ -375,7 +375,7 @@ overBoth(
     await written(house, "log/x", "done");
     await gets(client, "done");
     await house.stop();
-    const database = new DatabaseSync(house.database);
+    const database = openDatabase(house.database);
     assert.equal(
       database.prepare("DELETE FROM positions WHERE reader LIKE 'group:%'").run().changes,
       1,

@@ -1,11 +1,11 @@
 /** Queues, as workers see them. */
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
 import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
 import { type House, overBoth, property, rules, text } from "../../support/house.ts";
 import type { Pair } from "../../support/mqtt_bytes.ts";
 import type { Received, WireClient } from "../../support/wire.ts";
 import { sleep } from "../../support/wait.ts";
+import { openDatabase } from "../../support/database.ts";
 
 const CHANNELS = `
 jobs:
@@ -364,7 +364,7 @@ overBoth(
     await house.time.pass(200);
     let job = await taken(client, "jobs/a");
     await house.settled();
-    const outside = new DatabaseSync(house.database, { timeout: 5_000 });
+    const outside = openDatabase(house.database);
     const first = packetId + 1;
     try {
       // Nothing can be committed from here on, so nothing may be acknowledged.

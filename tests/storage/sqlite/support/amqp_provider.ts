@@ -1,10 +1,10 @@
-import { DatabaseSync } from "node:sqlite";
 import type { AmqpStore } from "../../../../src/storage/amqp.ts";
 import type {
   SqliteProvider,
   SqliteProviderOptions,
 } from "../../../../src/storage/sqlite/loop/provider.ts";
 import { type TestProvider, testProvider } from "./provider.ts";
+import { openDatabase } from "../../../support/database.ts";
 
 /** A provider with the AMQP tables on a real disk, over any number of openings. */
 export interface AmqpHouse extends AsyncDisposable {
@@ -47,7 +47,7 @@ export async function openProvider(
     },
     close,
     rows(sql) {
-      const database = new DatabaseSync(filePath, { readOnly: true });
+      const database = openDatabase(filePath, { readOnly: true });
       try {
         return database.prepare(sql).all().map((row) => ({ ...row }));
       } finally {
