@@ -245,9 +245,7 @@ export class Outbox {
       retain: message.retain && terms.retains,
       identifiers: [],
       labels: NO_HEADERS,
-      expiry: message.properties.messageExpiry === undefined
-        ? undefined
-        : channelExpiry(message, this.parts.context.clock.wall()),
+      expiry: channelExpiry(message, this.parts.context.clock),
     };
     const labelled = bare ? delivery : this.relays.labelled(delivery, this.#turnOf(flight));
     if (!connection.packets.publish(labelled, packetId, dup)) {

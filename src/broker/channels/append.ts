@@ -152,7 +152,7 @@ export class AppendChannel {
       labels: labels === "none"
         ? NO_HEADERS
         : channelLabels(record, grant.several ? this.name : undefined, undefined),
-      expiry: expires ? channelExpiry(message, this.context.clock.wall()) : undefined,
+      expiry: expires ? channelExpiry(message, this.context.clock) : undefined,
     };
     // What is left of an expiry is another at every look.
     this.#last = expires ? undefined : { delivery, labels };

@@ -371,9 +371,7 @@ export class LatestView implements Source {
       labels: readsLabels
         ? channelLabels(record, grant.several ? channel.name : undefined, undefined)
         : NO_HEADERS,
-      expiry: readsLabels && message.properties.messageExpiry !== undefined
-        ? channelExpiry(message, context.clock.wall())
-        : undefined,
+      expiry: readsLabels ? channelExpiry(message, context.clock) : undefined,
     };
   }
 

@@ -326,7 +326,7 @@ export class QueueChannel implements WorkerEvents {
   }
 
   delivery(offer: Offer, session: Session, deliveryId: string) {
-    return jobDelivery(this.name, offer, session, deliveryId, this.context.clock.wall());
+    return jobDelivery(this.name, offer, session, deliveryId, this.context.clock);
   }
 
   // ------------------------------------------------------------------------- acknowledgement, answer

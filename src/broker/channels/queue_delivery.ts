@@ -1,5 +1,5 @@
 /** A job on its way to an MQTT session, and the answer on its way back. */
-import type { Nanoseconds } from "../../platform/clock.ts";
+import type { Clock } from "../../platform/clock.ts";
 import type { Offer } from "../../storage/contract.ts";
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { Session } from "../session/session.ts";
@@ -17,7 +17,7 @@ export function jobDelivery(
   offer: Offer,
   session: Session,
   deliveryId: string,
-  now: Nanoseconds,
+  clock: Clock,
 ) {
   const { message, attempt } = offer;
   const { identifier } = session.subscriptions.get(`$saguin/queue/${queue}`) ?? {};
@@ -31,9 +31,7 @@ export function jobDelivery(
       responseTopic: `$saguin/queue/${queue}/response`,
       correlationData: ENCODER.encode(deliveryId),
     },
-    expiry: message.properties.messageExpiry === undefined
-      ? undefined
-      : channelExpiry(message, now),
+    expiry: channelExpiry(message, clock),
   } as const;
 }
 

@@ -1,5 +1,6 @@
 import {
   ageOf,
+  type Clock,
   type Nanoseconds,
   NANOSECONDS_PER_MS,
   putRight,
@@ -27,8 +28,10 @@ export function isExpired(message: Message, now: Nanoseconds): boolean {
 }
 
 /** The interval to send with a channel record: once run out it is omitted, the record goes. */
-export function channelExpiry(message: Message, now: Nanoseconds): number | undefined {
-  return remainingExpiry(message, now) || undefined;
+export function channelExpiry(message: Message, clock: Clock): number | undefined {
+  // Most records have none, and are spared the reading of the clock.
+  if (message.properties.messageExpiry === undefined) return undefined;
+  return remainingExpiry(message, clock.wall()) || undefined;
 }
 
 /**

@@ -323,7 +323,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     ofChannel: boolean,
   ): Delivery {
     const expires = message.properties.messageExpiry !== undefined;
-    const now = expires ? this.context.clock.wall() : 0n;
+    const { clock } = this.context;
     return {
       message,
       qos: Math.min(member.qos, message.qos) as QoS,
@@ -334,8 +334,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
       expiry: !expires
         ? undefined
         : ofChannel
-        ? channelExpiry(message, now)
-        : remainingExpiry(message, now),
+        ? channelExpiry(message, clock)
+        : remainingExpiry(message, clock.wall()),
     };
   }
 

@@ -1,10 +1,8 @@
 import type { DatabaseSync, SQLInputValue } from "node:sqlite";
 import type { AmqpCopy } from "../../amqp.ts";
-import { prepareAll, type Statements } from "./connection.ts";
+import { ALONE_BYTES, prepareAll, type Statements } from "./connection.ts";
 
 const ROWS_AT_ONCE = 16;
-/** A statement keeps a copy of what was last bound to it. */
-const ALONE_BYTES = 4096;
 
 const INTO = "INSERT INTO amqp_msg (queue_id, exchange, rkey, seq, props, body";
 

@@ -14,6 +14,9 @@ export const BUSY_TIMEOUT_MS = 5000;
  */
 const LOG_KEPT_BYTES = 64 * 1024 * 1024;
 
+/** A statement keeps a copy of what was last bound to it, so larger rows all go through the same one. */
+export const ALONE_BYTES = 4096;
+
 const SQLITE_BUSY = 5;
 const SQLITE_FULL = 13;
 

@@ -1,6 +1,7 @@
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import type { Unpacker } from "../../database/packing.ts";
 import type { Offset } from "../../record.ts";
+import { ALONE_BYTES } from "./connection.ts";
 
 /** Those that records which follow each other are most likely to have in common come first. */
 const COLUMNS = [
@@ -12,8 +13,6 @@ const USUALLY_COMMON = COLUMNS.indexOf("timestamp");
 const AT_MOST_COMMON = COLUMNS.indexOf("offset");
 
 const ROWS_AT_ONCE = 32;
-/** A statement keeps a copy of what was last bound to it, so larger records all go through the same one. */
-const ALONE_BYTES = 4096;
 
 /**
  * Inserts records several to a statement. Calls into SQLite and bound values are much of what a record
