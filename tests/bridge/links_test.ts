@@ -87,7 +87,9 @@ Deno.test("D18.13 every transport carries, and every failure has its one line", 
   for (const [name, [, says]] of Object.entries(bad)) {
     await t.step(name, async () => {
       assert.match((await gateway.bridge(({ retries }) => retries >= 3, name)).reason!, says);
-      assert.equal(await gateway.said(new RegExp(`cannot connect.* bridge=${name} `)), 1);
+      const line = new RegExp(`cannot connect.* bridge=${name} `);
+      assert.equal(await gateway.said(line), 1);
+      assert.match((await gateway.broker.line(line)).split(" reason=")[1] ?? "", says);
     });
   }
   await t.step("files are read again without a signal", async () => {

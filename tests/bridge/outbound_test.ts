@@ -86,6 +86,10 @@ for (const how of ["a reason code", "hanging up"]) {
     const { rules: [held] } = await site.bridge(({ rules }) => rules[0].retries >= 3);
     assert.match(held.reason!, how === "hanging up" ? /^log\/no: the link ends/ : /not authorized/);
     assert.equal(await site.said(/a bridge rule is held.*topic=log\/no/), 1);
+    assert.match(
+      await site.broker.line(/a bridge rule is held/),
+      how === "hanging up" ? /the link ends/ : /not authorized/,
+    );
     peer.onPublish = () => 0;
     await peer.upTo(["log/no=2"]);
     await site.bridge(({ reason, sent }) => reason === null && sent === 52);

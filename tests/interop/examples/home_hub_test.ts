@@ -127,8 +127,13 @@ Deno.test("Tasmota's packets: a plug that boots again over its dead connection e
     await published(plug, "tasmota/discovery/0A1B2C/config", '{"t":"plug"}', RETAINED);
     return plug;
   };
+  using watcher = await client(hub, "watcher");
+  await subscribed(watcher, lwt, 0);
   using _dead = await boot();
+  await taken(watcher, lwt, "Online");
   using plug = await boot();
+  await taken(watcher, lwt, "Offline");
+  await taken(watcher, lwt, "Online");
 
   using home = await client(hub, "home-assistant");
   await subscribed(home, lwt, 0);
@@ -140,6 +145,9 @@ Deno.test("Tasmota's packets: a plug that boots again over its dead connection e
   await taken(home, "stat/plug/POWER", "ON");
   plug.close();
   await taken(home, lwt, "Offline");
+  using later = await client(hub, "later");
+  await subscribed(later, lwt, 0);
+  await taken(later, lwt, "Offline");
 });
 
 Deno.test("Telegraf's packets: two share the readings over 3.1.1, and one with a session misses none", async () => {

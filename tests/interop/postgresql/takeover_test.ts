@@ -15,6 +15,8 @@ const LONGEST_LOAD_MS = 500;
 const KEYS = "lease: 2m\nwait_for_database: 1m";
 
 const POSITION = `SELECT coalesce(max("offset"), 1) FROM positions WHERE channel = 'crash'`;
+const WAITING =
+  "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = 'saguin'";
 
 for (const version of versions(CAMPAIGN)) {
   Deno.test(`Q2 Q5 a standby takes over after each of ${KILLS} kills with all that was acknowledged, on ${version}`, async () => {
@@ -79,6 +81,14 @@ for (const version of versions(CAMPAIGN)) {
     await reader.connect(broker.port, false);
     reader.read(1, "all");
     await load.begin(broker, 16);
+    // A replica on loopback is hardly ever behind, so the kill alone would not show that commits wait for it.
+    await primary.set("synchronous_standby_names", "absent");
+    await until(
+      "a commit to wait for the replica",
+      async () => (await primary.sql("public", WAITING)).length > 0,
+    );
+    await primary.set("synchronous_standby_names", "*");
+    await load.flowing();
     await sleep(random.below(LONGEST_LOAD_MS));
     const killed = performance.now();
     await primary.kill();
