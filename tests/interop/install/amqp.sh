@@ -5,7 +5,8 @@ set -eu
 cd "$(dirname "$0")/../../.."
 
 HERE="$PWD/.interop/amqp"
-CELERY=5.6.3
+# 5.6.3 loses rpc:// results by itself (rfcs/manual/amqp.md).
+CELERY=5.5.3
 PACKAGES="@nestjs/common@11.2.14 @nestjs/core@11.2.14 @nestjs/microservices@11.2.12 rxjs@7.8.2
   reflect-metadata@0.2.2 amqplib@2.4.4 amqp-connection-manager@5.0.0 rascal@21.0.1"
 
