@@ -75,6 +75,8 @@ export interface Consumer {
   base: number;
   /** The broker's cursor is not above this. */
   readTo: number;
+  /** The floor when it was last connected: a reader that is overtaken then may go on there. */
+  floorMet: number;
   /** Delivered once at least, whatever became of it. */
   readonly had: Set<number>;
   /** Whether the broker keeps a position here at all, nobody was told. */

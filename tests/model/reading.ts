@@ -223,6 +223,7 @@ export class Reading {
       }
       if (read && session.connection !== undefined) consumer.readTo = next;
       if (session.connection === undefined) continue;
+      if (read) consumer.floorMet = facts.floors.get(channel) ?? 1;
       const lowest = lowestOf(consumer.onWire);
       for (const [offset, ack] of consumer.acked) {
         settle(ack, now - this.slackMs, now, offset < lowest);
@@ -269,7 +270,7 @@ export class Reading {
     const consumer = session.consumers.get(channel)!;
     let highest = Math.min(consumer.readTo, lowestOf(consumer.onWire));
     for (const record of facts.records.get(channel)?.keys() ?? []) {
-      if (record >= highest || consumer.acked.has(record)) continue;
+      if (record >= highest || record < consumer.floorMet || consumer.acked.has(record)) continue;
       if (this.#owes(facts, session, channel, record)) highest = record;
     }
     return highest;
@@ -313,6 +314,7 @@ function newConsumer(base: number, readTo: number): Consumer {
     last: 0,
     base,
     readTo,
+    floorMet: 1,
     had: new Set(),
     doubtful: false,
     era: 0,
