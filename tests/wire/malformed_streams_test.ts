@@ -82,7 +82,8 @@ Deno.test("10,000 malformed streams leave the broker up, its memory bounded, and
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, {
       logLevel: "error",
-      limits: "max_connect_rate: none",
+      // Many streams begin a proper session, and those that are kept would be taken for a leak.
+      limits: "max_connect_rate: none\nmax_session_expiry: 5s",
       providerKeys: "max_bytes: 256MiB",
       // Topics that the generator makes begin with these.
       channels: "log:\n  type: append\n  filter: a/#\nstate:\n  type: latest\n  filter: b/#\n" +
