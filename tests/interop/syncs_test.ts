@@ -32,7 +32,7 @@ class Syncs implements AsyncDisposable {
   static async of(pid: number): Promise<Syncs> {
     const syncs = new Syncs(
       new Deno.Command("strace", {
-        args: ["-f", "-e", "trace=fsync,fdatasync,sync_file_range", "-p", String(pid)],
+        args: ["-f", "-e", "trace=fsync,fdatasync", "-p", String(pid)],
         stdin: "null",
         stdout: "null",
         stderr: "piped",
@@ -50,9 +50,8 @@ class Syncs implements AsyncDisposable {
   async #read(): Promise<void> {
     for await (const text of this.child.stderr.pipeThrough(new TextDecoderStream())) {
       this.#seen += text;
-      // Of one that was interrupted by another's line the end counts.
-      this.#count = this.#seen.match(/(?:fsync|fdatasync)(?:\(.*\)| resumed>.*)\s+= 0/g)?.length ??
-        0;
+      // The end counts: another call, or the news of a new thread, may cut a line in two.
+      this.#count = this.#seen.match(/\)\s+= 0$/gm)?.length ?? 0;
     }
   }
 
