@@ -90,7 +90,6 @@ export class Counters {
     this.sharesDropped.add(cause);
   }
 
-  readonly storageErrors = new LabelledCounter<string>();
   readonly sessionsDropped = new LabelledCounter<SessionDropCause>();
   qos2Abandoned = 0;
   readonly willsPublished = new LabelledCounter<WillCause>();

@@ -80,7 +80,6 @@ export class IngestRetention {
     } catch (error) {
       // A provider that closes under a sweep refuses it.
       if (this.#stopped) return;
-      this.context.counters.storageErrors.add(name);
       this.context.log.error("an ingest table could not be swept; it is again at its next turn", {
         table: name,
         error: errorText(error),

@@ -319,8 +319,8 @@ export interface QueueStore extends RecordStore {
    * when there is none. Spent jobs are never offered: `spent` lists them.
    */
   offer(now: number): Promise<Offer | undefined>;
-  /** Counts the attempt and starts the visibility deadline. False: the lease is no longer current. */
-  lease(lease: Lease, at: Nanoseconds, deadline: number): Promise<boolean>;
+  /** Counts the attempt. Returns false if the lease is no longer current. */
+  lease(lease: Lease, at: Nanoseconds): Promise<boolean>;
   /** Deletes the job. False: the lease is no longer current, or its write is under way. */
   resolve(lease: Lease): Promise<boolean>;
   /**
@@ -332,10 +332,6 @@ export interface QueueStore extends RecordStore {
     lease: Lease,
     options: { readonly spend: boolean; readonly at: Nanoseconds; readonly gapFrom: number },
   ): Promise<"available" | "spent" | "stale">;
-  /** Monotonic ms at which this delivery was offered; undefined when the lease is not current. */
-  heldSince(lease: Lease): number | undefined;
-  /** Leases whose deadline passed. Never touches a disk. */
-  expiredLeases(now: number): readonly Lease[];
   /**
    * Unresolved jobs, most attempts first, then lowest offset: at most `max`. Looks at every job and
    * reads no payload; nothing is offered by it.

@@ -27,13 +27,10 @@ const OVERDUE_READ_JOBS = 32;
 /** A job that no offer may choose: with a worker, spent and waiting for its move, or being moved. */
 interface Out {
   readonly epoch: number;
-  readonly offeredAt: number;
   state: "delivering" | "leased" | "spent" | "moving";
   attempts: number;
   /** 0n until this delivery was counted, or is to be counted by a move (`spent`). */
   countedAt: Nanoseconds;
-  /** Monotonic ms; Infinity until PUBACK. */
-  deadline: number;
   /** Settles when the running write of this job has ended, however it ended. */
   writing: Promise<void> | undefined;
 }
@@ -52,11 +49,9 @@ interface Ahead {
 function moving(epoch: number): Out {
   return {
     epoch,
-    offeredAt: 0,
     state: "moving",
     attempts: 0,
     countedAt: 0n,
-    deadline: Infinity,
     writing: undefined,
   };
 }
@@ -232,17 +227,15 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     const epoch = ++this.#epoch;
     this.#out.set(offset, {
       epoch,
-      offeredAt: now,
       state: "delivering",
       attempts,
       countedAt: 0n,
-      deadline: Infinity,
       writing: undefined,
     });
     return { offset, epoch, message: job.message, attempt: attempts + 1 };
   }
 
-  async lease(lease: Lease, at: Nanoseconds, deadline: number): Promise<boolean> {
+  async lease(lease: Lease, at: Nanoseconds): Promise<boolean> {
     let out = this.#current(lease);
     while (out?.writing !== undefined) {
       await out.writing;
@@ -255,7 +248,6 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     await this.#write(out, () => this.rows.recordAttempt(lease.offset, attempts, at), () => {
       leased.attempts = attempts;
       leased.countedAt = at;
-      leased.deadline = deadline;
       leased.state = "leased";
     });
     return true;
@@ -297,7 +289,6 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     const attempts = out.attempts + (counts ? 1 : 0);
     if (attempts >= this.#maxAttempts) {
       out.state = "spent";
-      out.deadline = Infinity;
       out.attempts = attempts;
       if (counts) out.countedAt = options.at;
       return "spent";
@@ -316,20 +307,6 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
       );
     }
     return "available";
-  }
-
-  heldSince(lease: Lease): number | undefined {
-    const out = this.#out.get(lease.offset);
-    return out?.epoch === lease.epoch ? out.offeredAt : undefined;
-  }
-
-  expiredLeases(now: number): readonly Lease[] {
-    const expired: Lease[] = [];
-    for (const [offset, out] of this.#out) {
-      if (out.writing !== undefined || out.deadline > now) continue;
-      expired.push({ offset, epoch: out.epoch });
-    }
-    return expired;
   }
 
   worst(max: number): Promise<readonly JobSketch[]> {

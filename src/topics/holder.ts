@@ -147,11 +147,6 @@ export class TopicHolders<T> {
     return [...values];
   }
 
-  /** Every claim that `filter` lies inside of, most exact first. */
-  covering(filter: string): Claim<T>[] {
-    return this.claims.filter((claim) => covers(claim.filter, filter));
-  }
-
   /**
    * The most exact claim that `filter` lies inside of. When its value is a queue, `filter` is
    * entirely inside that queue and inside no more exact channel, so a subscription to it is

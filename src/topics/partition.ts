@@ -195,17 +195,3 @@ function isSpace(c: number): boolean {
 function parseNumber(text: string): number {
   return /^[0-9]+$/.test(text) ? Number(text) : NaN;
 }
-
-/**
- * Why a declaration cannot apply to this filter, though it is valid, or undefined. Decided
- * by the prefix alone; it costs the one filter, not the packet.
- */
-export function undeclarable(filter: string): string | undefined {
-  if (filter.startsWith("$share/")) {
-    return "saguin-filter does not apply to a shared subscription, which splits its messages itself";
-  }
-  if (filter.startsWith("$saguin/queue/")) {
-    return "saguin-filter does not apply to a queue, which hands each job to one worker itself";
-  }
-  return undefined;
-}

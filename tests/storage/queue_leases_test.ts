@@ -109,7 +109,7 @@ Deno.test("S141 one read serves offers that follow each other, however many are 
   for (let i = 0; i < 100; i++) {
     const offer = await take(leases);
     if (i % 2 === 0) continue;
-    await leases.lease(offer, AT, 9_999);
+    await leases.lease(offer, AT);
     await leases.release(offer, { spend: false, at: AT, gapFrom: i });
   }
   assert.deepEqual(rows.reads, [0, 65]);
@@ -173,18 +173,17 @@ Deno.test("S20 a dead letter moved while a pass was reading is not offered from 
   assert.equal((await pass)?.offset, 2);
 });
 
-Deno.test("S21 while a write is under way no timer finds the delivery", async () => {
+Deno.test("S21 a timeout that falls due while the job's deletion is written finds it stale", async () => {
   const rows = new GatedRows(1);
   const leases = new QueueLeases(rows);
   const offer = await take(leases);
-  await leases.lease(offer, AT, 10);
-  assert.equal(leases.expiredLeases(11).length, 1);
+  await leases.lease(offer, AT);
   rows.gated = true;
   const resolved = leases.resolve(offer);
-  assert.equal(leases.expiredLeases(11).length, 0);
+  const timedOut = leases.release(offer, { spend: false, at: AT, gapFrom: 0 });
   await rows.open();
   assert.equal(await resolved, true);
-  assert.equal(leases.expiredLeases(11).length, 0);
+  assert.equal(await timedOut, "stale");
 });
 
 Deno.test("S21 a failed write leaves the delivery as it was", async () => {
@@ -192,18 +191,17 @@ Deno.test("S21 a failed write leaves the delivery as it was", async () => {
   const leases = new QueueLeases(rows);
   const offer = await take(leases);
   rows.failing = true;
-  await assert.rejects(leases.lease(offer, AT, 10), StorageFailure);
-  assert.deepEqual(leases.expiredLeases(11), []);
+  await assert.rejects(leases.lease(offer, AT), StorageFailure);
   await assert.rejects(leases.release(offer, { spend: true, at: AT, gapFrom: 0 }), StorageFailure);
   await assert.rejects(leases.resolve(offer), StorageFailure);
-  assert.equal(leases.heldSince(offer), 0);
   rows.failing = false;
-  assert.equal(await leases.lease(offer, AT, 10), true);
+  assert.equal((await leases.job(offer))?.attempts, 0);
+  assert.equal(await leases.lease(offer, AT), true);
   assert.equal(rows.jobs[0].attempts, 1);
   rows.failing = true;
   await assert.rejects(leases.resolve(offer), StorageFailure);
-  assert.deepEqual(leases.expiredLeases(11), [{ offset: 1, epoch: offer.epoch }]);
   rows.failing = false;
+  assert.equal((await leases.job(offer))?.attempts, 1);
   assert.equal(await leases.resolve(offer), true);
 });
 
@@ -238,7 +236,7 @@ Deno.test("D14.22 a job nobody holds is offered again when its move fails", asyn
   assert.equal(failure.status, "rejected");
   assert.equal((await take(leases)).offset, 1);
 
-  await leases.lease(second, AT, 10);
+  await leases.lease(second, AT);
   await leases.release(second, { spend: false, at: AT, gapFrom: 0 });
   rows.failing = true;
   await assert.rejects(leases.deadLetter(2, undefined, message("t", "x"), nowhere));

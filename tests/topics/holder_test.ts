@@ -88,12 +88,8 @@ Deno.test("02a 4 a filter inside a queue, and one that a more exact channel take
   ];
   for (const [filter, expected] of rows) {
     assert.equal(shop.inside(filter)?.value, expected, filter);
-    assert.equal(shop.covering(filter)[0]?.value, expected, filter);
   }
-  assert.deepEqual(shop.covering("jobs/__dlq/x").map((claim) => claim.value), [
-    "jobs__dlq",
-    "jobs",
-  ]);
+  assert.equal(shop.inside("jobs/__dlq/x")?.value, "jobs__dlq");
 });
 
 Deno.test("two equal filters are a mistake of the caller", () => {
@@ -124,8 +120,7 @@ Deno.test("02a 1.4 and I12: the holder is the first by exactness, in whatever or
       assert.equal(again.holder(topic), expected, `${topic} among the same, shuffled`);
       const asked = someFilter(random, 4);
       assert.deepEqual(again.touched(asked), built.touched(asked));
-      assert.deepEqual(again.covering(asked), built.covering(asked));
-      assert.deepEqual(again.inside(asked), built.covering(asked)[0]);
+      assert.deepEqual(again.inside(asked), built.inside(asked));
     }
   }
   assert.ok(held > 1000, `only ${held} topics were held`);

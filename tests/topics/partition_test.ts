@@ -6,7 +6,6 @@ import {
   parseDeclaration,
   slice,
   topicHash,
-  undeclarable,
 } from "../../src/topics/partition.ts";
 import { seeded } from "../support/random.ts";
 
@@ -144,15 +143,4 @@ Deno.test("D15.2 a long value is read in time that grows with its length", () =>
   sentence(`${spaces}x${spaces}`);
   sentence(`topic_hash(${spaces}x${spaces},${spaces}`);
   assert.deepEqual(parseDeclaration([`topic_hash(3${spaces},1)`]), { count: 3, indices: [1] });
-});
-
-Deno.test("D15.4 shared subscriptions and queues take no declaration, each for its own reason", () => {
-  const shared = undeclarable("$share/g/a");
-  const queue = undeclarable("$saguin/queue/welds");
-  assert.equal(typeof shared, "string");
-  assert.equal(typeof queue, "string");
-  assert.notEqual(shared, queue);
-  for (const filter of ["#", "a/b", "$saguin/consumer/c/seek/reply", "a/$share/g"]) {
-    assert.equal(undeclarable(filter), undefined, filter);
-  }
 });

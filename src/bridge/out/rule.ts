@@ -74,14 +74,13 @@ export class OutboundRule {
 
   /** Runs work on a store; a failure is counted, said once, and left to the next tick. */
   async guarded(channel: string, work: () => Promise<void>): Promise<boolean> {
-    const { counters, log } = this.parts.context;
+    const { log } = this.parts.context;
     try {
       await work();
       this.failures.delete(channel);
       return true;
     } catch (cause) {
       const error = errorText(cause);
-      counters.storageErrors.add(channel);
       if (!this.failures.has(channel)) {
         log.error("a bridge cannot use a store and tries again", {
           reader: this.reader,

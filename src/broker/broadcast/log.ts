@@ -118,7 +118,6 @@ export class BroadcastLog implements Flushable {
     try {
       await this.store.removeMany(offsets);
     } catch (error) {
-      this.context.counters.storageErrors.add(this.store.channel);
       this.context.log.error("cannot remove delivered messages from the broadcast log", {
         messages: offsets.length,
         error: errorText(error),

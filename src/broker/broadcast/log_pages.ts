@@ -62,8 +62,7 @@ export class LogPages {
       this.ready();
     }, (error) => {
       this.#reading = false;
-      const { context, store } = this.broadcastLog;
-      context.counters.storageErrors.add(store.channel);
+      const { context } = this.broadcastLog;
       context.log.error("cannot read the broadcast log", {
         reader: this.label,
         error: errorText(error),

@@ -241,7 +241,6 @@ export class LogWindow implements WindowSource, Flushable {
   }
 
   #refused(error: unknown): void {
-    this.broadcastLog.context.counters.storageErrors.add("sessions");
     this.broadcastLog.context.log.error(
       "cannot store what is on a session's wire; it is tried again",
       {

@@ -192,7 +192,6 @@ class RetainedValues implements Source {
   }
 
   #failed(error: unknown): void {
-    this.context.counters.storageErrors.add("retained");
     this.context.log.error("cannot serve retained values to a subscriber", {
       client: this.session.clientId,
       error: errorText(error),

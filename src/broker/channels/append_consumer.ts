@@ -288,7 +288,6 @@ export class AppendConsumer implements Source, Flushable {
   }
 
   #retryLater(offset: Offset, error: unknown): void {
-    this.context.counters.storageErrors.add(this.channel.name);
     this.context.log.error("cannot read a channel for a consumer", {
       channel: this.channel.name,
       client: this.session.clientId,

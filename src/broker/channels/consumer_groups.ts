@@ -98,7 +98,7 @@ export class ConsumerGroups {
   }
 
   async #expire(name: string, why: string): Promise<void> {
-    const { log, counters } = this.context;
+    const { log } = this.context;
     this.#empty.get(name)?.cancel();
     this.#empty.delete(name);
     for (const reader of this.#of(name)) {
@@ -108,7 +108,6 @@ export class ConsumerGroups {
           log.warn("forgot the position of a group", { ...names, why });
         }
       } catch (error) {
-        counters.storageErrors.add(names.channel);
         log.error("cannot remove the position of a group", { ...names, error: errorText(error) });
       }
     }

@@ -157,7 +157,6 @@ export class DeadLetterMoves {
   }
 
   #failed(offset: Offset | undefined, error: unknown): void {
-    this.context.counters.storageErrors.add(this.store.channel);
     this.context.log.error("cannot move jobs to a dead-letter channel; it is tried again", {
       queue: this.store.channel,
       offset,

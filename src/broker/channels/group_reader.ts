@@ -145,7 +145,7 @@ export class GroupReader implements Feed, WindowSource, Flushable {
   }
 
   async #fetch(): Promise<void> {
-    const { channel, context: { counters, log, timers } } = this;
+    const { channel, context: { log, timers } } = this;
     const from = this.#cursor.at;
     const names = { channel: channel.name, group: this.group.name };
     this.#fetching = true;
@@ -164,7 +164,6 @@ export class GroupReader implements Feed, WindowSource, Flushable {
       this.#touch();
     } catch (error) {
       if (this.#state === "closed") return;
-      counters.storageErrors.add(channel.name);
       log.error("cannot read a channel for a group", { ...names, error: errorText(error) });
       await new Promise<void>((resolve) => timers.after(READ_RETRY_MS, resolve));
     }

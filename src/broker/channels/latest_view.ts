@@ -292,7 +292,6 @@ export class LatestView implements Source {
   #read(pass: Pass): void {
     pass.read().then(() => this.session.outbox.wake(this), (error) => {
       this.#readFailed = true;
-      this.context.counters.storageErrors.add(this.channel.name);
       this.context.log.error("cannot read a channel for a subscriber; it is tried again", {
         channel: this.channel.name,
         client: this.session.clientId,

@@ -346,7 +346,7 @@ export class QueueChannel implements WorkerEvents {
     held.uncounted = false;
     this.#startClock(held);
     this.#outcomes.track(
-      this.store.lease(held.offer, this.context.clock.wall(), held.until).then(
+      this.store.lease(held.offer, this.context.clock.wall()).then(
         () => this.#outcomes.step("leased a job", held),
         (error) =>
           this.#outcomes.report("cannot count an attempt of a job", held.offer.offset, error),

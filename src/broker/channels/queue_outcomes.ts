@@ -117,7 +117,6 @@ export class JobOutcomes {
   }
 
   report(msg: string, offset: Offset | undefined, error: unknown): void {
-    this.context.counters.storageErrors.add(this.name);
     this.context.log.error(msg, { queue: this.name, offset, error: errorText(error) });
   }
 }

@@ -40,7 +40,6 @@ export async function get(
     value = record === undefined || channel.isPast(record.message) ? EMPTY : record.message.payload;
   } catch (error) {
     if (!(error instanceof StorageFailure)) throw error;
-    parts.context.counters.storageErrors.add(channel.name);
     parts.context.log.error("cannot read a value for a client", {
       channel: channel.name,
       client: request.session.clientId,

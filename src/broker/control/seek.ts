@@ -120,7 +120,6 @@ async function move(
     return undefined;
   } catch (error) {
     if (!(error instanceof StorageFailure)) throw error;
-    context.counters.storageErrors.add(channel.name);
     context.log.error("cannot store the position that a client asked for", {
       channel: channel.name,
       client: session.clientId,

@@ -159,7 +159,6 @@ export class Departures {
   }
 
   #refused(session: Session, error: unknown): void {
-    this.context.counters.storageErrors.add("sessions");
     if (!this.#unwritten.has(session)) {
       this.context.log.error("cannot store a disconnect; it is tried again every second", {
         client: session.clientId,

@@ -84,7 +84,6 @@ export class Remains {
   }
 
   #refused(clientId: string, error: unknown): void {
-    this.context.counters.storageErrors.add("sessions");
     if (this.#said.has(clientId)) return;
     this.#said.add(clientId);
     this.context.log.error("cannot drop what an ended session left; it is tried every second", {

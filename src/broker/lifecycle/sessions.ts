@@ -157,7 +157,6 @@ export class Sessions {
     } catch (error) {
       settle(undefined);
       if (error instanceof StorageFailure) {
-        this.context.counters.storageErrors.add("sessions");
         return storeRefusal(error, request.will !== undefined);
       }
       throw error;
@@ -408,7 +407,6 @@ export class Sessions {
         return await write();
       } catch (error) {
         if (!(error instanceof StorageFailure)) throw error;
-        this.context.counters.storageErrors.add("sessions");
         if (!failed) {
           this.context.log.error(
             "cannot give a session back after a CONNACK that was not written; it is tried every second",

@@ -193,7 +193,6 @@ export class Sweeps {
     try {
       await work();
     } catch (error) {
-      this.context.counters.storageErrors.add(channel);
       this.context.log.error("a retention sweep failed; it runs again at its next turn", {
         channel,
         error: errorText(error),

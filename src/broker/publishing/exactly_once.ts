@@ -306,7 +306,6 @@ export class ExactlyOnce {
       message ??= await store.held(clientId, packetId);
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;
-      this.context.counters.storageErrors.add(store.channel);
       return { refusal: storageRefusal(error) };
     }
     if (message === undefined) return { code: Reason.PacketIdentifierNotFound };

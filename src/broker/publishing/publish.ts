@@ -384,7 +384,6 @@ export class Publisher implements Pipeline {
     token: number,
     failure: StorageFailure,
   ) {
-    if (failure.kind === "failed") this.context.counters.storageErrors.add("publish");
     this.refuse({ topic }, clientId, answerer, token, storageRefusal(failure));
   }
 }

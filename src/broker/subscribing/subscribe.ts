@@ -299,7 +299,6 @@ export class Subscriptions {
 
   #notStored(error: unknown): Refusal {
     if (!(error instanceof StorageFailure)) throw error;
-    this.context.counters.storageErrors.add("sessions");
     return {
       code: error.kind === "full" ? Reason.QuotaExceeded : Reason.ImplementationSpecificError,
       reason: error.message,
@@ -361,7 +360,6 @@ export class Subscriptions {
       return true;
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;
-      this.context.counters.storageErrors.add("sessions");
       return false;
     }
   }

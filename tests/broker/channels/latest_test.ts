@@ -435,7 +435,10 @@ Deno.test("S6 a read that fails is said, counted and tried again a second later"
   rig.subscribe(session, "s/#");
   await quiet();
   await rig.pages[0].fail(new Error("the card is gone"));
-  assert.equal(rig.counters.storageErrors.get("state"), 1);
+  assert.equal(
+    rig.log.lines.filter(({ msg }) => msg.startsWith("cannot read a channel")).length,
+    1,
+  );
   rig.publish("s/b", "1");
   await quiet();
   assert.equal(rig.pages.length, 1, "a change does not hurry it");

@@ -772,7 +772,7 @@ Deno.test("D14.22 a move that fails leaves the job, and is tried again", async (
   await rig.time.pass(3_000);
   assert.equal((await rig.deadLetters()).length, 0);
   assert.equal(store.depth(), 1);
-  assert.ok(rig.counters.storageErrors.get("jobs") > 1);
+  assert.ok(rig.log.lines.filter(({ msg }) => msg.startsWith("cannot move jobs")).length > 1);
   assert.deepEqual(
     offered(worker),
     ["a"],
@@ -832,7 +832,7 @@ Deno.test("an expired job that cannot be moved does not keep the queue busy", as
   rows.deadLetter = refuse;
   const worker = rig.worker("w");
   await rig.time.pass(TICK);
-  assert.equal(rig.counters.storageErrors.get("jobs"), 1);
+  assert.equal(rig.log.lines.filter(({ msg }) => msg.startsWith("cannot move jobs")).length, 1);
   rows.deadLetter = deadLetter;
   await rig.time.pass(3_000);
   assert.deepEqual(offered(worker), ["young"]);

@@ -349,7 +349,7 @@ Deno.test("a point read of a store that fails, and one larger than the client ta
   const asker = rig.session("asker");
   assert.equal((await rig.ask(asker, "$saguin/kv/get", "state/x"))?.code, 0x83);
   silent(linkOf(asker));
-  assert.equal(rig.counters.storageErrors.get("state"), 1);
+  assert.equal(rig.log.lines.filter(({ msg }) => msg.startsWith("cannot read a value")).length, 1);
 });
 
 // -------------------------------------------------------------------------------------------- seek

@@ -118,7 +118,7 @@ export function boundsScript(subject: Subject): void {
 
     const [a, b] = [await queue.offer(0), await queue.offer(0)];
     assert.ok(a !== undefined && b !== undefined);
-    assert.equal(await queue.lease(a, AT, 100), true);
+    assert.equal(await queue.lease(a, AT), true);
     assert.equal(await queue.release(a, { spend: false, at: AT, gapFrom: 0 }), "spent");
     const letter = message("t/__dlq", "a", { headers: [["saguin-dlq-reason", "attempts"]] });
     assert.equal((await queue.deadLetter(a.offset, a, letter, letters))?.offset, 1);

@@ -35,12 +35,12 @@ export function queueScript(subject: Subject): void {
     const first = await take(queue);
     assert.deepEqual([first.offset, text(first.message), first.attempt], [1, "a", 1]);
     assert.equal(queue.depth(), 3);
-    assert.equal(await queue.lease(first, AT, 100), true);
+    assert.equal(await queue.lease(first, AT), true);
     assert.equal(await shown(queue), "b#1");
     assert.equal(await queue.resolve(first), true);
     assert.equal(counters(queue), `next=4 floor=1 bytes=${2 * SIZE} depth=2`);
     assert.equal(await queue.resolve(first), false);
-    assert.equal(await queue.lease(first, AT, 100), false);
+    assert.equal(await queue.lease(first, AT), false);
     assert.equal(await queue.release(first, { spend: true, at: AT, gapFrom: 0 }), "stale");
     assert.equal(await shown(queue), "c#1");
     assert.equal(await shown(queue), "none");
@@ -51,7 +51,7 @@ export function queueScript(subject: Subject): void {
     const queue = await enqueue(opened.provider, "a", "b", "c", "d");
     for (const attempts of [1, 2]) {
       const [first, second] = [await take(queue, attempts), await take(queue, attempts)];
-      await queue.lease(second, AT + BigInt(attempts), 100);
+      await queue.lease(second, AT + BigInt(attempts));
       await queue.release(second, { spend: true, at: AT, gapFrom: -Infinity });
       await queue.release(first, { spend: false, at: AT, gapFrom: -Infinity });
     }
@@ -86,32 +86,28 @@ export function queueScript(subject: Subject): void {
     await using opened = await subject.open();
     const queue = await enqueue(opened.provider, "a");
     const old = await take(queue);
-    assert.equal(queue.heldSince(old), 0);
+    assert.equal((await queue.job(old))?.offset, old.offset);
     assert.equal(
       await queue.release(old, { spend: false, at: AT, gapFrom: -Infinity }),
       "available",
     );
-    assert.equal(queue.heldSince(old), undefined);
+    assert.equal(await queue.job(old), undefined);
     const again = await take(queue, 7);
     assert.equal(again.attempt, 1);
     assert.notEqual(again.epoch, old.epoch);
-    assert.equal(queue.heldSince(again), 7);
-    assert.equal(await queue.lease(old, AT, 100), false);
+    assert.equal(await queue.lease(old, AT), false);
     assert.equal(await queue.resolve(old), false);
     assert.equal(await queue.job(old), undefined);
     assert.equal((await queue.job(again))?.attempts, 0);
   });
 
-  Deno.test(`${name}: D14.1 only a lease has a deadline`, async () => {
+  Deno.test(`${name}: D14.1 a lease that lapses has spent its attempt`, async () => {
     await using opened = await subject.open();
     const queue = await enqueue(opened.provider, "a", "b");
     const delivering = await take(queue);
     const leased = await take(queue);
-    assert.equal(await queue.lease(leased, AT, 500), true);
-    assert.deepEqual(queue.expiredLeases(499), []);
-    assert.deepEqual(queue.expiredLeases(500), [{ offset: leased.offset, epoch: leased.epoch }]);
+    assert.equal(await queue.lease(leased, AT), true);
     assert.equal(await queue.release(leased, { spend: false, at: AT, gapFrom: 0 }), "available");
-    assert.deepEqual(queue.expiredLeases(1e12), []);
     assert.equal(await queue.resolve(delivering), true);
     assert.equal(await shown(queue, 500), "b#2");
   });
@@ -125,7 +121,7 @@ export function queueScript(subject: Subject): void {
     const returned = async (now: number, gapFrom: number) => {
       const offer = await take(queue, now);
       assert.equal(text(offer.message), "a");
-      assert.equal(await queue.lease(offer, AT, now + 1000), true);
+      assert.equal(await queue.lease(offer, AT), true);
       assert.equal(await queue.release(offer, { spend: false, at: AT, gapFrom }), "available");
     };
     await returned(0, 10);
@@ -150,7 +146,7 @@ export function queueScript(subject: Subject): void {
     for (let i = 0; i < 40; i++) {
       const offer = await take(queue);
       if (i % 2 === 0) continue;
-      await queue.lease(offer, AT, 5000);
+      await queue.lease(offer, AT);
       await queue.release(offer, { spend: false, at: AT, gapFrom: 0 });
     }
     assert.equal(await shown(queue, 999), "40#1");
@@ -174,13 +170,13 @@ export function queueScript(subject: Subject): void {
     const queue = await enqueue(opened.provider, "a", "b");
     const a = await take(queue);
     assert.deepEqual(
-      await Promise.all([queue.lease(a, AT, 100), queue.resolve(a), queue.resolve(a)]),
+      await Promise.all([queue.lease(a, AT), queue.resolve(a), queue.resolve(a)]),
       [true, true, false],
     );
     const b = await take(queue);
     assert.deepEqual(
       await Promise.all([
-        queue.lease(b, AT, 100),
+        queue.lease(b, AT),
         queue.release(b, { spend: true, at: AT, gapFrom: 0 }),
       ]),
       [true, "available"],
@@ -195,7 +191,7 @@ export function queueScript(subject: Subject): void {
     const letters = opened.provider.append("jobs__dlq");
     queue.setMaxAttempts(2);
     const first = await take(queue);
-    await queue.lease(first, AT, 100);
+    await queue.lease(first, AT);
     await queue.release(first, { spend: false, at: AT, gapFrom: 0 });
     const second = await take(queue);
     assert.equal(second.attempt, 2);
@@ -256,8 +252,8 @@ export function queueScript(subject: Subject): void {
     queue.setBackoff({ kind: "linear", baseMs: 1e9 });
     const a = await take(queue);
     const b = await take(queue);
-    await queue.lease(a, AT, 100);
-    await queue.lease(b, AT, 100);
+    await queue.lease(a, AT);
+    await queue.lease(b, AT);
     await queue.release(b, { spend: false, at: AT, gapFrom: 0 });
     await opened.restart();
     queue = opened.provider.queue("jobs");

@@ -239,7 +239,7 @@ function answerDelivery(dice: Dice): readonly [string, Step] {
     const options = { spend: answer === "return", at, gapFrom: time };
     switch (answer) {
       case "lease":
-        return `${await queue.lease(lease, at, time)}`;
+        return `${await queue.lease(lease, at)}`;
       case "resolve":
         return `${await queue.resolve(lease)}`;
       case "move": {
@@ -249,7 +249,7 @@ function answerDelivery(dice: Dice): readonly [string, Step] {
       case "look": {
         const job = await queue.job(lease);
         const times = `${job?.firstDelivered} ${job?.lastDelivered}`;
-        return `${queue.heldSince(lease)} ${job?.offset} ${job?.attempts} ${times}`;
+        return `${job?.offset} ${job?.attempts} ${times}`;
       }
       default:
         return await queue.release(lease, options);
@@ -258,20 +258,19 @@ function answerDelivery(dice: Dice): readonly [string, Step] {
 }
 
 function sweepQueue(dice: Dice): readonly [string, Step] {
-  const [before, max, now] = [BigInt(dice.roll(20)), 1 + dice.roll(5), dice.roll(500)];
+  const [before, max] = [BigInt(dice.roll(20)), 1 + dice.roll(5)];
   const move = dice.roll(2) === 0;
   const letter = drawMessage(dice);
   return [`sweep ${before} ${max}`, async (provider) => {
     const queue = provider.queue("jobs");
     const jobs = await queue.overdue(before, max);
-    const expired = queue.expiredLeases(now).map(({ offset }) => offset).sort((a, b) => a - b);
     const shown = jobs.map((job) => `${job.offset}x${job.attempts}`);
     let moved: number | undefined;
     if (move && jobs.length > 0) {
       const into = provider.append("jobs__dlq");
       moved = (await queue.deadLetter(jobs[0].offset, undefined, letter, into))?.offset;
     }
-    return `${shown} | ${expired} | ${moved}`;
+    return `${shown} | ${moved}`;
   }];
 }
 

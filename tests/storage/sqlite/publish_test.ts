@@ -124,7 +124,7 @@ Deno.test("S186 S187 a relief write that grows the file does not lend its room t
       const fill = () => publish(provider, appendRow(store, message("t", new Uint8Array(3900))));
       while (await fill() === undefined);
       const offer = (await jobs.offer(0))!;
-      await jobs.lease(offer, 1n, 100);
+      await jobs.lease(offer, 1n);
       // The reserve takes the letter, which is larger than the job that makes room for it.
       const letter = message("t/__dlq", new Uint8Array(18_000));
       await jobs.release(offer, { spend: false, at: 1n, gapFrom: 0 });

@@ -106,7 +106,7 @@ rules("shared groups", {
       );
     },
 
-  "02a 5 D9.15 what is not a shared subscription, or is inside a reserved space, is refused":
+  "D15.4 02a 5 D9.15 what is not a shared subscription, or is inside a reserved space, is refused":
     async (house) => {
       using client = await house.client({ clientId: "shapes" });
       const refusals: [string, number][] = [
