@@ -50,6 +50,7 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [logMessages, LOW, 'log.warn(a ? "disk is full" : "or this");', 'no row for "or this"'],
   [logMessages, LOW, 'const SAID = "by name";\nlog.warn(SAID);', 'no row for "by name"'],
   [logMessages, LOW, 'this.#say("passed on"); #say(m: string) { log.error(m); }', "passed on"],
+  [logMessages, LOW, 'logAndRetry("once more", {}, context, again);', 'no row for "once more"'],
   [logMessages, LOW, "log.warn(`${a} broke`);", "has to be a constant text"],
   [logMessages, LOG, "| `long gone` | Nothing. |", 'does not say "long gone"'],
 ];

@@ -4,7 +4,7 @@ import { type Check, literals, search, type Tree } from "./tree.ts";
 const PAGE = "rfcs/manual/log.md";
 const SOURCES = /^src\/.*\.ts$/;
 const STRING = /"((?:[^"\\\n]|\\.)*)"/g;
-const WARNS = String.raw`(?<!console)\.(?:warn|error)|\blog\[[^\]]+\]`;
+const WARNS = String.raw`(?<!console)\.(?:warn|error)|\blog\[[^\]]+\]|\blogAnd(?:Retry|Wait)`;
 /** The first argument of a call, which may choose among several texts, and a level behind it. */
 const ARGUMENTS = String
   .raw`\(\s*(?<first>(?:${STRING.source}|[^",;)])*)(?<quiet>,\s*"(?:info|debug)")?`;

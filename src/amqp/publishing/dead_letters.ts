@@ -1,6 +1,7 @@
 import { Fifo } from "../../platform/fifo.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
+import { RETRY_MS } from "../../platform/retry.ts";
 import type { AmqpStore } from "../../storage/amqp.ts";
 import { Unstorable } from "../../storage/contract.ts";
 import type { Alarm } from "../alarm.ts";
@@ -13,8 +14,6 @@ import { notesOf } from "../wire/properties.ts";
 import { deadLetterOf } from "./death.ts";
 import { Publication, type PublicationHost } from "./publication.ts";
 
-/** Letters that could not go are tried again after this long, and a millisecond more for each. */
-const RETRY_MS = 1_000;
 const LONGEST_RETRY_MS = 60_000;
 
 /**

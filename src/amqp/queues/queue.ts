@@ -1,6 +1,7 @@
 import type { Clock } from "../../platform/clock.ts";
 import { errorText, type Log } from "../../platform/log.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
+import { logAndWait } from "../../platform/retry.ts";
 import { type AmqpStore, DROPPED, type Fate, REMOVED } from "../../storage/amqp.ts";
 import type { AmqpCounters, DeathReason } from "../counters.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
@@ -14,9 +15,6 @@ import { ReadyEntries } from "./ready_entries.ts";
 import type { Removals } from "./removals.ts";
 import { Ring } from "./ring.ts";
 import type { QueueItem, Source, Taker } from "./source.ts";
-
-/** How long a queue waits after a read that failed. */
-const RETRY_MS = 1_000;
 
 /** What memory alone may hold of one queue where `max_ready_bytes` sets no bound. */
 const UNSTORED_BYTES = 256 * 1024 * 1024;
@@ -369,11 +367,10 @@ export class AmqpQueue implements Source, QueueOptions {
         this.#ready.strike(entry);
       }
     } catch (error) {
-      this.host.log.error("cannot read messages of an AMQP queue; it is tried again", {
+      await logAndWait("cannot read messages of an AMQP queue; it is tried again", {
         queue: this.name,
         error: errorText(error),
-      });
-      await new Promise<void>((resolve) => this.host.timers.after(RETRY_MS, resolve));
+      }, this.host);
     }
   }
 

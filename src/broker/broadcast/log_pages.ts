@@ -1,11 +1,11 @@
 import { errorText } from "../../platform/log.ts";
+import { logAndRetry } from "../../platform/retry.ts";
 import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 import type { BroadcastLog } from "./log.ts";
 
 /** One read of somebody who is behind: records and bytes. */
 const READ_RECORDS = 64;
 const READ_BYTES = 256 * 1024;
-const RETRY_MS = 1_000;
 
 /**
  * Messages of the log for one reader that takes them in ascending order: from the newest in hand, else
@@ -63,13 +63,17 @@ export class LogPages {
     }, (error) => {
       this.#reading = false;
       const { context } = this.broadcastLog;
-      context.log.error("cannot read the broadcast log", {
-        reader: this.label,
-        error: errorText(error),
-      });
-      context.timers.after(RETRY_MS, () => {
-        if (!this.#closed) this.ready();
-      });
+      logAndRetry(
+        "cannot read the broadcast log",
+        {
+          reader: this.label,
+          error: errorText(error),
+        },
+        context,
+        () => {
+          if (!this.#closed) this.ready();
+        },
+      );
     });
   }
 

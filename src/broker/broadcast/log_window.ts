@@ -11,12 +11,10 @@ import type { WindowEntry, WindowSource } from "../session/window.ts";
 import { Serial } from "../../platform/serial.ts";
 import type { Beyond } from "../../storage/beyond.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
+import { retryDelay } from "../../platform/retry.ts";
 
 /** Charged for a log message on the wire beside `ENTRY_BYTES` and its size. */
 export const LOG_ENTRY_BYTES = OWED_BYTES + 192;
-
-/** How long a refused store of identifiers waits before it is tried again. */
-const RETRY_MS = 1_000;
 
 /** What a shared group hears of deliveries that it handed to a member. */
 export interface HandingGroup {
@@ -209,9 +207,7 @@ export class LogWindow implements WindowSource, Flushable {
       this.#storing = [];
       if (!await this.#stored()) {
         this.#storing.unshift(...batch);
-        await new Promise<void>((resolve) =>
-          this.broadcastLog.context.timers.after(RETRY_MS, resolve)
-        );
+        await retryDelay(this.broadcastLog.context.timers);
         continue;
       }
       for (const entry of batch) this.#send(entry);

@@ -11,10 +11,8 @@ import { QUANTUM, type Source } from "../session/outbox.ts";
 import { MOST_FILTERS } from "../../storage/index/selector.ts";
 import { AppendCursor, type ReadChannel } from "./append_cursor.ts";
 import { Serial } from "../../platform/serial.ts";
+import { logAndRetry } from "../../platform/retry.ts";
 import { Acknowledged, sameStanding, type Standing } from "./acknowledged.ts";
-
-/** How long a consumer waits before it reads again after a store that failed. */
-const READ_RETRY_MS = 1_000;
 
 /** What a consumer needs of its channel. */
 interface ConsumedChannel extends ReadChannel {
@@ -288,15 +286,19 @@ export class AppendConsumer implements Source, Flushable {
   }
 
   #retryLater(offset: Offset, error: unknown): void {
-    this.context.log.error("cannot read a channel for a consumer", {
-      channel: this.channel.name,
-      client: this.session.clientId,
-      offset,
-      error: error instanceof Error ? error.message : undefined,
-    });
-    this.context.timers.after(READ_RETRY_MS, () => {
-      if (!this.#closed) this.session.outbox.wake(this);
-    });
+    logAndRetry(
+      "cannot read a channel for a consumer",
+      {
+        channel: this.channel.name,
+        client: this.session.clientId,
+        offset,
+        error: error instanceof Error ? error.message : undefined,
+      },
+      this.context,
+      () => {
+        if (!this.#closed) this.session.outbox.wake(this);
+      },
+    );
   }
 
   /** Retention passed a consumer that is connected: it goes on at the floor, and that is said. */

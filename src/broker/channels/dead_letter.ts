@@ -13,14 +13,12 @@ import { deadLetterTopic } from "../../topics/deadletter.ts";
 import type { Context } from "../context.ts";
 import type { AppendChannel } from "./append.ts";
 import { Serial } from "../../platform/serial.ts";
+import { retryLater } from "../../platform/retry.ts";
 
 export type DeadLetterReason = "attempts_exhausted" | "expired";
 
 /** Jobs moved at once by a sweep: their payloads are in memory together. */
 const SWEEP_JOBS = 32;
-
-/** How long a move that failed waits for its next try. */
-const RETRY_MS = 1_000;
 
 /** Where a job comes from and how it ended, for the headers of its letter. */
 export interface Ended {
@@ -169,7 +167,7 @@ export class DeadLetterMoves {
   #retrySoon(): void {
     if (this.#retrying) return;
     this.#retrying = true;
-    this.context.timers.after(RETRY_MS, () => {
+    retryLater(this.context.timers, () => {
       this.#retrying = false;
       const { clock } = this.context;
       void withoutStep(clock, () => this.sweep(clock.wall()));

@@ -15,6 +15,7 @@ import type { AppendChannel } from "./append.ts";
 import { AppendCursor } from "./append_cursor.ts";
 import { Lanes, type OpenRecord } from "./group_lanes.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
+import { logAndWait } from "../../platform/retry.ts";
 
 /**
  * How far a group reads ahead of its members: the next read is under way while they are served, and an
@@ -25,8 +26,6 @@ const AHEAD_BYTES = 1024 * 1024;
 
 /** So many acknowledgements are written without waiting for the interval: a crash would repeat them. */
 const UNWRITTEN_RECORDS = 2_048;
-
-const READ_RETRY_MS = 1_000;
 
 /** How far a group is behind in one channel. */
 export interface Lag {
@@ -145,7 +144,7 @@ export class GroupReader implements Feed, WindowSource, Flushable {
   }
 
   async #fetch(): Promise<void> {
-    const { channel, context: { log, timers } } = this;
+    const { channel, context: { log } } = this;
     const from = this.#cursor.at;
     const names = { channel: channel.name, group: this.group.name };
     this.#fetching = true;
@@ -164,8 +163,11 @@ export class GroupReader implements Feed, WindowSource, Flushable {
       this.#touch();
     } catch (error) {
       if (this.#state === "closed") return;
-      log.error("cannot read a channel for a group", { ...names, error: errorText(error) });
-      await new Promise<void>((resolve) => timers.after(READ_RETRY_MS, resolve));
+      await logAndWait(
+        "cannot read a channel for a group",
+        { ...names, error: errorText(error) },
+        this.context,
+      );
     }
     this.#fetching = false;
     this.group.pumpSoon();

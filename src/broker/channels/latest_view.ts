@@ -1,4 +1,5 @@
 import { errorText } from "../../platform/log.ts";
+import { logAndRetry } from "../../platform/retry.ts";
 import {
   FIRST_OFFSET,
   type Message,
@@ -30,9 +31,6 @@ import type { LatestStore } from "../../storage/contract.ts";
 
 /** Part of `limits.session_queue_bytes` that changes of one channel may wait in; the store has the rest. */
 const WAITING_SHARE = 1 / 4;
-
-/** How long a pass waits before it reads again from a store that failed. */
-const READ_RETRY_MS = 1_000;
 
 /** What a view needs of its channel. */
 interface ViewedChannel {
@@ -292,15 +290,19 @@ export class LatestView implements Source {
   #read(pass: Pass): void {
     pass.read().then(() => this.session.outbox.wake(this), (error) => {
       this.#readFailed = true;
-      this.context.log.error("cannot read a channel for a subscriber; it is tried again", {
-        channel: this.channel.name,
-        client: this.session.clientId,
-        error: errorText(error),
-      });
-      this.context.timers.after(READ_RETRY_MS, () => {
-        this.#readFailed = false;
-        this.session.outbox.wake(this);
-      });
+      logAndRetry(
+        "cannot read a channel for a subscriber; it is tried again",
+        {
+          channel: this.channel.name,
+          client: this.session.clientId,
+          error: errorText(error),
+        },
+        this.context,
+        () => {
+          this.#readFailed = false;
+          this.session.outbox.wake(this);
+        },
+      );
     });
   }
 

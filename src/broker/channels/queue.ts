@@ -21,9 +21,10 @@ import {
   type WorkerEvents,
   Workers,
 } from "./queue_worker.ts";
-import { JobOutcomes, type QueueStatistics, RETRY_MS } from "./queue_outcomes.ts";
+import { JobOutcomes, type QueueStatistics } from "./queue_outcomes.ts";
 import { OpenLetters } from "./open_letters.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
+import { RETRY_MS } from "../../platform/retry.ts";
 
 /** How long new jobs and new workers wait, so that those who come together share. Fixed. */
 const TICK_MS = 200;

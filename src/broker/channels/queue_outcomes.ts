@@ -1,12 +1,10 @@
 import { errorText } from "../../platform/log.ts";
+import { RETRY_MS } from "../../platform/retry.ts";
 import type { QueueStore } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { DeadLetterMoves } from "./dead_letter.ts";
 import type { LeasedJob } from "./queue_worker.ts";
-
-/** How long a queue waits after a store that failed. */
-export const RETRY_MS = 1_000;
 
 /** Plain counts since the start, rendered when somebody asks. */
 export interface QueueStatistics {

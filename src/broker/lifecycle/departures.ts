@@ -1,4 +1,5 @@
 import { errorText } from "../../platform/log.ts";
+import { retryLater } from "../../platform/retry.ts";
 import type { SessionStore } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../counters.ts";
@@ -7,7 +8,6 @@ import type { ClientLink } from "../session/link.ts";
 import type { Parts } from "./parts.ts";
 import { Reason } from "../reason.ts";
 import type { SessionRegistry } from "./registry.ts";
-import { RETRY_MS } from "./remains.ts";
 import type { Session } from "../session/session.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import { liveQueues } from "../broadcast/live_queue.ts";
@@ -167,7 +167,7 @@ export class Departures {
     }
     this.#unwritten.add(session);
     if (this.#stopping) return;
-    this.context.timers.after(RETRY_MS, () => {
+    retryLater(this.context.timers, () => {
       if (session.link === undefined && !session.ended) void this.#storeDeparture(session);
       else this.#unwritten.delete(session);
     });

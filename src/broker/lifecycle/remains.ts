@@ -1,8 +1,6 @@
 import { errorText } from "../../platform/log.ts";
+import { retryLater } from "../../platform/retry.ts";
 import type { Context } from "../context.ts";
-
-/** How long a refused write waits before it is tried again. */
-export const RETRY_MS = 1_000;
 
 /** One write that an ended session still owes: a position, a hold, its record. */
 class Drop {
@@ -76,7 +74,7 @@ export class Remains {
   }
 
   #again(clientId: string): void {
-    this.context.timers.after(RETRY_MS, () => {
+    retryLater(this.context.timers, () => {
       void this.settle(clientId).then((settled) => {
         if (!settled) this.#again(clientId);
       });

@@ -15,7 +15,6 @@ import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import type { Parts } from "./parts.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import { SessionRegistry } from "./registry.ts";
-import { RETRY_MS } from "./remains.ts";
 import { Replacing } from "./replacing.ts";
 import type { Session } from "../session/session.ts";
 import { sessionRecord, storedWindow } from "../broadcast/session_record.ts";
@@ -30,6 +29,7 @@ import {
 } from "./claim.ts";
 
 export type { Departure } from "./departures.ts";
+import { retryDelay } from "../../platform/retry.ts";
 
 /** MQTT's "never expires" (3.1.2.11.2); capped like every other value. */
 const NEVER_SECONDS = 0xffff_ffff;
@@ -413,7 +413,7 @@ export class Sessions {
             { client, error: error.message },
           );
         }
-        await new Promise<void>((resolve) => this.context.timers.after(RETRY_MS, resolve));
+        await retryDelay(this.context.timers);
       }
     }
   }

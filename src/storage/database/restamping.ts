@@ -1,12 +1,11 @@
 import { putRight } from "../../platform/clock.ts";
 import type { ClockStep } from "../../platform/stepping_clock.ts";
 import type { Timers } from "../../platform/timers.ts";
+import { retryDelay } from "../../platform/retry.ts";
 import type { Offset } from "../record.ts";
 import type { Write } from "./messages.ts";
 import { STAMP_COLUMNS, type Stamped, type StampedTable } from "./stamp_columns.ts";
 import type { ChannelState } from "./channel_state.ts";
-
-const RETRY_MS = 1_000;
 
 /** A write may have waited through a step, or carry a stamp that a session has kept from before one. */
 export function withStampsPutRight(write: Write): Write {
@@ -64,7 +63,7 @@ export class Restamping {
         at = await this.write({ ...what, step, at });
       } catch (error) {
         if (this.#closing) throw error;
-        await new Promise<void>((resolve) => this.timers.after(RETRY_MS, resolve));
+        await retryDelay(this.timers);
       }
     }
   }
