@@ -8,7 +8,7 @@ import {
   runToEnd,
   temporaryPlace,
 } from "../support/broker_process.ts";
-import { left, nothingMore, published, subscribed, taken } from "../support/clients.ts";
+import { left, nothingBeforeMarker, published, subscribed, taken } from "../support/clients.ts";
 import { request } from "../support/requests.ts";
 import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
@@ -188,7 +188,8 @@ for (const provider of ["sqlite", "memory"] as const) {
       await broker.line(/moved a job.* reason=expired/);
       await subscribed(client, "will");
       await taken(client, "will", "gone");
-      await nothingMore(client);
+      using writer = await WireClient.connected(broker.port);
+      for (const topic of ["state/a", "retained"]) await nothingBeforeMarker(client, writer, topic);
       if (provider === "sqlite") {
         await until("the row to go", () => receipts(broker).length === 0);
       }

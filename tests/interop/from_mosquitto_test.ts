@@ -5,7 +5,7 @@ import { Installed } from "../mosquitto/installed.ts";
 import { tcpConnection, webSocketClient } from "../mqtt/doors/clients.ts";
 import { runToEnd } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
-import { nothingMore, subscribed, taken, takenAll } from "../support/clients.ts";
+import { nothingBeforeMarker, subscribed, taken, takenAll } from "../support/clients.ts";
 import type { ConnectOptions, PublishOptions } from "../support/mqtt_bytes.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
@@ -274,7 +274,7 @@ Deno.test("R11 retained messages, sessions and what waits for them come over fro
       7,
     ]]);
   }
-  await nothingMore(back);
+  await nothingBeforeMarker(back, hub, "zigbee2mqtt/a/set");
 
   const file = `${installed.directory}/mosquitto.db`;
   Deno.truncateSync(file, Deno.statSync(file).size - 3);

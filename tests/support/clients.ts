@@ -7,7 +7,8 @@ import {
   type PublishOptions,
   type SubscribeOptions,
 } from "./mqtt_bytes.ts";
-import { sleep } from "./wait.ts";
+import { StoreActivity } from "./store_activity.ts";
+import { sleep, until } from "./wait.ts";
 import { ConnectionEnded, type Received, WireClient } from "./wire.ts";
 
 /** A connection with a session that outlives it; resumed if there is one. */
@@ -127,10 +128,38 @@ export async function left(client: WireClient): Promise<void> {
   client.close();
 }
 
-/** Nothing more comes: a PINGREQ is answered at once. */
-export async function nothingMore(client: WireClient): Promise<void> {
+/** The broker has read what the client sent so far, and the connection is still open. */
+export async function pinged(client: WireClient): Promise<void> {
   await client.pingreq();
   await client.expectPingresp();
+}
+
+/**
+ * Asserts that a broker in this process sends the client nothing more until the test does something. It
+ * pings until a whole round trip passes in which no store is asked and no session waits to send.
+ * For a broker in another process, use `nothingBeforeMarker`.
+ */
+export async function nothingMore(client: WireClient): Promise<void> {
+  assert.ok(StoreActivity.watching, "nothingMore needs a House; use nothingBeforeMarker");
+  await pinged(client);
+  for (let calls = -1; calls !== StoreActivity.calls || StoreActivity.busy;) {
+    await until("the stores to answer", () => !StoreActivity.busy);
+    calls = StoreActivity.calls;
+    await pinged(client);
+  }
+}
+
+/**
+ * Asserts that nothing waits for `client` on the path of `topic`: `writer` publishes a marker there, which
+ * queues behind everything else, and the marker has to be the next packet.
+ */
+export async function nothingBeforeMarker(
+  client: WireClient,
+  writer: WireClient,
+  topic: string,
+): Promise<void> {
+  await published(writer, topic, "marker");
+  await taken(client, topic, "marker");
 }
 
 const FLOOD = "x".repeat(20_000);
@@ -148,7 +177,7 @@ export async function stuffed(
   const buffered = () => house.broker.sessions.get(clientId)!.link!.buffered;
   for (let round = 0; round < 200; round++) {
     for (let i = 0; i < 40; i++) await published(writer, topic, FLOOD, { qos: 0 });
-    await nothingMore(writer);
+    await pinged(writer);
     await sleep(5);
     const before = buffered();
     if (before === 0) continue;

@@ -29,6 +29,7 @@ import { ManualTime, RecordingLog } from "../broker/rig.ts";
 import { configurationText, type Parts, type Place } from "./broker_process.ts";
 import { Faults } from "./faults.ts";
 import type { ConnectOptions } from "./mqtt_bytes.ts";
+import { StoreActivity } from "./store_activity.ts";
 import { until } from "./wait.ts";
 import { WireClient } from "./wire.ts";
 import { Bursts } from "../../src/broker/bursts.ts";
@@ -58,6 +59,7 @@ export class House implements AsyncDisposable {
   providers!: ReadonlyMap<string, Provider>;
   #door!: Door;
   #storageTimers!: HeapTimers;
+  #activity!: StoreActivity;
   #open = false;
   readonly #database: string;
 
@@ -142,11 +144,16 @@ export class House implements AsyncDisposable {
 
   #watch(): void {
     const { channels, session, retained } = this.configuration;
+    this.#activity = new StoreActivity();
     for (const [name, provider] of this.providers) {
       const stores: [string, object][] = channels.filter(({ storage }) => storage === name)
         .map((channel) => [channel.name, storeOf(provider, channel.name, channel.type)]);
       if (session.storage === name) stores.push(["log", provider.append(BROADCAST_LOG)]);
       if (retained.storage === name) stores.push(["retained", provider.latest(RETAINED)]);
+      // A call that a test holds back with a fault has not reached its store, so it is not counted.
+      for (const [, store] of stores) this.#activity.watchStore(store);
+      if (session.storage === name) this.#activity.watchStore(provider.sessions());
+      this.#activity.watchPublishes(provider);
       this.faults.watch(provider, stores, session.storage === name);
     }
   }
@@ -205,6 +212,7 @@ export class House implements AsyncDisposable {
   async stop(): Promise<void> {
     if (!this.#open) return;
     this.#open = false;
+    this.#activity.close();
     this.faults.clear();
     this.#door.stopAccepting();
     this.ingest?.stop();
@@ -228,6 +236,7 @@ export class House implements AsyncDisposable {
    */
   async crash(): Promise<void> {
     this.#open = false;
+    this.#activity.close();
     this.#door.stopAccepting();
     for (const provider of this.providers.values()) await provider.abandon();
     this.#storageTimers.stop();

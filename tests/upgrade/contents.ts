@@ -4,7 +4,14 @@ import { amqpListener, fill, receive } from "../../bench/support/traffic.ts";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../amqp/support/client.ts";
 import { type BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
-import { left, nothingMore, published, subscribed, taken, takenAll } from "../support/clients.ts";
+import {
+  left,
+  nothingBeforeMarker,
+  published,
+  subscribed,
+  taken,
+  takenAll,
+} from "../support/clients.ts";
 import type { ConnectOptions } from "../support/mqtt_bytes.ts";
 import { freePort } from "../support/ports.ts";
 import { sleep } from "../support/wait.ts";
@@ -97,16 +104,14 @@ export class Contents {
       assert.deepEqual([topic, properties.subscriptionIdentifiers], [`log/7/${next}`, [9]]);
       next += 100;
     });
-    await nothingMore(reader);
     using client = await WireClient.connected(port);
+    await nothingBeforeMarker(reader, client, "log/7/marker");
     await subscribed(client, "log/#", 0);
     await client.expectPublish("log/7/read", "before");
     next = 0;
-    await receive(
-      client,
-      this.records,
-      ({ topic }) => assert.equal(topic, `log/${next % 100}/${next++}`),
-    );
+    await receive(client, this.records + 1, ({ topic }) => {
+      assert.equal(topic, next < this.records ? `log/${next % 100}/${next++}` : "log/7/marker");
+    });
 
     using member = await session(port, "member", true);
     await taken(member, "orders", "for the group");

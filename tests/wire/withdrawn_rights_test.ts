@@ -4,7 +4,7 @@ import { AmqpClient } from "../amqp/support/client.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { BrokerProcess, configurationText, temporaryPlace } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
-import { nothingMore, publishedTwice, subscribed, taken } from "../support/clients.ts";
+import { pinged, publishedTwice, subscribed, taken } from "../support/clients.ts";
 import { Guarded, SECRET } from "../support/guarded.ts";
 import { freePort } from "../support/ports.ts";
 import { WireClient } from "../support/wire.ts";
@@ -58,11 +58,11 @@ Deno.test("R1 a reload ends the connections and Wills of whoever it would no lon
     acl: users(`${stay}, narrowed: {roles: [all], client_ids: "n-*"}`),
   });
   await guarded.broker.line(/taken away.* connections=3 .*wills=4/);
-  await nothingMore(clients[1]);
+  await pinged(clients[1]);
   changePassword(guarded, "changed");
   await guarded.reload({});
   for (const client of clients) await client.expectClose(0x87);
-  await nothingMore(allowed);
+  await pinged(allowed);
   await noWill(guarded, boss);
   guarded.assertDiscreet();
 });
@@ -157,7 +157,7 @@ Deno.test("R3 a revoked certificate and a removed authority end their connection
   await amqp.expectClose(320);
   await assert.rejects(connect("a", stolen));
   await broker.line(/TLS handshake.*revoked/);
-  await nothingMore(stays);
+  await pinged(stays);
   put("crl.pem", plant.revoke(stolen, hall));
   broker.signal("SIGHUP");
   await stays.expectClose(0x87);
@@ -182,7 +182,7 @@ for (const provider of ["sqlite", "memory"] as const) {
     await guarded.refused(0x85, "bob", { clientId: "ann" });
     await guarded.refused(0x02, "bob", { clientId: "ann", level: 4 });
     await guarded.refused(0x85, undefined, { clientId: "ann" });
-    await nothingMore(ann);
+    await pinged(ann);
     await present(undefined, "panel-1");
     await guarded.broker.stop();
     await guarded.broker.startAgain();
@@ -297,9 +297,9 @@ users: {boss: [all], guest: [home]}`,
   using guest = await guarded.client("guest");
   await guarded.subscribe(guest, "$share/g/#");
   await guarded.publish(boss, "log/a", "kept");
-  await nothingMore(guest);
   await guarded.subscribe(boss, "$share/g/#");
   await taken(boss, "log/a", "kept");
+  await pinged(guest);
 });
 
 Deno.test("R1 a start discards the Will of a user whose password was changed meanwhile", async () => {

@@ -3,7 +3,7 @@
  * Home Assistant, Zigbee2MQTT, Tasmota and Telegraf with their default settings.
  */
 import assert from "node:assert/strict";
-import { nothingMore, published, subscribed, taken, takenAll } from "../../support/clients.ts";
+import { published, subscribed, taken, takenAll } from "../../support/clients.ts";
 import { text } from "../../support/house.ts";
 import { type ConnectOptions, encodePublish, join } from "../../support/mqtt_bytes.ts";
 import { sleep, within } from "../../support/wait.ts";
@@ -171,7 +171,8 @@ Deno.test("Telegraf's packets: two share the readings over 3.1.1, and one with a
   using back = await client(hub, "telegraf", session);
   assert.deepEqual((await takenAll(back, 4)).map(text), readings);
   await subscribed(back, "home/+/sensor/#");
-  await nothingMore(back);
+  await published(sensor, "home/hall/sensor/t", "marker", PLAIN);
+  await taken(back, "home/hall/sensor/t", "marker");
 });
 
 Deno.test("a dashboard that another server hands to a browser connects and shows the state", async () => {
