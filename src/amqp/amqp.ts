@@ -58,7 +58,7 @@ export class Amqp {
       host.jobQueues.set(channel.name, new JobQueue(channel, host, responses));
     }
     this.publishing = new Publishing(host, new ToMqtt(host, responses, publisher, limits));
-    if (configuration.crossing) publisher.copying.push(new FromMqtt(host, responses));
+    if (configuration.crossing) publisher.copying.push(new FromMqtt(host, responses, publisher));
     access.onReplaced(() => applyRights(host));
   }
 

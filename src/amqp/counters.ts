@@ -7,6 +7,9 @@ export type SkipCause = "reserved_topic" | "key_too_long" | "no_topic" | "too_la
 /** Why a message left its queue unacknowledged, as `x-death` spells it. */
 export type DeathReason = "rejected" | "expired" | "maxlen" | "delivery_limit";
 
+/** Why a queue did not get its copy of a message that the broker accepted. */
+export type MissCause = "queue_full" | "binding_suspended";
+
 /** Plain counters of the AMQP door, rendered when somebody asks. */
 export class AmqpCounters {
   connections = 0;
@@ -22,6 +25,7 @@ export class AmqpCounters {
   /** Properties and headers that the other protocol could not carry. */
   propertiesLeftOut = 0;
   readonly died = new LabelledCounter<DeathReason>();
+  readonly missed = new LabelledCounter<MissCause>();
   readonly refused = new LabelledCounter<ReplyCode>();
   readonly skippedToMqtt = new LabelledCounter<SkipCause>();
   readonly skippedFromMqtt = new LabelledCounter<SkipCause>();

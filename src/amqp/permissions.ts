@@ -97,6 +97,13 @@ export class Permissions {
     );
   }
 
+  /** Whether the user has the right to publish to an MQTT topic. */
+  mayPublishTo(user: string | null, topic: string): boolean {
+    const route = this.routes.route(topic);
+    const channel = route.kind === "channel" ? route.channel.name : undefined;
+    return this.rulesOf(user)?.mayPublish(topic, channel, false) ?? true;
+  }
+
   /** Publishing to a queue through the default exchange. */
   toSendTo(user: string | null, queue: string): Refusal | undefined {
     const refusal = this.to(user, "write", "queue", queue);

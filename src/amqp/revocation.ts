@@ -1,4 +1,4 @@
-import { CROSSING_EXCHANGE } from "./exchanges/exchange.ts";
+import { type Binding, CROSSING_EXCHANGE } from "./exchanges/exchange.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 
 /**
@@ -26,14 +26,21 @@ export function applyRights(host: VirtualHost): void {
         key: binding.routingKey,
       });
     }
-    const refusal = permissions.toBind(binding);
-    if (refusal !== undefined && !binding.suspended) {
-      log.warn("an AMQP binding routes nothing while its user lacks the right", {
-        exchange: binding.exchange.name,
-        destination: binding.destination.name,
-        reason: refusal.detail,
-      });
-    }
-    binding.suspended = refusal !== undefined;
+    reviewBinding(host, binding);
   }
+}
+
+/** Suspends a binding whose user lacks the right to it, and resumes one whose user has the right. */
+export function reviewBinding(host: VirtualHost, binding: Binding): void {
+  const refusal = host.permissions.toBind(binding);
+  if (refusal !== undefined && !binding.suspended) {
+    host.log.warn("an AMQP binding routes nothing while its user lacks the right", {
+      exchange: binding.exchange.name,
+      destination: binding.destination.name,
+      reason: refusal.detail,
+    });
+  }
+  binding.suspended = refusal !== undefined;
+  if (refusal === undefined) host.suspendedBindings.delete(binding);
+  else host.suspendedBindings.set(binding, refusal.detail);
 }

@@ -44,6 +44,8 @@ export interface HostSettings {
   readonly maxReady: number;
   readonly maxReadyBytes: number | undefined;
   readonly crossing: boolean;
+  readonly whenFull: "refuse" | "skip";
+  readonly requeueCountsAttempt: boolean;
   readonly maxObjects: number;
 }
 
@@ -99,6 +101,8 @@ export class VirtualHost implements QueueHost {
   readonly queues = new Map<string, AmqpQueue>();
   /** `queue` channels of the broker under their names; they take the place of an AMQP queue. */
   readonly jobQueues = new Map<string, Source>();
+  /** The bindings whose user lacks the right, each with the reason. `revocation.ts` fills it. */
+  readonly suspendedBindings = new Map<Binding, string>();
   /** The queues of direct replies, which can be sent to and nothing else. */
   readonly #replies = new Map<string, AmqpQueue>();
   /** The bindings that lead to a queue or an exchange. */
@@ -233,6 +237,7 @@ export class VirtualHost implements QueueHost {
       const { exchange, destination } = binding;
       exchange.unbind(binding);
       this.#bindingCount--;
+      this.suspendedBindings.delete(binding);
       const bound = this.#bound.get(destination)!;
       if (bound.delete(binding) && bound.size === 0) this.#bound.delete(destination);
       if (!exchange.autoDelete || exchange.bindingCount > 0 || exchange.deleted) continue;

@@ -158,6 +158,9 @@ export interface AmqpConfiguration {
   readonly publishBatch: number;
   readonly outboundHighWater: number;
   readonly crossing: boolean;
+  /** What happens to an MQTT publish whose copy a durable queue has no room for. */
+  readonly whenFull: "refuse" | "skip";
+  readonly requeueCountsAttempt: boolean;
 }
 
 export interface IngestConfiguration {

@@ -149,6 +149,8 @@ function resolveAmqp(broker: Block): AmqpConfiguration | undefined {
     publishBatch: number(amqp, "publish_batch"),
     outboundHighWater: number(amqp, "outbound_high_water"),
     crossing: amqp.flag("crossing") === true,
+    whenFull: text(amqp, "when_full") === "skip" ? "skip" : "refuse",
+    requeueCountsAttempt: amqp.flag("requeue_counts_attempt") === true,
   };
 }
 

@@ -75,9 +75,10 @@ export class Ingest implements Copying {
     this.#retention.stop();
   }
 
-  takesOfAmqp(topic: string): boolean {
+  takes(topic: string, origin: Origin): boolean {
+    if (origin === "amqp" && !this.configuration.includeAmqp) return false;
     let routed = false;
-    if (this.configuration.includeAmqp) this.#routes.match(topic, () => void (routed = true));
+    this.#routes.match(topic, () => void (routed = true));
     return routed;
   }
 

@@ -36,6 +36,8 @@ Deno.test("C1 a door alone gives AMQP every default of the table", () => {
     publishBatch: 256,
     outboundHighWater: 1_048_576,
     crossing: true,
+    whenFull: "refuse",
+    requeueCountsAttempt: true,
   });
 });
 
@@ -55,6 +57,8 @@ Deno.test("C1 every key of AMQP reaches the broker", () => {
     "  publish_batch: 9",
     "  outbound_high_water: 64KiB",
     "  crossing: false",
+    "  when_full: skip",
+    "  requeue_counts_attempt: false",
   )));
   const { doors: _, storage: __, ...rest } = amqp!;
   assert.deepEqual(rest, {
@@ -71,6 +75,8 @@ Deno.test("C1 every key of AMQP reaches the broker", () => {
     publishBatch: 9,
     outboundHighWater: 65_536,
     crossing: false,
+    whenFull: "skip",
+    requeueCountsAttempt: false,
   });
 });
 

@@ -102,7 +102,7 @@ export class Publishes implements Sender {
     const { channel } = this;
     const { outcome, full, notes } = publication;
     this.#carryOut(publication, mandatory);
-    const refusal = outcome === "stored" ? fullRefusal(publication) : this.#failure(outcome!);
+    const refusal = outcome === "stored" ? routingRefusal(publication) : this.#failure(outcome!);
     if (refusal !== undefined) this.#trace(publication, refusal);
     if (!channel.link.open) return;
     const { counters } = channel.link.host;
@@ -117,7 +117,7 @@ export class Publishes implements Sender {
     } else if (refusal !== undefined) {
       // Without confirms an exception is the only way to say that a message to be kept was not.
       const wasToBeKept = outcome !== "stored" ||
-        full!.bound !== "x-max-length" && full!.queue.stores(notes.persistent);
+        full !== undefined && full.bound !== "x-max-length" && full.queue.stores(notes.persistent);
       if (wasToBeKept) channel.fail(refusal, "basic.publish");
     }
   }
@@ -149,7 +149,7 @@ export class Publishes implements Sender {
     return refuse(denied ? Reply.AccessRefused : Reply.PreconditionFailed, outcome.reason);
   }
 
-  /** tx.commit. A queue without room fails all of it. */
+  /** tx.commit. A publish that would get a nack fails all of it. */
   async commit(transaction: Transaction): Promise<Refusal | undefined> {
     const { publishing } = this.channel.link;
     const { publishes } = transaction;
@@ -160,7 +160,7 @@ export class Publishes implements Sender {
       return denied;
     }
     const publications = publishes.map(({ accepted }) => publishing.place(accepted));
-    let refusal = publications.map(fullRefusal).find((each) => each !== undefined);
+    let refusal = publications.map(routingRefusal).find((each) => each !== undefined);
     if (refusal === undefined) {
       this.#committing = true;
       const failure = await publishing.commit(publications, transaction.drops());
@@ -179,7 +179,13 @@ export class Publishes implements Sender {
   }
 }
 
-function fullRefusal({ full }: Publication): Refusal | undefined {
+const ONLY_SUSPENDED = refuse(
+  Reply.PreconditionFailed,
+  "only a suspended binding routes this message; a user with the right has to bind it again",
+);
+
+function routingRefusal({ full, onlySuspended }: Publication): Refusal | undefined {
+  if (onlySuspended) return ONLY_SUSPENDED;
   return full &&
     refuse(Reply.PreconditionFailed, `queue '${full.queue.name}' is full, by ${full.bound}`);
 }

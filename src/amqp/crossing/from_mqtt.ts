@@ -1,15 +1,22 @@
 import type { Copies, Copying, Offered, Origin } from "../../broker/publishing/copies.ts";
+import type { Publisher } from "../../broker/publishing/publish.ts";
 import { InOrder } from "../../platform/in_order.ts";
 import { Reason, type Refusal } from "../../broker/reason.ts";
 import { type Message, NO_HEADERS, utf8Length } from "../../storage/record.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
 import { route } from "../exchanges/router.ts";
 import { isServerNamed } from "../permissions.ts";
+import {
+  behindSuspendedBindings,
+  isReadersBoundedQueue,
+  type Routing,
+} from "../publishing/missed_copies.ts";
 import { Publication, reportFull } from "../publishing/publication.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import { composeMessage, LONGEST_SHORT_STRING, notesOf, PERSISTENT } from "../wire/properties.ts";
 import { NO_BYTES } from "../wire/reader.ts";
+import { takenOutsideAmqp } from "./destinations.ts";
 import { keyOf } from "./names.ts";
 import { amqpProperties } from "./properties.ts";
 import type { ResponseTopics } from "./response_topics.ts";
@@ -23,12 +30,21 @@ export class FromMqtt implements Copying {
   readonly #order = new InOrder<string>();
   readonly #leftOut = () => void this.host.counters.propertiesLeftOut++;
 
-  constructor(private readonly host: VirtualHost, private readonly responses: ResponseTopics) {
+  constructor(
+    private readonly host: VirtualHost,
+    private readonly responses: ResponseTopics,
+    private readonly publisher: Publisher,
+  ) {
     this.#topics = host.exchanges.get(CROSSING_EXCHANGE)!;
   }
 
-  /** A publish that is to be acknowledged is refused while a durable queue has no room for its copy. */
-  noRoom({ topic, payload, properties }: Offered): Refusal | undefined {
+  /**
+   * A publish that is to be acknowledged is refused while a durable queue has no room for its copy, unless
+   * that queue may miss it.
+   */
+  noRoom(publish: Offered): Refusal | undefined {
+    const { topic, payload, properties } = publish;
+    if (this.host.settings.whenFull === "skip") return undefined;
     if (this.#topics.bindingCount === 0 || skipCause(topic) !== undefined) return undefined;
     const boundOf = (queue: AmqpQueue) =>
       queue.stored ? queue.boundReached(payload.length, true) : undefined;
@@ -40,13 +56,31 @@ export class FromMqtt implements Copying {
     const headers = properties.userProperties ?? NO_HEADERS;
     const crossed = amqpProperties({ properties, headers }, () => {});
     const probe = composeMessage({ exchange: CROSSING_EXCHANGE, routingKey }, crossed, NO_BYTES);
-    for (const queue of route(this.host, probe, [routingKey], topic)) {
+    const routing = { message: probe, keys: [routingKey], topic };
+    const queues = route(this.host, probe, routing.keys, topic);
+    const mayMiss = this.#fullReadersQueues(publish, routing, queues);
+    for (const queue of queues) {
       const bound = boundOf(queue);
-      if (bound === undefined) continue;
+      if (bound === undefined || mayMiss?.has(queue)) continue;
       reportFull(this.host, queue, bound);
       return { code: Reason.QuotaExceeded, reason: `an AMQP queue of this topic is at ${bound}` };
     }
     return undefined;
+  }
+
+  /** The full queues of users who may only read the topic, if another destination takes the publish. */
+  #fullReadersQueues(
+    { topic, payload, retain }: Pick<Offered, "topic" | "payload" | "retain">,
+    routing: Routing,
+    queues: readonly AmqpQueue[],
+  ): ReadonlySet<AmqpQueue> | undefined {
+    if (queues.every(({ policy }) => policy.dropsHead)) return undefined;
+    const full = queues.filter((queue) => queue.boundReached(payload.length, true) !== undefined);
+    if (full.length === 0) return undefined;
+    const taken = full.length < queues.length || retain ||
+      takenOutsideAmqp(this.publisher, topic, "mqtt");
+    if (!taken) return undefined;
+    return new Set(full.filter((queue) => isReadersBoundedQueue(this.host, routing, queue)));
   }
 
   copies(published: Message, origin: Origin): Copies | undefined {
@@ -66,12 +100,23 @@ export class FromMqtt implements Copying {
     const exchange = answers ? DEFAULT_EXCHANGE : CROSSING_EXCHANGE;
     const message = composeMessage({ exchange, routingKey }, properties, published.payload);
     const publication = new Publication(message, notesOf(message), host);
-    for (const queue of route(host, message, [routingKey], topic)) {
+    const routing = { message, keys: [routingKey], topic };
+    const queues = route(host, message, routing.keys, topic);
+    const promised = qos > 0 && !answers && host.settings.whenFull === "refuse";
+    const mayMiss = promised ? this.#fullReadersQueues(published, routing, queues) : undefined;
+    for (const queue of queues) {
       // `noRoom` was asked before anything was promised, and a promise is kept.
-      if (qos > 0 && queue.stored && !answers) publication.enter(queue);
+      if (promised && queue.stored && !mayMiss?.has(queue)) publication.enter(queue);
       else publication.offer(queue);
     }
-    if (!publication.routed) return undefined;
+    if (publication.full) publication.skipFull(() => true);
+    if (host.suspendedBindings.size > 0) {
+      for (const queue of behindSuspendedBindings(host, routing, queues)) {
+        publication.miss(queue, "binding_suspended");
+      }
+    }
+    // With no copy to store, this only counts the missed ones.
+    if (!publication.routed) return void publication.enqueue();
     if (properties.reply_to !== undefined) this.responses.remember(responseTopic!);
     return new Crossed(publication, this.#order.enter(topic));
   }

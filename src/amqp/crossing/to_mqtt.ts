@@ -14,6 +14,7 @@ import type { Publication } from "../publishing/publication.ts";
 import type { Accepted, Elsewhere } from "../publishing/publishing.ts";
 import { type Refusal, refuse, Reply } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
+import { takenOutsideAmqp } from "./destinations.ts";
 import { isTopic, topicOf } from "./names.ts";
 import { mqttProperties } from "./properties.ts";
 import type { ResponseTopics } from "./response_topics.ts";
@@ -80,7 +81,7 @@ export class ToMqtt implements Elsewhere {
       return refuse(Reply.AccessRefused, NO_GRANT.reason);
     }
     if (!this.#tooLarge(message)) return undefined;
-    const copied = publisher.copying.some((each) => each.takesOfAmqp?.(topic));
+    const copied = publisher.copying.some((each) => each.takes?.(topic, "amqp"));
     if (!copied && !this.#isTaken(topic)) return undefined;
     return refuse(
       Reply.PreconditionFailed,
@@ -107,6 +108,11 @@ export class ToMqtt implements Elsewhere {
     publication.takenElsewhere = this.#isTaken(topic);
     publication.user = user ?? "";
     publication.handOver = () => publisher.publish(request, "", publication, 0, rules, publication);
+  }
+
+  hasDestination({ message, handOver }: Publication): boolean {
+    return handOver !== undefined &&
+      takenOutsideAmqp(this.publisher, this.#topic(message)!, "amqp");
   }
 
   /** Undefined for a message that stays within AMQP. */

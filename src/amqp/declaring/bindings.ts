@@ -2,6 +2,7 @@
 import { type Binding, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
 import { MATCH_MODES, matchMode } from "../exchanges/header_match.ts";
 import { isRefusal, notFound, type ObjectKind, type Refusal, refuse, Reply } from "../reply.ts";
+import { reviewBinding } from "../revocation.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { canonicalTable, encodeTable, type FieldTable } from "../wire/table.ts";
 import { type Asker, channelQueue, DEFAULT_IS_FIXED, locked, noRoom, store } from "./common.ts";
@@ -34,7 +35,7 @@ export function bind(
     // Whoever bound it last answers for it. The ACL file may have been replaced meanwhile.
     const bound = found ?? binding;
     bound.boundBy = boundBy;
-    bound.suspended = host.permissions.toBind(bound) !== undefined;
+    reviewBinding(host, bound);
     return undefined;
   });
 }

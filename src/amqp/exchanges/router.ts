@@ -2,7 +2,7 @@ import type { AmqpMessage } from "../message.ts";
 import type { Permissions } from "../permissions.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import { headersOf } from "../wire/headers.ts";
-import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "./exchange.ts";
+import { type Binding, CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "./exchange.ts";
 import { comparable, type ComparableHeaders } from "./header_match.ts";
 
 /** What routing looks up. */
@@ -21,12 +21,15 @@ const NO_QUEUES: readonly AmqpQueue[] = [];
  *
  * @param keys its routing key, and those of `CC` and `BCC`
  * @param topic where it came over from MQTT
+ * @param follows picks the bindings to follow, in place of those that are not suspended. The caller then
+ *   only asks where the message would go, and delivers nothing.
  */
 export function route(
   topology: Topology,
   message: AmqpMessage,
   keys: readonly string[],
   topic?: string,
+  follows?: (binding: Binding) => boolean,
 ): readonly AmqpQueue[] {
   if (keys.length === 1 && message.exchange === DEFAULT_EXCHANGE) {
     const queue = topology.addressed(keys[0]);
@@ -53,10 +56,11 @@ export function route(
         ? exchange.byHeaders(headers ??= comparable(headersOf(message)))
         : exchange.byKey(key);
       for (const binding of bindings) {
-        if (binding.suspended) continue;
-        if (name === CROSSING_EXCHANGE && !topology.permissions.hears(binding, key, topic)) {
-          continue;
-        }
+        if (follows === undefined ? binding.suspended : !follows(binding)) continue;
+        if (
+          name === CROSSING_EXCHANGE && !binding.suspended &&
+          !topology.permissions.hears(binding, key, topic)
+        ) continue;
         taken = true;
         if (binding.destination instanceof Exchange) goOnTo(binding.destination.name);
         else queues.push(binding.destination);

@@ -6,12 +6,14 @@ import type { AmqpStore } from "../../storage/amqp.ts";
 import { Unstorable } from "../../storage/contract.ts";
 import type { Alarm } from "../alarm.ts";
 import type { DeathReason } from "../counters.ts";
+import type { Binding } from "../exchanges/exchange.ts";
 import { route, type Topology } from "../exchanges/router.ts";
 import { fitsBatch } from "../queues/contents.ts";
 import type { QueueEntry } from "../queues/entry.ts";
 import { type AmqpQueue, fateOf } from "../queues/queue.ts";
 import { notesOf } from "../wire/properties.ts";
 import { deadLetterOf } from "./death.ts";
+import { behindSuspendedBindings } from "./missed_copies.ts";
 import { Publication, type PublicationHost } from "./publication.ts";
 
 const LONGEST_RETRY_MS = 60_000;
@@ -29,6 +31,7 @@ export interface DeadLetterHost extends PublicationHost, Topology {
   readonly store: AmqpStore;
   readonly timers: Timers;
   readonly alarm: Alarm;
+  readonly suspendedBindings: ReadonlyMap<Binding, string>;
 }
 
 interface Letter {
@@ -192,6 +195,9 @@ class Line {
     const notes = notesOf(message);
     notes.persistent ||= entry.durable;
     const routed = route(host, message, keys);
+    const missing = host.suspendedBindings.size === 0
+      ? []
+      : behindSuspendedBindings(host, { message, keys }, routed);
     const targets = routed.filter(({ name }) => !circle.includes(name));
     const bounds = targets.map((target) =>
       target.boundReached(entry.bytes, notes.persistent, SLACK)
@@ -204,7 +210,7 @@ class Line {
       ...!permitted && { no_grant_for: queue.declaredBy! },
     };
     if (
-      !permitted || keepsDeadLetters && routed.length === 0 ||
+      !permitted || (keepsDeadLetters || missing.length > 0) && routed.length === 0 ||
       bounds.some((bound) => bound !== undefined && (keepsDeadLetters || bound !== "x-max-length"))
     ) {
       if (this.#held.length === 0) {
@@ -218,6 +224,7 @@ class Line {
     }
     const publication = new Publication(message, notes, host);
     for (const target of targets) publication.offer(target, SLACK);
+    for (const target of missing) publication.miss(target, "binding_suspended");
     publications.push(publication);
     return true;
   }

@@ -5,7 +5,7 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Log } from "../../platform/log.ts";
 import type { AmqpCopyRow } from "../../storage/amqp.ts";
 import type { Provider, PublishEntry, StorageFailure } from "../../storage/contract.ts";
-import type { AmqpCounters } from "../counters.ts";
+import type { AmqpCounters, MissCause } from "../counters.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
 import type { QueueEntry } from "../queues/entry.ts";
 import type { AmqpQueue, Bound } from "../queues/queue.ts";
@@ -20,6 +20,12 @@ const NO_ROWS: readonly AmqpCopyRow[] = [];
 
 /** What became of a publish: kept, not kept, or turned away by the rules of MQTT. */
 export type Outcome = "stored" | StorageFailure | MqttRefusal;
+
+/** A queue that had no room for a copy. */
+interface Full {
+  readonly queue: AmqpQueue;
+  readonly bound: Bound;
+}
 
 export interface PublicationHost {
   readonly provider: Provider;
@@ -49,8 +55,10 @@ export class Publication implements PublishEntry, Copies, Answerer {
   takenElsewhere = false;
   /** Whom MQTT traces a refusal to. */
   user = "";
-  /** A queue that had no room. The others keep their copies. */
-  full: { readonly queue: AmqpQueue; readonly bound: Bound } | undefined;
+  /** Only a suspended binding would have routed it, so its publisher is to be refused. */
+  onlySuspended = false;
+  #full: Full[] | undefined;
+  #missed: { readonly queue: AmqpQueue; readonly cause: MissCause }[] | undefined;
   readonly #entries: QueueEntry<AmqpQueue>[] = [];
   #written = false;
 
@@ -71,16 +79,40 @@ export class Publication implements PublishEntry, Copies, Answerer {
     return this.host.provider;
   }
 
-  /** Whether it was addressed to anybody. */
+  /** Whether it was addressed to anybody, even to a full queue that was skipped. */
   get routed(): boolean {
-    return this.#entries.length > 0 || this.takenElsewhere || this.full !== undefined;
+    return this.entered || this.takenElsewhere || this.#full !== undefined;
+  }
+
+  /** Whether it has a place in some queue. */
+  get entered(): boolean {
+    return this.#entries.length > 0;
+  }
+
+  /** A queue that refuses it, one at a bound of the broker first. The others keep their copies. */
+  get full(): Full | undefined {
+    return this.#full?.findLast(({ bound }) => bound !== "x-max-length") ?? this.#full?.[0];
+  }
+
+  /** The full queues that `mayMiss` accepts go without their copy, and do not refuse the publish. */
+  skipFull(mayMiss: (queue: AmqpQueue) => boolean): void {
+    this.#full = this.#full?.filter(({ queue }) => {
+      if (!mayMiss(queue)) return true;
+      this.miss(queue, "queue_full");
+      return false;
+    });
+  }
+
+  /** `queue` goes without its copy. That is counted by `enqueue`, so not for a publish that fails. */
+  miss(queue: AmqpQueue, cause: MissCause): void {
+    (this.#missed ??= []).push({ queue, cause });
   }
 
   /** Takes a place in `queue` if it has room. Before the publish is submitted. */
   offer(queue: AmqpQueue, slack?: number): void {
     const bound = queue.boundReached(bodyBytes(this.message), this.notes.persistent, slack);
     if (bound === undefined) return this.enter(queue);
-    if (this.full === undefined || bound !== "x-max-length") this.full = { queue, bound };
+    (this.#full ??= []).push({ queue, bound });
     reportFull(this.host, queue, bound);
     if (bound === "x-max-length" && queue.policy.deadLettersRefused) {
       queue.turnAway(this.#messageIn(queue));
@@ -144,6 +176,16 @@ export class Publication implements PublishEntry, Copies, Answerer {
   /** Makes the copies ready; the caller keeps the order of publishes. */
   enqueue(): void {
     for (const entry of this.#entries) entry.source.enqueue(entry, this.#ttlIn(entry.source));
+    if (this.#missed === undefined) return;
+    const { counters, log } = this.host;
+    for (const { queue, cause } of this.#missed) {
+      counters.missed.add(cause);
+      if (queue.missed++ > 0) continue;
+      log.warn("an AMQP queue missed a message; further ones are only counted", {
+        queue: queue.name,
+        cause,
+      });
+    }
   }
 
   /** Nothing was published. What a provider has stored that could not know goes again. */

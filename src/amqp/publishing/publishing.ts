@@ -10,6 +10,7 @@ import { headersOf } from "../wire/headers.ts";
 import { composeMessage, propertiesOf, type PropertyNotes } from "../wire/properties.ts";
 import { encodeText } from "../wire/text.ts";
 import { furtherKeys, MOST_FURTHER_KEYS } from "./further_keys.ts";
+import { behindSuspendedBindings, isReadersBoundedQueue } from "./missed_copies.ts";
 import { Publication } from "./publication.ts";
 
 /** Who publishes. */
@@ -38,6 +39,8 @@ export interface Elsewhere {
   takes(key: string): boolean;
   /** Sets `handOver` of a publication that goes there. */
   claim(publication: Publication, user: string | null): void;
+  /** Whether anything outside AMQP takes a publication that was claimed. */
+  hasDestination(publication: Publication): boolean;
 }
 
 /** The way of a message into the virtual host: accepted, given places, stored. */
@@ -89,9 +92,21 @@ export class Publishing {
 
   /** Routes a publish and takes its places; `enqueue` or `withdraw` of the publication has to follow. */
   place({ message, notes, keys, user }: Accepted): Publication {
-    const publication = new Publication(message, notes, this.host);
-    for (const queue of route(this.host, message, keys)) publication.offer(queue);
-    this.elsewhere.claim(publication, user);
+    const { host, elsewhere } = this;
+    const publication = new Publication(message, notes, host);
+    const queues = route(host, message, keys);
+    for (const queue of queues) publication.offer(queue);
+    elsewhere.claim(publication, user);
+    if (publication.full && (publication.entered || elsewhere.hasDestination(publication))) {
+      publication.skipFull((queue) => isReadersBoundedQueue(host, { message, keys }, queue));
+    }
+    if (host.suspendedBindings.size > 0) {
+      const missing = behindSuspendedBindings(host, { message, keys }, queues);
+      for (const queue of missing) publication.miss(queue, "binding_suspended");
+      // A subscriber that lost its right must not stop the publishers of a topic.
+      publication.onlySuspended = missing.length > 0 && !publication.routed &&
+        message.exchange !== CROSSING_EXCHANGE;
+    }
     return publication;
   }
 

@@ -120,6 +120,7 @@ export class JobQueue implements Source {
     private readonly host: {
       schedule(queue: { pump(): void }): void;
       readonly counters: AmqpCounters;
+      readonly settings: { readonly requeueCountsAttempt: boolean };
     },
     private readonly responses: ResponseTopics,
   ) {
@@ -229,7 +230,8 @@ export class JobQueue implements Source {
 
   /** What a consumer only had when it left costs no attempt: it may never have looked at it. */
   requeue(items: readonly QueueItem[], failed = false): void {
-    for (const item of items) this.#settle(item, failed ? "return" : "untouched");
+    const counts = failed && this.host.settings.requeueCountsAttempt;
+    for (const item of items) this.#settle(item, counts ? "return" : "untouched");
   }
 
   #settle(item: QueueItem, verdict: "ack" | "return" | "untouched"): void {

@@ -69,6 +69,8 @@ export class AmqpQueue implements Source, QueueOptions {
   deleted = false;
   /** Messages that its length limit has pushed out. */
   dropped = 0;
+  /** Copies that it did not get since the start, because it was full or a binding was suspended. */
+  missed = 0;
   unackedCount = 0;
   /** Messages whose dead letter has not arrived yet. */
   readonly dying = { count: 0, bytes: 0 };

@@ -36,7 +36,7 @@ export async function openSources(
   const claims = [...routes.placements()].flatMap(({ filters }) => filters);
   if (claims.some((claim) => covers(claim, filter))) return;
   publisher.copying.push({
-    takesOfAmqp: (topic) => rule.carries(topic),
+    takes: (topic) => rule.carries(topic),
     copies: (message) =>
       routes.route(message.topic).kind === "broadcast" && rule.takes(message)
         ? source.copies(message)

@@ -34,7 +34,7 @@ export const NO_COPIES: readonly Copies[] = Object.freeze([]);
 export type Origin = "mqtt" | "amqp";
 
 /** A publish that is not accepted yet. */
-export interface Offered extends Pick<Message, "topic" | "payload"> {
+export interface Offered extends Pick<Message, "topic" | "payload" | "retain"> {
   readonly properties: Message["properties"] & { readonly userProperties?: Message["headers"] };
 }
 
@@ -42,8 +42,8 @@ export interface Offered extends Pick<Message, "topic" | "payload"> {
 export interface Copying {
   /** Why a publish of MQTT is not to be acknowledged: a copy that it is owed has no room. */
   noRoom?(publish: Offered): Refusal | undefined;
-  /** Whether it is owed what AMQP publishes to `topic`. */
-  takesOfAmqp?(topic: string): boolean;
+  /** Whether it is owed what is published to `topic` through that protocol. */
+  takes?(topic: string, origin: Origin): boolean;
   /** Of a publish that was admitted and is no job; undefined when it is not for them. */
   copies(message: Message, origin: Origin): Copies | undefined;
 }

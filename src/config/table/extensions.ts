@@ -99,6 +99,18 @@ export const EXTENSION_KEYS: readonly Key[] = [
     default: "true",
     doc: "Whether amq.topic and MQTT topics see each other's publishes.",
   },
+  {
+    path: "broker.amqp.when_full",
+    kind: word("a way to treat a full queue", "refuse", "skip"),
+    default: "refuse",
+    doc: "Whether a full durable queue refuses an MQTT publish, or alone misses its copy.",
+  },
+  {
+    path: "broker.amqp.requeue_counts_attempt",
+    kind: flag,
+    default: "true",
+    doc: "Whether a nack or reject with requeue uses one attempt of a queue channel's job.",
+  },
 
   { path: "ingest", kind: optionalBlock, doc: "Publishes as rows of SQL tables; absent, none." },
   {

@@ -184,6 +184,26 @@ Deno.test("nack and reject count an attempt, with requeue too; recover counts no
   assert.deepEqual(letters, [{ payload: "job 1" }], "dead letters of the channel apply");
 });
 
+Deno.test("A76 with requeue_counts_attempt: false only a rejection without requeue counts an attempt", async () => {
+  await using house = await AmqpHouse.open({
+    channels: JOBS,
+    amqp: "requeue_counts_attempt: false",
+  });
+  await put(house, 1);
+  using client = await house.client();
+  for (let i = 0; i < 5; i++) {
+    const job = await client.get("jobs");
+    assert.deepEqual([text(job), job.redelivered], ["job 1", false]);
+    await client.send(amqp.reject(1, job.delivery, true));
+    await client.call(amqp.qos(1, 0), "qos-ok");
+    await tick(house);
+  }
+  await client.send(amqp.reject(1, (await client.get("jobs")).delivery, false));
+  await client.call(amqp.qos(1, 0), "qos-ok");
+  await house.time.pass(60_000);
+  assert.equal((await client.get("jobs")).redelivered, true);
+});
+
 Deno.test("a job whose visibility timeout passes is somebody else's, and the late ack does nothing", async () => {
   await using house = await AmqpHouse.open({ channels: JOBS });
   await put(house, 1);
