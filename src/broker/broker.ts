@@ -98,7 +98,7 @@ export class Broker {
     ]);
     const shares = new Shares(this.#broadcastLog, context, configuration.share.expiresAfterMs);
     this.shares = shares;
-    this.groups = new ConsumerGroups(context, this.routes, shares);
+    this.groups = new ConsumerGroups(context, this.routes, shares, configuration.share);
     this.publisher = new Publisher(context, {
       routes: this.routes,
       broadcast,

@@ -265,6 +265,8 @@ export interface ExactlyOnceConfiguration {
 export interface ShareConfiguration {
   /** Undefined: a group's backlog lives as long as a member session that could collect it. */
   readonly expiresAfterMs: number | undefined;
+  /** Groups get the records of append channels however old they are. */
+  readonly deliverExpired: boolean;
 }
 
 export interface SessionConfiguration {

@@ -61,7 +61,10 @@ export function resolve(settings: Settings, file: string): Configuration {
       maxInflightPerClient: number(qos2, "max_inflight_per_client"),
       expiresAfterMs: number(qos2, "expires_after"),
     },
-    share: { expiresAfterMs: broker.blocks.get("share")?.number("expires_after") },
+    share: {
+      expiresAfterMs: broker.blocks.get("share")?.number("expires_after"),
+      deliverExpired: broker.blocks.get("share")?.flag("deliver_expired") === true,
+    },
     session: {
       storage: text(session, "storage"),
       willGraceMs: number(session, "will_grace"),

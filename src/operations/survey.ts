@@ -270,7 +270,7 @@ function surveyChannel(channel: Channel, settings: Settings): ChannelSurvey {
         next: store.next(),
         floor: store.floor(),
         bytes: store.bytes(),
-        consumers: store.positionCount(),
+        consumers: channel.readerCount,
         lowestPosition,
         passedReader: passed?.[0],
       };

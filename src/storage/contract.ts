@@ -213,7 +213,7 @@ export interface AppendStore extends RecordStore {
   removeMany(offsets: readonly Offset[]): Promise<Removed>;
   /** Empties these records in one transaction, as `erased.ts` says. The floor stays. */
   erase(offsets: readonly Offset[]): Promise<void>;
-  /** Lowest stored position; 0 when there is none. */
+  /** Lowest stored position of a reader, which `GROUP_START` is not; 0 when there is none. */
   lowestPosition(): Offset;
   /** Readers with a stored position. */
   positionCount(): number;

@@ -1,5 +1,6 @@
 import { type Nanoseconds, NANOSECONDS_PER_MS } from "../platform/clock.ts";
-import { type Position, sessionReader } from "./contract.ts";
+import { BROADCAST_LOG, type Position, sessionReader, type StoreKind } from "./contract.ts";
+import type { Offset } from "./record.ts";
 
 const SESSION_PREFIX = sessionReader("");
 
@@ -24,8 +25,24 @@ export function groupReader(group: string): string {
   return "group:" + group.slice("$share/".length);
 }
 
+/**
+ * The name of a position that belongs to no reader: new groups of its channel start there at the earliest.
+ * The first release stored nothing for a group of clean sessions, so an upgrade has to assume that every
+ * stored record was delivered. No group has this name, because it contains no filter.
+ */
+export const GROUP_START = "group:$start";
+
+/** The `GROUP_START` position for a channel that the first release stored; none if it has no records. */
+export function groupStartMark(
+  { name, kind, next, floor }: { name: string; kind: StoreKind; next: Offset; floor: Offset },
+): Position[] {
+  if (kind !== "append" || name === BROADCAST_LOG || next <= floor) return [];
+  return [{ reader: GROUP_START, offset: next, expiry: 0, lastSeen: 0n }];
+}
+
 /** The group whose position this is; undefined for any other reader. */
 export function groupOfReader(reader: string): string | undefined {
+  if (reader === GROUP_START) return undefined;
   return reader.startsWith("group:") ? "$share/" + reader.slice("group:".length) : undefined;
 }
 

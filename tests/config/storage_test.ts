@@ -65,7 +65,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
     },
     retained: { storage: "disk", retentionPeriodMs: undefined },
     qos2: { maxInflightPerClient: 1024, expiresAfterMs: 300_000 },
-    share: { expiresAfterMs: undefined },
+    share: { expiresAfterMs: undefined, deliverExpired: false },
     session: { storage: "disk", ackCommitIntervalMs: 200, willGraceMs: 5_000 },
     amqp: undefined,
     bridges: [],

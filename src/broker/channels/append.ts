@@ -6,6 +6,7 @@ import {
   recordSize,
   type StoredRecord,
 } from "../../storage/record.ts";
+import { GROUP_START } from "../../storage/readers.ts";
 import type { Context } from "../context.ts";
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
@@ -36,6 +37,8 @@ export class AppendChannel {
   /** Times that retention passed a reader's position. */
   positionsLost = 0;
   readonly tail = new Tail();
+  /** The offset of the `GROUP_START` position, in a channel that has one. */
+  readonly #groupStart: Offset | undefined;
   readonly #consumers = new Map<Session, AppendConsumer>();
   readonly #rounds: PositionRounds | undefined;
   readonly #watchers = new Map<Watcher, ((floor: Offset) => void) | undefined>();
@@ -58,6 +61,7 @@ export class AppendChannel {
     private readonly subscribers: (topic: string) => readonly Session[],
   ) {
     this.#end = store.next();
+    this.#groupStart = Iterator.from(store.readers()).find(([name]) => name === GROUP_START)?.[1];
     if (policy.retentionPeriodMs === undefined && policy.retentionBytes === undefined) return;
     this.#rounds = new PositionRounds(this.#consumers, context.timers, policy.retentionPeriodMs);
   }
@@ -183,6 +187,16 @@ export class AppendChannel {
   /** Where a reader without a position begins now. */
   get start(): Offset {
     return this.policy.start === "tail" ? this.store.next() : this.store.floor();
+  }
+
+  /** Where a group without a position begins now. */
+  get groupStart(): Offset {
+    return Math.max(this.start, this.#groupStart ?? 0);
+  }
+
+  /** How many readers have a stored position. */
+  get readerCount(): number {
+    return this.store.positionCount() - (this.#groupStart === undefined ? 0 : 1);
   }
 
   consumer(session: Session): AppendConsumer | undefined {

@@ -1,3 +1,4 @@
+import type { ShareConfiguration } from "../../config/configuration.ts";
 import { ageOf, toMilliseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
@@ -33,6 +34,7 @@ export class ConsumerGroups {
     private readonly context: Context,
     private readonly routes: Routes<Channel>,
     private readonly shares: Shares,
+    private readonly configuration: ShareConfiguration,
   ) {}
 
   *readers(): Iterable<GroupReader> {
@@ -52,7 +54,7 @@ export class ConsumerGroups {
     for (const channel of this.routes.touched(sharedInner(name)!)) {
       if (channel.kind !== "append") continue;
       if (this.#of(name).some((reader) => reader.channel === channel)) continue;
-      const standing = { offset: fromNow ? channel.store.next() : channel.start };
+      const standing = { offset: fromNow ? channel.store.next() : channel.groupStart };
       await saveGroup(name, channel, standing, "answering", this.context);
       this.#add(name, channel, standing);
     }
@@ -66,7 +68,8 @@ export class ConsumerGroups {
   #add(name: string, channel: AppendChannel, standing: Standing): void {
     const group = this.shares.make(name);
     const several = this.routes.touched(group.filter).filter(({ kind }) => kind !== "queue");
-    const reader = new GroupReader(group, channel, standing, several.length > 1, this.context);
+    const options = { ...this.configuration, several: several.length > 1 };
+    const reader = new GroupReader(group, channel, standing, options, this.context);
     this.#readers.set(name, [...this.#of(name), reader]);
     group.membersChanged = () => this.#membersChanged(name);
   }

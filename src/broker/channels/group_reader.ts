@@ -1,3 +1,4 @@
+import type { ShareConfiguration } from "../../config/configuration.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import { Serial } from "../../platform/serial.ts";
@@ -7,12 +8,14 @@ import { type Offset, type QoS, recordSize, type StoredRecord } from "../../stor
 import type { Context } from "../context.ts";
 import type { Flushable } from "../drain.ts";
 import type { Delivery } from "../session/link.ts";
+import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 import { type Feed, lagSeconds, type ShareGroup } from "../share/group.ts";
 import type { Member } from "../share/member.ts";
 import { Acknowledged, sameStanding, type Standing } from "./acknowledged.ts";
 import type { AppendChannel } from "./append.ts";
 import { AppendCursor } from "./append_cursor.ts";
+import { GroupExpiry } from "./group_expiry.ts";
 import { Lanes, type OpenRecord } from "./group_lanes.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { logAndWait } from "../../platform/retry.ts";
@@ -26,6 +29,11 @@ const AHEAD_BYTES = 1024 * 1024;
 
 /** So many acknowledgements are written without waiting for the interval: a crash would repeat them. */
 const UNWRITTEN_RECORDS = 2_048;
+
+export interface GroupReaderOptions extends ShareConfiguration {
+  /** The group's filter reaches more than one channel. */
+  readonly several: boolean;
+}
 
 /** How far a group is behind in one channel. */
 export interface Lag {
@@ -72,19 +80,20 @@ export class GroupReader implements Feed, WindowSource, Flushable {
   #unwritten = 0;
   readonly #writes = new Serial();
   readonly #unwatch: () => void;
+  readonly #expiry: GroupExpiry;
 
-  /** `several`: the group's filter reaches more than one channel. */
   constructor(
     readonly group: ShareGroup,
     readonly channel: AppendChannel,
     stored: Standing,
-    private readonly several: boolean,
+    private readonly options: GroupReaderOptions,
     private readonly context: Context,
   ) {
     const filters = [group.filter];
     this.#cursor = new AppendCursor(channel, stored.offset, () => filters);
     this.#acknowledged = new Acknowledged(stored);
     this.#saved = stored;
+    this.#expiry = new GroupExpiry(options, context, () => group.pumpSoon());
     this.#unwatch = channel.watch(filters, (record) => this.#recorded(record), (floor) => {
       if ((this.#saved?.offset ?? 0) < floor) this.#touch();
     });
@@ -226,6 +235,11 @@ export class GroupReader implements Feed, WindowSource, Flushable {
     const { record, bytes, lane } = open;
     const { members } = this.group;
     const { offset, message } = record;
+    if (this.#expiry.isExpired(message)) {
+      this.context.counters.shareDropped("expired");
+      this.#done(offset);
+      return true;
+    }
     const suits = (member: Member) =>
       member.session.mayRead(message.topic, this.channel.name) &&
       member.takes(this.#delivery(member, record));
@@ -235,19 +249,7 @@ export class GroupReader implements Feed, WindowSource, Flushable {
         ? session.outbox.resent()
         : session.outbox.fits(bytes);
     });
-    if (member === undefined) {
-      // Anybody may join where filters are narrowed, but only a reader of the channel may pass a record.
-      const narrowedAway = ({ session }: Member) =>
-        session.access?.rules.narrows &&
-        session.access.rules.verbs(this.channel.name).includes("read") &&
-        !session.mayRead(message.topic, this.channel.name);
-      if (members.all.length > 0 && members.all.every(narrowedAway)) {
-        this.#done(offset);
-        return true;
-      }
-      if (offset > this.#heldAt && !members.all.some(suits)) this.#sayHeld(record);
-      return false;
-    }
+    if (member === undefined) return !members.all.some(suits) && this.#skipOrHold(record);
     const { outbox } = member.session;
     const delivery = this.#delivery(member, record);
     this.context.counters.delivered++;
@@ -264,12 +266,40 @@ export class GroupReader implements Feed, WindowSource, Flushable {
 
   #delivery({ qos, subscription, identifiers, session }: Member, record: StoredRecord): Delivery {
     const { retainAsPublished } = subscription;
-    const grant = { qos, retainAsPublished, identifiers, several: this.several };
+    const grant = { qos, retainAsPublished, identifiers, several: this.options.several };
     const sentAt = Math.min(qos, record.message.qos, 1) as QoS;
     return this.channel.delivery(record, grant, sentAt, session.outbox.level);
   }
 
-  /** A record is never skipped. */
+  /** No connected member may read the record and can take it. True: the group goes on without it. */
+  #skipOrHold(record: StoredRecord): boolean {
+    const { offset, message } = record;
+    const sessions = this.group.members.all.map(({ session }) => session);
+    const mayRead = (session: Session) => session.mayRead(message.topic, this.channel.name);
+    // Anybody may join where filters are narrowed, but only a reader of the channel may pass a record.
+    const narrowedAway = (session: Session) =>
+      session.access?.rules.narrows &&
+      session.access.rules.verbs(this.channel.name).includes("read") && !mayRead(session);
+    const tooLarge = sessions.some((session) => session.outbox.connected && mayRead(session));
+    if (tooLarge && !sessions.some(({ durable }) => durable)) {
+      this.context.counters.sessionDeliveriesDropped.add("no_shared_member");
+      this.#saySkipped(record);
+    } else if (sessions.length === 0 || !sessions.every(narrowedAway)) {
+      if (offset > this.#heldAt) this.#sayHeld(record);
+      this.#expiry.watch(message);
+      return false;
+    }
+    this.#done(offset);
+    return true;
+  }
+
+  #saySkipped({ offset, message }: StoredRecord): void {
+    this.context.log.warn(
+      "a group skipped a record that exceeds the Maximum Packet Size of its members",
+      { channel: this.channel.name, group: this.group.name, topic: message.topic, offset },
+    );
+  }
+
   #sayHeld({ offset, message }: StoredRecord): void {
     this.#heldAt = offset;
     this.context.log.warn(
@@ -396,6 +426,7 @@ export class GroupReader implements Feed, WindowSource, Flushable {
     this.#state = "closed";
     this.#cursor.drop();
     this.#unwatch();
+    this.#expiry.close();
     this.group.removeFeed(this);
     this.context.drain.remove(this);
   }

@@ -1,7 +1,18 @@
 /** Providers, and the stores that are not channels. */
 import { DEFAULT_SCHEMA, schemaNameFault, urlFault, withoutPassword } from "../postgresql_url.ts";
 import type { Derived, Key } from "./key.ts";
-import { block, count, file, milliseconds, path, provider, seconds, size, word } from "./kinds.ts";
+import {
+  block,
+  count,
+  file,
+  flag,
+  milliseconds,
+  path,
+  provider,
+  seconds,
+  size,
+  word,
+} from "./kinds.ts";
 
 const SQLITE: readonly string[] = ["sqlite"];
 const POSTGRESQL: readonly string[] = ["postgresql"];
@@ -228,7 +239,14 @@ export const STORAGE_KEYS: readonly Key[] = [
     path: "broker.share.expires_after",
     kind: seconds(),
     default: { says: "as long as a member session that could collect it" },
-    doc: "Age at which what a group is owed is dropped.",
+    doc: "Age at which what a group is owed is dropped. Records stay in their channel.",
+  },
+  {
+    path: "broker.share.deliver_expired",
+    kind: flag,
+    default: "false",
+    doc:
+      "Whether groups get records of append channels that are past their Message Expiry Interval or expires_after.",
   },
   {
     path: "broker.session",

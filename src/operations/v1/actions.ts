@@ -2,7 +2,7 @@
 import { type ActionName, ACTIONS } from "../../auth/scopes.ts";
 import { forgetPosition, forgetSession } from "../../broker/lifecycle/forgetting.ts";
 import { single } from "../../doors/request_head.ts";
-import { clientOfReader, groupOfReader } from "../../storage/readers.ts";
+import { clientOfReader, GROUP_START, groupOfReader } from "../../storage/readers.ts";
 import type { Actions } from "../actions.ts";
 import type { Board, BoardParts } from "../board.ts";
 import {
@@ -159,6 +159,7 @@ async function forgetReader(
 ): Promise<boolean> {
   const channel = broker.routes.channel(name);
   if (channel?.kind !== "append") throw new Refused(404, "there is no such append channel");
+  if (reader === GROUP_START) return false;
   const clientId = clientOfReader(reader);
   if (clientId !== undefined) {
     const outcome = await forgetPosition(broker.sessions, channel, clientId);

@@ -1,4 +1,5 @@
 import type { AppendChannel } from "../../broker/channels/append.ts";
+import { GROUP_START } from "../../storage/readers.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 import type { Channel } from "../../broker/channels/channel.ts";
@@ -13,14 +14,15 @@ export async function consumers(channels: readonly Channel[]): Promise<HttpRespo
   return jsonResponse(200, { channels: rows });
 }
 
-async function ofChannel({ name, store }: AppendChannel) {
+async function ofChannel({ name, store, readerCount }: AppendChannel) {
   // Nothing is read of a channel that nobody has a position in.
-  const stored = store.positionCount() === 0 ? [] : await store.lowestPositions(MOST_ROWS);
+  const lowest = readerCount === 0 ? [] : await store.lowestPositions(MOST_ROWS + 1);
+  const stored = lowest.filter(({ reader }) => reader !== GROUP_START).slice(0, MOST_ROWS);
   const next = store.next();
   return {
     channel: name,
     next_offset: next,
-    consumers: store.positionCount(),
+    consumers: readerCount,
     returned: stored.length,
     positions: stored.map(({ reader, offset, lastSeen }) => ({
       reader,

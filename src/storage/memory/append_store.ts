@@ -11,6 +11,7 @@ import {
   StorageFailure,
   type Urgency,
 } from "../contract.ts";
+import { GROUP_START } from "../readers.ts";
 import { FirstFew } from "../first_few.ts";
 import { SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
 import { select } from "../index/selector.ts";
@@ -285,8 +286,8 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
 
   lowestPosition(): Offset {
     let lowest = 0;
-    for (const { offset } of this.#positions.values()) {
-      if (lowest === 0 || offset < lowest) lowest = offset;
+    for (const { reader, offset } of this.#positions.values()) {
+      if ((lowest === 0 || offset < lowest) && reader !== GROUP_START) lowest = offset;
     }
     return lowest;
   }

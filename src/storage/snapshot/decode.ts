@@ -17,6 +17,7 @@ import { PackedRecords } from "./packed_records.ts";
 import { IN_FLIGHT_STATES, type ManifestEntry, SnapshotFault, STORE_KINDS } from "./format.ts";
 import { beyondField } from "../beyond.ts";
 import { parseLogin } from "../login_text.ts";
+import { groupStartMark } from "../readers.ts";
 
 const SMALLEST_JOB = SMALLEST.record + 4 + 8 + 8;
 const SMALLEST_HOLD = SMALLEST.record - 8 + 4 + 2 + 8;
@@ -79,6 +80,7 @@ function channel(from: ByteReader, packed: (channel: string) => boolean): Channe
   const listed = kind !== "queue" && pack === undefined;
   const records = listed ? from.list(SMALLEST.record, () => decodeRecord(from)) : [];
   const positions = kind === "append" ? from.list(SMALLEST.position, () => position(from)) : [];
+  if (from.format < 22) positions.push(...groupStartMark({ name, kind, next, floor }));
   const holds = from.list(SMALLEST_HOLD, () => hold(from));
   const channel = { name, kind, next, floor, records, jobs, positions, holds };
   return pack === undefined ? channel : { ...channel, packed: pack };

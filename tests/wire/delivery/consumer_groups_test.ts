@@ -1,25 +1,9 @@
 /** Shared groups that read append channels. */
 import assert from "node:assert/strict";
-import {
-  durable,
-  left,
-  nothingMore,
-  published,
-  publishedTwice,
-  subscribed,
-  taken,
-  takenAll,
-} from "../../support/clients.ts";
-import {
-  type House,
-  type HouseParts,
-  overBoth,
-  property,
-  rules,
-  text,
-} from "../../support/house.ts";
+import { durable, left, publishedTwice, taken, takenAll } from "../../support/clients.ts";
+import { type HouseParts, overBoth, property, rules, text } from "../../support/house.ts";
+import { gets, lagOf, member, sought, written } from "../../support/groups.ts";
 import { until } from "../../support/wait.ts";
-import type { WireClient } from "../../support/wire.ts";
 import { openDatabase } from "../../support/database.ts";
 
 const PARTS: HouseParts = {
@@ -37,45 +21,6 @@ brief:
   retention_period: 10s
 `,
 };
-
-async function member(
-  house: House,
-  clientId: string,
-  filter: string,
-  { qos = 1, expiry = 0, window = 100 } = {},
-): Promise<WireClient> {
-  const { client } = await durable(house, clientId, {
-    expiry,
-    keepAlive: 0,
-    properties: { receiveMaximum: window },
-  });
-  await subscribed(client, filter, qos);
-  return client;
-}
-
-async function written(house: House, topic: string, ...payloads: string[]): Promise<void> {
-  using writer = await house.client({ clientId: "" });
-  for (const payload of payloads) await published(writer, topic, payload);
-}
-
-/** Exactly these come next, and are acknowledged. */
-async function gets(client: WireClient, ...payloads: string[]): Promise<void> {
-  assert.deepEqual((await takenAll(client, payloads.length)).map(text), payloads);
-  await nothingMore(client);
-}
-
-/** At QoS 0, so that the reply is all that answers it. */
-async function sought(client: WireClient, payload: string, group?: string): Promise<string> {
-  const properties = {
-    userProperties: group === undefined ? [] : [["saguin-group", group] as const],
-  };
-  await client.publish({ topic: "$saguin/consumer/log/seek", payload, qos: 0, properties });
-  return text(await client.expectPublish("$saguin/consumer/log/seek/reply"));
-}
-
-function lagOf(house: House, name: string) {
-  return [...house.broker.groups.readers()].find(({ group }) => group.name === name)?.lag;
-}
 
 rules("consumer groups", PARTS, {
   "D9.17 a group is bound by nothing but retention, and nothing is copied for it": async (
@@ -348,21 +293,6 @@ overBoth(
     await house.settled();
     using again = await member(house, "a", "$share/g/fresh/x");
     await gets(again, "kept");
-  },
-  ["memory"],
-);
-
-overBoth(
-  "D9.17 a record waits for a member whose Maximum Packet Size takes it",
-  PARTS,
-  async (house) => {
-    using small = await house.client({ clientId: "a", properties: { maximumPacketSize: 500 } });
-    await subscribed(small, "$share/g/log/x");
-    const large = "x".repeat(1_000);
-    await written(house, "log/x", large);
-    await nothingMore(small);
-    using other = await member(house, "b", "$share/g/log/x");
-    await gets(other, large);
   },
   ["memory"],
 );

@@ -13,7 +13,7 @@ import type { Offset } from "../../record.ts";
 import type { MatchingAnswer, TimeAnswer, WindowAnswer } from "../messages.ts";
 import { MatchingReads } from "./matching_reads.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
-import { clientOfReader } from "../../readers.ts";
+import { clientOfReader, GROUP_START } from "../../readers.ts";
 
 /** Offsets one removal takes in one transaction. */
 const OFFSETS_PER_REMOVAL = 500;
@@ -130,8 +130,8 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
 
   lowestPosition(): Offset {
     let lowest = 0;
-    for (const offset of this.positions.values()) {
-      if (lowest === 0 || offset < lowest) lowest = offset;
+    for (const [reader, offset] of this.positions) {
+      if ((lowest === 0 || offset < lowest) && reader !== GROUP_START) lowest = offset;
     }
     return lowest;
   }

@@ -1,4 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
+import type { StoreKind } from "../../contract.ts";
+import { groupStartMark } from "../../readers.ts";
 import { SCHEMA_STEPS } from "./schema_steps.ts";
 import { atomically, runSteps, type Upgrading, versionAfter } from "./upgrade.ts";
 
@@ -157,7 +159,22 @@ export function upgradeSchema(
   upgrading: Upgrading | undefined,
 ): void {
   runSteps(database, SCHEMA_STEPS, from, upgrading);
+  if (from === OLDEST_SCHEMA) markGroupStarts(database);
   database.prepare(`PRAGMA user_version=${SCHEMA_VERSION}`).run();
+}
+
+/** This is not a step: a file that an earlier release has upgraded must not get the marks. */
+function markGroupStarts(database: DatabaseSync): void {
+  const channels = database.prepare("SELECT name, kind, next, floor FROM channels")
+    .all() as { name: string; kind: StoreKind; next: number; floor: number }[];
+  const insert = database.prepare(
+    "INSERT INTO positions (channel, reader, offset, expiry, last_seen) VALUES (?, ?, ?, ?, ?)",
+  );
+  for (const channel of channels) {
+    for (const { reader, offset, expiry, lastSeen } of groupStartMark(channel)) {
+      insert.run(channel.name, reader, offset, expiry, lastSeen);
+    }
+  }
 }
 
 export function schemaVersion(database: DatabaseSync): number {
