@@ -53,7 +53,8 @@ const TLS_HANDSHAKE = 0x16;
 
 /**
  * Judges the first byte of a packet (2.1.2, 2.1.3), before anything of it is kept.
- * `level` is undefined until the CONNECT was read.
+ * `level` is undefined until the CONNECT was read. MQTT 3.1 gives unused flags no meaning and its clients
+ * leave them set, so at level 3 they are ignored.
  */
 export function checkFirstByte(reader: Reader, first: number, level: number | undefined): void {
   const type = first >> 4;
@@ -67,19 +68,19 @@ export function checkFirstByte(reader: Reader, first: number, level: number | un
   switch (type) {
     case PacketType.Publish:
       if ((flags & 0x06) === 0x06) reader.fail(Reason.MalformedPacket, "a PUBLISH has QoS 3");
-      if ((flags & 0x0e) === 0x08) {
+      if ((flags & 0x0e) === 0x08 && level !== 3) {
         reader.fail(Reason.MalformedPacket, "a PUBLISH has DUP set at QoS 0");
       }
       return;
     case PacketType.Pubrel:
     case PacketType.Subscribe:
     case PacketType.Unsubscribe:
-      // MQTT 3.1 sets DUP on those that it sends again.
-      if (flags !== 0x02 && !(level === 3 && flags === 0x0a)) reservedFlags(reader);
+      if (flags !== 0x02 && level !== 3) reservedFlags(reader);
       return;
     case PacketType.Connect:
-      if (flags !== 0) reservedFlags(reader);
+      // The flags of the first CONNECT are checked once its protocol name is known.
       if (level !== undefined) {
+        if (flags !== 0 && level !== 3) reservedFlags(reader);
         reader.fail(Reason.ProtocolError, "a second CONNECT on one connection");
       }
       return;
@@ -94,7 +95,7 @@ export function checkFirstByte(reader: Reader, first: number, level: number | un
     case PacketType.Pubcomp:
     case PacketType.Pingreq:
     case PacketType.Disconnect:
-      if (flags !== 0) reservedFlags(reader);
+      if (flags !== 0 && level !== 3) reservedFlags(reader);
       return;
     case 0:
       reader.fail(Reason.MalformedPacket, "packet type 0 is reserved");
@@ -132,6 +133,7 @@ export function decodePacket(reader: Reader, first: number, topics: TopicCache):
     case PacketType.Disconnect:
       return decodeDisconnect(reader);
     case PacketType.Connect:
+      checkConnectHeaderFlags(reader, first, reader.bytes.subarray(reader.at, reader.end));
       return decodeConnect(reader);
     default:
       return decodeAuth(reader);
@@ -163,6 +165,14 @@ export function readDeclaredLevel(
     }
   }
   return at + name.length < end ? bytes[at + name.length] : undefined;
+}
+
+/** Refuses flags in a CONNECT's first byte, unless `body`, as far as it came, is that of MQTT 3.1. */
+export function checkConnectHeaderFlags(reader: Reader, first: number, body: Uint8Array): void {
+  if ((first & 0x0f) === 0) return;
+  if (PROTOCOL_NAME_OF_3_1.some((byte, i) => i < body.length && body[i] !== byte)) {
+    reservedFlags(reader);
+  }
 }
 
 /** In the level of a CONNECT below MQTT 5: the client is a bridge (`try_private` of mosquitto). */
@@ -316,7 +326,7 @@ function decodePublish(reader: Reader, first: number, topics: TopicCache): Publi
   }
   return {
     type: PacketType.Publish,
-    dup: (first & 0x08) !== 0,
+    dup: qos > 0 && (first & 0x08) !== 0,
     qos,
     retain: (first & 0x01) !== 0,
     topic,

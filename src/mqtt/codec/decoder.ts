@@ -1,5 +1,10 @@
 import { type InboundPacket, PacketType, type ProtocolLevel } from "../packet.ts";
-import { checkFirstByte, decodePacket, readDeclaredLevel } from "./decode.ts";
+import {
+  checkConnectHeaderFlags,
+  checkFirstByte,
+  decodePacket,
+  readDeclaredLevel,
+} from "./decode.ts";
 import { Reason } from "../../broker/reason.ts";
 import { MalformedPacket, OversizePacket } from "./fault.ts";
 import { NO_BYTES, Reader } from "./primitives.ts";
@@ -205,6 +210,7 @@ export class Decoder {
     if (this.#packetSize <= limit) return;
     const reader = this.#reader;
     if (this.#level === undefined) {
+      checkConnectHeaderFlags(reader, bytes[start], bytes.subarray(start + this.#headerSize, end));
       // Which answer a CONNECT gets depends on its level, a few bytes on: those are waited for.
       const level = readDeclaredLevel(reader, bytes, start + this.#headerSize, end);
       if (level === undefined) {
@@ -265,6 +271,7 @@ export function readOpening(bytes: Uint8Array): Opening {
     if (at >= LONGEST_HEADER_BYTES) {
       reader.fail(Reason.MalformedPacket, "the Remaining Length is longer than four bytes");
     }
+    checkConnectHeaderFlags(reader, bytes[0], bytes.subarray(at + 1));
     const level = at < bytes.length
       ? readDeclaredLevel(reader, bytes, at + 1, bytes.length)
       : undefined;

@@ -68,6 +68,11 @@ export const THEY_DO_NOT_ENCODE: readonly { says: RegExp; why: string }[] = [
  */
 export const VERDICT_DIFFERENCES: readonly VerdictDifference[] = [
   {
+    refuses: "theirs",
+    says: /^Invalid header flag bits, must be 0x0 for connect packet$/,
+    why: "MQTT 3.1 allows these flags, so we wait for the protocol name of an incomplete CONNECT",
+  },
+  {
     refuses: "ours",
     says: /is not a UTF-8 string without U\+0000$/,
     why: "1.5.4 makes bad UTF-8 and U+0000 malformed; mqtt-packet puts U+FFFD in their place",

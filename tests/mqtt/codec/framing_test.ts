@@ -249,7 +249,7 @@ Deno.test("02a 13.3 readOpening finds the level in the first bytes of a CONNECT"
 });
 
 Deno.test("02a 13.3 readOpening refuses what is no CONNECT", () => {
-  for (const bytes of [hex("c000"), hex("11 0a"), hex("10 ffffffff"), hex("474554202f")]) {
+  for (const bytes of [hex("c000"), hex("11 0a 0004"), hex("10 ffffffff"), hex("474554202f")]) {
     const opening = readOpening(bytes);
     assert.equal(opening.state, "fault");
     assert.equal(opening.state === "fault" && opening.fault.answer, undefined);
