@@ -105,15 +105,14 @@ function resolveDoor({ kind, name, block }: Door, mqtt: Block): MqttDoor {
   switch (kind) {
     case "tcp":
       return { ...base, kind, address: parseAddress(text(block, "address")), tls: tlsOf(block) };
-    case "ws":
-      return {
-        ...base,
-        kind,
-        address: parseAddress(text(block, "address")),
-        tls: tlsOf(block),
-        sameOrigin: block.flag("same_origin") === true,
-        allowedOrigins: block.texts("allowed_origins"),
-      };
+    case "ws": {
+      const address = parseAddress(text(block, "address"));
+      const allowedOrigins = block.texts("allowed_origins");
+      // Whoever lists a page of the listener itself means to choose among the names of this machine.
+      const sameOrigin = block.flag("same_origin") ??
+        !allowedOrigins.some((origin) => originPort(origin) === address.port);
+      return { ...base, kind, address, tls: tlsOf(block), sameOrigin, allowedOrigins };
+    }
     case "unix":
       return {
         ...base,
@@ -123,6 +122,13 @@ function resolveDoor({ kind, name, block }: Door, mqtt: Block): MqttDoor {
         proxyProtocol: block.flag("proxy_protocol") === true,
       };
   }
+}
+
+/** Returns the port of a checked origin, which is that of its scheme if none is written. */
+function originPort(origin: string): number | undefined {
+  const url = URL.parse(origin);
+  if (url === null) return undefined;
+  return url.port === "" ? (url.protocol === "https:" ? 443 : 80) : Number(url.port);
 }
 
 function resolveAmqp(broker: Block): AmqpConfiguration | undefined {

@@ -142,7 +142,7 @@ export const DOOR_KEYS: readonly Key[] = [
   {
     path: "broker.mqtt.listen.ws.same_origin",
     kind: flag,
-    default: "true",
+    default: { says: "true, unless allowed_origins names a page on the listener's own port" },
     doc:
       "Whether pages of the request's own host and port may connect; false without allowed_origins lets every page in.",
   },
@@ -150,7 +150,7 @@ export const DOOR_KEYS: readonly Key[] = [
     path: "broker.mqtt.listen.ws.allowed_origins",
     kind: { of: "texts", fault: originFault },
     default: { says: "empty" },
-    doc: "Further pages that may connect, as scheme://host or scheme://host:port.",
+    doc: "Pages that may connect, as scheme://host or scheme://host:port.",
   },
   {
     path: "broker.mqtt.listen.unix",

@@ -184,6 +184,23 @@ Deno.test("02b 4.3 06 13 pages of other origins get 403 and a line with their or
   await broker.line(/msg="reloaded;/);
   assert.equal(await page("http://panel.example"), 101);
   assert.equal(await page(`http://127.0.0.1:${port}`), 403);
+
+  // A list that names a page on the listener's own port decides alone, unless same_origin is written.
+  const own = `allowed_origins: ["http://localhost:${port}"]`;
+  const cases = [
+    [[own], 403],
+    [[own, "same_origin: true"], 101],
+    [['allowed_origins: ["http://localhost"]'], 101],
+  ] as const;
+  for (const [keys, unlisted] of cases) {
+    const reloads = () => broker.lines.filter((line) => line.includes('msg="reloaded;')).length;
+    const before = reloads();
+    rewrite([...keys]);
+    broker.signal("SIGHUP");
+    await until("the reload", () => reloads() > before);
+    assert.equal(await page(`http://127.0.0.1:${port}`), unlisted, keys.join(", "));
+    assert.equal(await page(`http://localhost:${port}`), keys[0] === own ? 101 : 403);
+  }
 });
 
 Deno.test("02a 13.3 a request that is not upgraded is answered and closed", async () => {
