@@ -392,6 +392,8 @@ export interface FileStatistics {
 export interface ProviderStatistics {
   /** Bytes charged (memory) or of the file (sqlite). */
   readonly bytes: number;
+  /** For a memory provider: `bytes` plus the estimated overhead of its message objects. */
+  readonly estimatedMemory?: number;
   /** Calls that failed since the start: transactions, reads and flushes; not a provider at its bound. */
   readonly errors: number;
   /** Undefined for a memory provider. */

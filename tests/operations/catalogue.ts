@@ -69,6 +69,7 @@ export const CATALOGUE: readonly Metric[] = [
   ["saguin_group_members", "gauge", "channel", "group", "filter"],
   ["saguin_provider_info", "gauge", "provider", "type"],
   ["saguin_provider_bytes", "gauge", "provider"],
+  ["saguin_provider_estimated_memory_bytes", "gauge", "provider"],
   ["saguin_provider_max_bytes", "gauge", "provider"],
   ["saguin_storage_errors_total", "counter", "provider"],
   ["saguin_storage_commits_total", "counter", "provider", "closed_by"],
@@ -113,6 +114,7 @@ export const INGEST_CATALOGUE: readonly Metric[] = [
 
 /** Families that print nothing until their event has happened. */
 export const ON_EVENT: readonly string[] = [
+  "saguin_provider_estimated_memory_bytes",
   "saguin_wills_published_total",
   "saguin_connections_refused_total",
   "saguin_publish_refused_total",

@@ -43,6 +43,12 @@ export const PROVIDER_FAMILIES: readonly Family<Scrape>[] = [
     ({ statistics }) => statistics.bytes,
   ),
   perProvider(
+    "saguin_provider_estimated_memory_bytes",
+    "gauge",
+    "Bytes of a memory provider plus the estimated overhead of its messages.",
+    ({ statistics }) => statistics.estimatedMemory,
+  ),
+  perProvider(
     "saguin_provider_max_bytes",
     "gauge",
     "Configured provider bound.",

@@ -27,7 +27,6 @@ import {
 } from "../record.ts";
 import { type HeadWalk, LogIndex } from "./log_index.ts";
 import { MemoryStore, overBound } from "./memory_store.ts";
-import { messageCharge } from "./message_charge.ts";
 import { RecordList } from "./record_list.ts";
 import type { ChannelState } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
@@ -65,8 +64,8 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return overBound(this.channel, this.#maxBytes);
   }
 
-  growth(message: Message, bytes: number): number {
-    return this.#isLog ? messageCharge(message, bytes) : bytes;
+  growth(_message: Message, bytes: number): number {
+    return bytes;
   }
 
   put(message: Message, bytes: number): StoredRecord {
@@ -79,6 +78,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   }
 
   #keep(record: StoredRecord, bytes: number): void {
+    if (this.#isLog) this.count.track(record.message);
     if (this.#isLog || this.#records.length > 0) {
       this.#records.push({ offset: record.offset, message: ownedMessage(record.message) });
     } else {
@@ -209,7 +209,8 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   /** Gives back what a removed record was charged. @return its size */
   #discharge({ message }: StoredRecord): number {
     const bytes = recordSize(message);
-    this.count.adjust(-this.growth(message, bytes));
+    this.count.adjust(-bytes);
+    if (this.#isLog) this.count.track(undefined, message);
     return bytes;
   }
 
@@ -366,7 +367,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     for (const record of state.records) {
       const bytes = recordSize(record.message);
       this.#keep(record, bytes);
-      this.count.adjust(this.growth(record.message, bytes));
+      this.count.adjust(bytes);
     }
     for (const position of state.positions) this.#positions.set(position.reader, position);
   }

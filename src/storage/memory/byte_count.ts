@@ -1,9 +1,13 @@
+import type { Message } from "../record.ts";
+import { messageOverhead } from "./message_overhead.ts";
+
 /**
  * What a memory provider holds against its `max_bytes`: one counter for all of its stores. Checking
  * and charging is one turn, so two stores are never both given the last bytes.
  */
 export class ByteCount {
   #used = 0;
+  #overhead = 0;
 
   /**
    * @param maxBytes undefined: no bound
@@ -18,6 +22,17 @@ export class ByteCount {
 
   get used(): number {
     return this.#used;
+  }
+
+  /** The charged bytes plus the overhead of message objects, which `max_bytes` does not count. */
+  get estimatedMemory(): number {
+    return this.#used + this.#overhead;
+  }
+
+  /** Updates the memory estimate when a store keeps `added` as an object, or lets `removed` go. */
+  track(added: Message | undefined, removed?: Message): void {
+    if (added !== undefined) this.#overhead += messageOverhead(added);
+    if (removed !== undefined) this.#overhead -= messageOverhead(removed);
   }
 
   /**

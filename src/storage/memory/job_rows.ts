@@ -14,7 +14,6 @@ import {
 import { MemoryAppendStore } from "./append_store.ts";
 import { MemoryStore, overBound } from "./memory_store.ts";
 import { RecordList } from "./record_list.ts";
-import { messageCharge } from "./message_charge.ts";
 import type { ChannelState } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
 
@@ -46,8 +45,8 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     return overBound(this.channel, this.#maxBytes);
   }
 
-  growth(message: Message, bytes: number): number {
-    return messageCharge(message, bytes);
+  growth(_message: Message, bytes: number): number {
+    return bytes;
   }
 
   put(message: Message, bytes: number): StoredRecord {
@@ -59,6 +58,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
       lastDelivered: 0n,
     };
     this.#jobs.push(job);
+    this.count.track(message);
     this.#bytes += bytes;
     return job;
   }
@@ -143,7 +143,8 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     if (job !== undefined) {
       const bytes = recordSize(job.message);
       this.#bytes -= bytes;
-      this.count.adjust(-messageCharge(job.message, bytes));
+      this.count.adjust(-bytes);
+      this.count.track(undefined, job.message);
       this.ages.changed(offset);
     }
     return Promise.resolve(job !== undefined);
@@ -164,7 +165,8 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     const freed = recordSize(job.message);
     const bytes = recordSize(letter);
     this.#bytes -= freed;
-    this.count.adjust(bytes - messageCharge(job.message, freed));
+    this.count.adjust(bytes - freed);
+    this.count.track(undefined, job.message);
     this.ages.changed(offset);
     return Promise.resolve(into.put(letter, bytes));
   }
@@ -188,8 +190,9 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     for (const job of state.jobs) {
       this.#jobs.push({ ...job, message: ownedMessage(job.message) });
       bytes += recordSize(job.message);
-      this.count.adjust(messageCharge(job.message));
+      this.count.track(job.message);
     }
+    this.count.adjust(bytes);
     this.#bytes = bytes;
   }
 }

@@ -11,7 +11,6 @@ import {
   type StoredRecord,
 } from "../record.ts";
 import { MemoryStore } from "./memory_store.ts";
-import { messageCharge } from "./message_charge.ts";
 import type { ChannelState } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
 import { ValueBlocks } from "./value_blocks.ts";
@@ -35,14 +34,15 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   growth(message: Message, bytes: number): number {
     const held = this.#values.get(message.topic);
     if (message.payload.byteLength === 0 && (held === undefined || isDeletion(held))) return 0;
-    return messageCharge(message, bytes) - (held === undefined ? 0 : messageCharge(held.message));
+    return bytes - (held === undefined ? 0 : recordSize(held.message));
   }
 
   put(message: Message): StoredRecord | undefined {
-    if (message.payload.byteLength === 0) {
-      const held = this.#values.get(message.topic);
-      if (held === undefined || isDeletion(held)) return undefined;
+    const held = this.#values.get(message.topic);
+    if (message.payload.byteLength === 0 && (held === undefined || isDeletion(held))) {
+      return undefined;
     }
+    this.count.track(message, held?.message);
     const record = { offset: this.nextOffset++, message: ownedMessage(message) };
     this.#values.set(record);
     return record;
@@ -51,11 +51,12 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   /** Bytes that taking the topic's value out gives back. */
   sizeOf(topic: string): number {
     const held = this.#values.get(topic);
-    return held === undefined ? 0 : messageCharge(held.message);
+    return held === undefined ? 0 : recordSize(held.message);
   }
 
   /** Takes a value out altogether, without a stored deletion. The caller gives the bytes back. */
   erase(topic: string): void {
+    this.count.track(undefined, this.#values.get(topic)?.message);
     this.#values.delete(topic);
   }
 
@@ -123,8 +124,8 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   /** @return its size */
   #takeOut({ message }: StoredRecord): number {
     const bytes = recordSize(message);
-    this.#values.delete(message.topic);
-    this.count.adjust(-messageCharge(message, bytes));
+    this.erase(message.topic);
+    this.count.adjust(-bytes);
     return bytes;
   }
 
@@ -159,7 +160,8 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     super.restore(state);
     for (const { offset, message } of state.records) {
       this.#values.set({ offset, message: ownedMessage(message) });
-      this.count.adjust(messageCharge(message));
+      this.count.adjust(recordSize(message));
+      this.count.track(message);
     }
   }
 }

@@ -1,7 +1,12 @@
 import { type Hold, type RecordStore, StorageFailure, type Urgency } from "../contract.ts";
-import { type Message, type Offset, ownedMessage, type StoredRecord } from "../record.ts";
+import {
+  type Message,
+  type Offset,
+  ownedMessage,
+  recordSize,
+  type StoredRecord,
+} from "../record.ts";
 import type { ByteCount } from "./byte_count.ts";
-import { messageCharge } from "./message_charge.ts";
 import type { ChannelState } from "./state.ts";
 
 /**
@@ -38,10 +43,11 @@ export abstract class MemoryStore implements RecordStore {
   /** What a hold is charged; undefined when there is none. */
   heldBytes(clientId: string, packetId: number): number | undefined {
     const hold = this.#holds.get(holdKey(clientId, packetId));
-    return hold && messageCharge(hold.message);
+    return hold && recordSize(hold.message);
   }
 
   putHold(hold: Hold): void {
+    this.count.track(hold.message);
     this.#holds.set(holdKey(hold.clientId, hold.packetId), {
       ...hold,
       message: ownedMessage(hold.message),
@@ -65,7 +71,8 @@ export abstract class MemoryStore implements RecordStore {
     const hold = this.#holds.get(key);
     if (hold === undefined) return false;
     this.#holds.delete(key);
-    this.count.adjust(-messageCharge(hold.message));
+    this.count.track(undefined, hold.message);
+    this.count.adjust(-recordSize(hold.message));
     return true;
   }
 
@@ -81,7 +88,7 @@ export abstract class MemoryStore implements RecordStore {
     this.floorOffset = state.floor;
     for (const hold of state.holds) {
       this.putHold(hold);
-      this.count.adjust(messageCharge(hold.message));
+      this.count.adjust(recordSize(hold.message));
     }
   }
 }

@@ -27,7 +27,6 @@ import { MemoryJobRows } from "./job_rows.ts";
 import { MemoryLatestStore } from "./latest_store.ts";
 import type { MemoryStore } from "./memory_store.ts";
 import { MemorySessionStore } from "./session_store.ts";
-import { messageCharge } from "./message_charge.ts";
 import type { ChannelState, ProviderState } from "./state.ts";
 
 export interface MemoryProviderOptions {
@@ -205,7 +204,7 @@ export class MemoryProvider implements Provider {
         const bytes = recordSize(message);
         const refusal = store.refusal(bytes, pendingIn(rows, i));
         if (refusal !== undefined) return refusal;
-        growth += messageCharge(message, bytes);
+        growth += bytes;
         continue;
       }
       const store = this.#storeOf(row);
@@ -310,6 +309,7 @@ export class MemoryProvider implements Provider {
   statistics(): ProviderStatistics {
     return {
       bytes: this.#count.used,
+      estimatedMemory: this.#count.estimatedMemory,
       errors: 0,
       file: undefined,
       waitingEntries: 0,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { systemClock } from "../../../src/platform/clock.ts";
 import { RETAINED, type SessionRecord } from "../../../src/storage/contract.ts";
 import { ByteCount } from "../../../src/storage/memory/byte_count.ts";
-import { MESSAGE_BYTES } from "../../../src/storage/memory/message_charge.ts";
+import { MESSAGE_BYTES } from "../../../src/storage/memory/message_overhead.ts";
 import { sessionCharge } from "../../../src/storage/memory/session_charge.ts";
 import { MemorySessionStore } from "../../../src/storage/memory/session_store.ts";
 import {
@@ -40,7 +40,11 @@ function session(clientId: string, filters: string[] = []): SessionRecord {
 Deno.test("S177 S183 one counter for every store, and every removal gives its bytes back", async () => {
   await using opened = await memory.open();
   const { provider } = opened;
-  const used = () => provider.statistics().bytes;
+  /** Only `bytes` count against max_bytes; the messages kept as objects add to the estimate. */
+  const holds = (bytes: number, objects: number) => {
+    const { bytes: counted, estimatedMemory } = provider.statistics();
+    assert.deepEqual([counted, estimatedMemory], [bytes, bytes + objects * MESSAGE_BYTES]);
+  };
   const x = message("t", "x");
   await submit(provider, [
     appended(provider.append("events"), x),
@@ -49,27 +53,27 @@ Deno.test("S177 S183 one counter for every store, and every removal gives its by
     enqueued(provider.queue("jobs"), x),
     held(provider.append("events"), "c", 1, x),
   ]);
-  assert.equal(used(), 20 + 4 * MESSAGE_BYTES);
+  holds(20, 4);
   await submit(provider, [set(provider.latest("state"), message("t", "longer"))]);
-  assert.equal(used(), 25 + 4 * MESSAGE_BYTES);
+  holds(25, 4);
   await submit(provider, [set(provider.latest("state"), message("t", ""))]);
-  assert.equal(used(), 19 + 4 * MESSAGE_BYTES);
+  holds(19, 4);
   await provider.latest("state").trim(0n, 2n ** 62n);
-  assert.equal(used(), 16 + 3 * MESSAGE_BYTES);
+  holds(16, 3);
   await submit(provider, [retained(provider.latest(RETAINED), message("t", ""))]);
-  assert.equal(used(), 12 + 2 * MESSAGE_BYTES);
+  holds(12, 2);
   assert.equal((await released(provider, provider.append("events"), "c", 1))?.offset, 2);
-  assert.equal(used(), 12 + MESSAGE_BYTES);
+  holds(12, 1);
   const offer = await provider.queue("jobs").offer(0);
   const letters = provider.append("jobs__dlq");
   await provider.queue("jobs").deadLetter(1, offer, message("t", "letter"), letters);
-  assert.equal(used(), 17);
+  holds(17, 0);
   await letters.trim(0n, 0);
   await provider.append("events").trim(0n, 0);
-  assert.equal(used(), 0);
+  holds(0, 0);
   await submit(provider, [held(provider.latest("state"), "c", 2, x)]);
   assert.equal(await provider.latest("state").abandonHold("c", 2, "departed"), true);
-  assert.equal(used(), 0);
+  holds(0, 0);
 });
 
 Deno.test("S22 S184 S188 publishes stop at the reserve, relief does not ask", () => {
