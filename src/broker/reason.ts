@@ -50,6 +50,10 @@ export interface Refusal {
   readonly cause?: string;
   /** The key of the limit that refused; `reason` has its value. */
   readonly limit?: string;
+  /** The storage has failed or its disk is full, so the same publish may succeed later. */
+  readonly storageAway?: true;
+  /** The QoS 0 broadcast was not stored, but connected subscribers have received it. */
+  readonly passedOn?: true;
 }
 
 /** The names that MQTT 5 gives its codes of refusal, in lower case: what refusals are counted as. */

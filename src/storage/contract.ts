@@ -35,8 +35,25 @@ export class StorageFailure extends Error {
 /** The provider may be another broker's now, or is not as this one left it: no client may be served any more. */
 export class OwnershipLost extends StorageFailure {}
 
+/** The file system or the database server has no space left. No configured bound was reached. */
+export class DiskFull extends StorageFailure {
+  constructor(message: string, options?: { cause?: unknown }) {
+    super("full", message, options);
+  }
+}
+
+/** Whether a write met a configured `max_bytes`. No other failure permits dropping a message. */
+export function isAtBound(error: unknown): boolean {
+  return error instanceof StorageFailure && error.kind === "full" && !(error instanceof DiskFull);
+}
+
 /** The provider can never hold this text or key. It takes other writes as before. */
 export class Unstorable extends StorageFailure {}
+
+/** Whether the storage itself is at fault: it has failed, or its disk is full. */
+export function isOutage(failure: StorageFailure): boolean {
+  return !isAtBound(failure) && !(failure instanceof Unstorable);
+}
 
 /** A read that starts below the floor: not an empty answer. */
 export interface BelowFloor {

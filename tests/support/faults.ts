@@ -1,5 +1,10 @@
 /** Stores that refuse or wait when a test says so. */
-import { type Provider, type PublishEntry, StorageFailure } from "../../src/storage/contract.ts";
+import {
+  DiskFull,
+  type Provider,
+  type PublishEntry,
+  StorageFailure,
+} from "../../src/storage/contract.ts";
 
 /** Where a fault is placed: `<part>.<method>`, such as `sessions.save` or `log.savePosition`. */
 export type FaultPlace = string;
@@ -12,8 +17,11 @@ export interface Gate {
   open(): void;
 }
 
+/** `full` is a configured `max_bytes`, and `disk` is a full file system. */
+type FaultKind = "full" | "disk" | "failed";
+
 interface Refusing {
-  readonly kind: "full" | "failed";
+  readonly kind: FaultKind;
   left: number;
 }
 
@@ -30,7 +38,7 @@ export class Faults {
   underWay = 0;
 
   /** The next `times` calls are refused without reaching the store. */
-  refuse(place: FaultPlace, kind: "full" | "failed" = "failed", times = Infinity): void {
+  refuse(place: FaultPlace, kind: FaultKind = "failed", times = Infinity): void {
     this.#refusing.set(place, { kind, left: times });
   }
 
@@ -115,7 +123,8 @@ export class Faults {
       return undefined;
     }
     refusing.left--;
-    return new StorageFailure(refusing.kind, `a test lets ${place} fail`);
+    const text = `a test lets ${place} fail`;
+    return refusing.kind === "disk" ? new DiskFull(text) : new StorageFailure(refusing.kind, text);
   }
 }
 

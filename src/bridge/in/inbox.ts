@@ -54,6 +54,10 @@ export class Inbox {
   readonly #busy = new Map<string, number>();
   #due: Entry[] = [];
   #bytes = 0;
+  /** The last refusal came from a full disk or a failed provider. */
+  #storageAway = false;
+  /** QoS 0 broadcasts that went ahead and have no outcome yet. */
+  #overtaking = 0;
   #pumping = false;
   #unflushed = 0;
   #ackTimer: Timer | undefined;
@@ -115,10 +119,11 @@ export class Inbox {
     if (parts.stopped) return;
     parts.received++;
     parts.context.counters.publishesReceived++;
-    if (
-      packet.qos === 0 && this.reason !== undefined && this.lag >= parts.settings.receiveMaximum
-    ) {
-      return parts.notStored("queue_full", packet.topic, `QoS 0 cannot wait for ${this.reason}`);
+    if (packet.qos === 0 && this.reason !== undefined) {
+      if (this.#storageAway && this.#overtakes(packet)) return;
+      if (this.lag >= parts.settings.receiveMaximum) {
+        return parts.notStored("queue_full", packet.topic, `QoS 0 cannot wait for ${this.reason}`);
+      }
     }
     const request = this.#request(packet);
     if (request === undefined && packet.qos === 0) return;
@@ -127,6 +132,34 @@ export class Inbox {
     this.#bytes += packet.payload.length;
     if (request !== undefined) this.#fresh.push(entry);
     this.#pump();
+  }
+
+  /**
+   * Publishes a QoS 0 broadcast ahead of the records that wait for storage, so that connected subscribers go
+   * on hearing the peer. Returns false if the packet has to wait its turn.
+   */
+  #overtakes(packet: Incoming): boolean {
+    const { publisher, routes } = this.broker;
+    const topic = this.#rule(packet.topic)?.map(packet.topic);
+    if (topic === undefined || routes.route(topic).kind === "channel") return false;
+    // A retained value that waits would replace this newer one when it is stored.
+    if (packet.retain && this.#holdsRetained(topic)) return false;
+    if (this.#overtaking >= BEYOND_WINDOW) return false;
+    const request = this.#request(packet);
+    if (request === undefined) return true;
+    this.#overtaking++;
+    const answered = () => void this.#overtaking--;
+    publisher.publish(request, this.#clientId, { answered }, 0, this.#access?.rules);
+    publisher.saturated = undefined;
+    return true;
+  }
+
+  #holdsRetained(topic: string): boolean {
+    for (let place = 0; place < this.lag; place++) {
+      const { request } = this.#entries.at(place)!;
+      if (request?.retain && request.topic === topic) return true;
+    }
+    return false;
   }
 
   /** A PUBREL. Its record was stored before the PUBREC. */
@@ -192,7 +225,7 @@ export class Inbox {
 
   #store(entry: Entry): void {
     const answered = (_token: number, refusal: Refusal | undefined) =>
-      refusal === undefined ? this.#stored(entry) : this.#hold(entry, refusal);
+      refusal === undefined || refusal.passedOn ? this.#stored(entry) : this.#hold(entry, refusal);
     const { publisher } = this.broker;
     publisher.publish(entry.request!, this.#clientId, { answered }, 0, this.#access?.rules);
     // The window bounds what a bridge adds, and no client is to be paused in its place.
@@ -214,7 +247,8 @@ export class Inbox {
     if (!this.#pumping) queueMicrotask(() => this.#pump());
   }
 
-  #hold(entry: Entry, { reason }: Refusal): void {
+  #hold(entry: Entry, { reason, storageAway }: Refusal): void {
+    this.#storageAway = storageAway === true;
     const { topic } = entry.request!;
     if (this.reason === undefined) {
       this.parts.warn("a bridge cannot store what comes in; the peer keeps it", { topic, reason });

@@ -1,5 +1,10 @@
 import { errorText } from "../../platform/log.ts";
-import type { InFlight, Urgency, WindowChange } from "../../storage/contract.ts";
+import {
+  DiskFull,
+  type InFlight,
+  type Urgency,
+  type WindowChange,
+} from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Flushable } from "../drain.ts";
 import type { Delivery } from "../session/link.ts";
@@ -379,9 +384,15 @@ export class LogWindow implements WindowSource, Flushable {
       for (const { proceed } of changes.receipts) proceed();
     } catch (error) {
       const notReceived = changes.receipts.splice(0);
+      // QoS 1 goes on while the disk is full. A crash then repeats more than one window, and loses nothing.
+      if (error instanceof DiskFull) {
+        this.#unwritten -= changes.acknowledged;
+        changes.acknowledged = 0;
+      }
       this.#changes = changes.followedBy(this.#changes, (packetId) => this.#out.has(packetId));
       this.#touch();
       this.#notReceived(notReceived);
+      this.#written();
       throw error;
     }
     this.#written();

@@ -1,6 +1,6 @@
 import { Fifo } from "../../platform/fifo.ts";
 import { errorText } from "../../platform/log.ts";
-import type { LatestStore, Provider } from "../../storage/contract.ts";
+import { isAtBound, type LatestStore, type Provider } from "../../storage/contract.ts";
 import { type Message, NO_HEADERS, type QoS, recordSize } from "../../storage/record.ts";
 import { Pass } from "../latest_pass.ts";
 import type { Context } from "../context.ts";
@@ -59,6 +59,10 @@ class RetainedValues implements Source {
   #copies: Message[] = [];
   #copiedBytes = 0;
   #writing = false;
+  /** The log could not be written, so the values leave from memory, as for a clean session. */
+  #withoutLog = false;
+  /** Copies that the log refused. They leave before anything else. */
+  readonly #unlogged = new Fifo<Message>();
 
   constructor(
     private readonly session: Session,
@@ -90,6 +94,7 @@ class RetainedValues implements Source {
     const { session } = this;
     if (this.#writing) return;
     if (logReaders.of(session)?.hasSentCopies === false) return session.outbox.park(this);
+    if (this.#unlogged.length > 0) return this.#sendUnlogged();
     const live = liveQueues.of(session)!;
     const request = this.#requests.peek();
     if (this.#copies.length === 0) live.holdAt(request?.mark);
@@ -101,6 +106,16 @@ class RetainedValues implements Source {
       serving.set(session, undefined);
       session.outbox.removeSource(this);
     }
+  }
+
+  #sendUnlogged(): void {
+    const { outbox } = this.session;
+    for (let sent = 0; sent < QUANTUM && outbox.canSend(); sent++) {
+      const message = this.#unlogged.peek();
+      if (message === undefined || !this.#hand(message)) break;
+      this.#unlogged.shift();
+    }
+    outbox.wait(this);
   }
 
   #walk(pass: Pass, wasRetained: WasRetained): void {
@@ -129,7 +144,7 @@ class RetainedValues implements Source {
     if (!session.mayRead(message.topic, undefined)) return true;
     const qos = Math.min(grant.qos, message.qos) as QoS;
     const bytes = recordSize(message);
-    if (qos > 0 && session.durable && logReaders.of(session) !== undefined) {
+    if (qos > 0 && !this.#withoutLog && session.durable && logReaders.of(session) !== undefined) {
       this.#copies.push({ ...message, onlyFor: session.clientId });
       this.#copiedBytes += bytes;
       return true;
@@ -173,8 +188,11 @@ class RetainedValues implements Source {
         this.#writing = false;
         if (failure === undefined) {
           for (const { offset, message } of rows) broadcastLog.recorded(offset, message, debts);
-        } else if (failure.kind === "full") rows.forEach(() => broadcastLog.noRoom(debts));
-        else this.#failed(failure);
+        } else if (isAtBound(failure)) rows.forEach(() => broadcastLog.noRoom(debts));
+        else {
+          this.#withoutLog = true;
+          for (const { message } of rows) this.#unlogged.push(message);
+        }
         this.session.outbox.wake(this);
       },
     });

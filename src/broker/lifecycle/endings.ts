@@ -1,4 +1,4 @@
-import { sessionReader, type SessionStore, StorageFailure } from "../../storage/contract.ts";
+import { isAtBound, sessionReader, type SessionStore } from "../../storage/contract.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../counters.ts";
@@ -147,8 +147,7 @@ export class Endings {
       await this.store.end(clientId, "departed", { end, returned });
       return returning;
     } catch (error) {
-      if (!(error instanceof StorageFailure) || error.kind !== "full") throw error;
-      if (returned.length === 0) throw error;
+      if (!isAtBound(error) || returned.length === 0) throw error;
       await this.store.end(clientId, "departed", { end, returned: [] });
       return [];
     }

@@ -1,4 +1,4 @@
-import { type GroupImage, type SessionStore, StorageFailure } from "../../storage/contract.ts";
+import { type GroupImage, isAtBound, type SessionStore } from "../../storage/contract.ts";
 import type { Parts } from "./parts.ts";
 import type { Session } from "../session/session.ts";
 import { handedAtEnd, type Returning } from "../share/handed.ts";
@@ -95,7 +95,7 @@ async function storeReturns(
     return rows;
   } catch (error) {
     // No room even in the reserve: they are dropped with the session, and counted.
-    if (error instanceof StorageFailure && error.kind === "full") return [];
+    if (isAtBound(error)) return [];
     throw error;
   }
 }

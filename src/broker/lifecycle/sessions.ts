@@ -1,4 +1,5 @@
 import {
+  DiskFull,
   sessionReader,
   type SessionRecord,
   type SessionStore,
@@ -29,7 +30,7 @@ import {
 } from "./claim.ts";
 
 export type { Departure } from "./departures.ts";
-import { retryDelay } from "../../platform/retry.ts";
+import { retryDelay, retryLater } from "../../platform/retry.ts";
 
 /** MQTT's "never expires" (3.1.2.11.2); capped like every other value. */
 const NEVER_SECONDS = 0xffff_ffff;
@@ -44,7 +45,8 @@ const NEVER_SECONDS = 0xffff_ffff;
  * 4. A kept session is resumed unless the CONNECT asks for a clean start, the session has expired, or
  *    retention has passed one of its positions. Otherwise a new session replaces it.
  * 5. The new state is stored before the CONNACK. Until then the old connection goes on, and nothing
- *    is written of a session that is being replaced.
+ *    is written of a session that is being replaced. Only on a full disk is a session resumed
+ *    first and stored later, because draining it is what makes room.
  * 6. The session changes hands when the CONNACK is written, and the old connection hears 0x8E. If it
  *    cannot be written, the store is given back what it held and nothing has changed.
  * 7. The old connection's Will is published, unless it has a delay and the session is resumed.
@@ -214,13 +216,17 @@ export class Sessions {
     const groups = sharedFilters(session);
     const unlock = await shares.lock(groups);
     const found = shares.missing(groups);
+    let stored = true;
     try {
       await this.store.save(record, "answering", { found, end: [] });
     } catch (error) {
-      unlock();
-      const full = error instanceof StorageFailure && error.kind === "full";
-      if (full && found.length > 0) return NO_ROOM_FOR_CURSOR;
-      throw error;
+      stored = false;
+      if (!(error instanceof DiskFull) || found.length > 0) {
+        unlock();
+        const full = error instanceof StorageFailure && error.kind === "full";
+        if (full && found.length > 0) return NO_ROOM_FOR_CURSOR;
+        throw error;
+      }
     }
     return {
       session,
@@ -245,19 +251,37 @@ export class Sessions {
         noteConnection(session, request, link);
         this.#rejoin(session);
         session.outbox.resume(link);
+        if (!stored) this.#storeResumedLater(session, link);
         settle({ sessionPresent: true });
       },
       abandon: () => {
         const end = found.map(({ name }) => name);
         this.#untilStored(
           session.clientId,
-          () => this.store.save(before, "answering", { found: [], end }),
+          async () => {
+            if (stored) await this.store.save(before, "answering", { found: [], end });
+          },
         ).then(() => {
           unlock();
           settle(undefined);
         });
       },
     };
+  }
+
+  /** Tries every second while `link` lasts. The end of the connection stores the session anyway. */
+  #storeResumedLater(session: Session, link: ClientLink): void {
+    const store = async () => {
+      if (session.link !== link) return;
+      try {
+        await this.store.save(sessionRecord(session), "connected");
+      } catch (error) {
+        // The provider has logged and counted the failure.
+        if (!(error instanceof StorageFailure)) throw error;
+        this.#storeResumedLater(session, link);
+      }
+    };
+    retryLater(this.context.timers, () => void this.inTurn(session.clientId, store));
   }
 
   /** The session that is replaced loses its connection, which hears why. */
@@ -285,7 +309,8 @@ export class Sessions {
       ? undefined
       : await Replacing.begin(old, this.store, this.parts);
     try {
-      await this.#store(session, old !== undefined && hasRecord(old) ? replacing!.ends : undefined);
+      const ends = old !== undefined && hasRecord(old) ? replacing!.ends : undefined;
+      await this.#store(session, request.level, ends);
     } catch (error) {
       await replacing?.undo();
       throw error;
@@ -363,7 +388,7 @@ export class Sessions {
    * Stores a new session, and with it the end of the one it replaces, in one write. `ends`: groups
    * that end with that one; undefined where none is stored.
    */
-  async #store(session: Session, ends: readonly string[] | undefined): Promise<void> {
+  async #store(session: Session, level: 4 | 5, ends: readonly string[] | undefined): Promise<void> {
     if (session.durable) {
       try {
         await this.store.begin(sessionRecord(session), this.parts.broadcastLog.end, "answering");
@@ -372,6 +397,8 @@ export class Sessions {
       } catch (error) {
         const full = error instanceof StorageFailure && error.kind === "full";
         if (!full || session.will.armed !== undefined) throw error;
+        // MQTT 3.1.1 cannot be told that its session will not be kept.
+        if (level === 4 && error instanceof DiskFull) throw error;
         // No room for the record: the session is granted for the connection only.
         session.lifetime.expiry = 0;
         this.context.counters.sessionsDropped.add("storage_full");

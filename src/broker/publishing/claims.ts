@@ -2,7 +2,12 @@
  * What other filters than those of the last run leave to be done at the start:
  * retained values of topics that a channel claims now, and values of `latest` channels out of reach.
  */
-import { type LatestStore, type PublishRow, StorageFailure } from "../../storage/contract.ts";
+import {
+  isAtBound,
+  type LatestStore,
+  type PublishRow,
+  StorageFailure,
+} from "../../storage/contract.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { isExpired, publishedHeaders } from "../session/delivery.ts";
@@ -145,7 +150,7 @@ async function explained(
   retained: LatestStore,
   channel: Destination,
 ): Promise<unknown> {
-  if (!(error instanceof StorageFailure) || error.kind !== "full") return error;
+  if (!isAtBound(error)) return error;
   const values = await count(retained, [], (topic) => routes.holder(topic) === channel);
   const says = `channel ${JSON.stringify(channel.name)}: its storage provider ` +
     `${

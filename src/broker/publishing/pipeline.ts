@@ -32,6 +32,8 @@ export interface PublishRequest {
 export interface Answerer {
   /** It was accepted long ago and cannot be sent again, so a full AMQP queue does not refuse it. */
   readonly promised?: true;
+  /** An earlier attempt was passed on unstored, so this one is delivered only if it is stored. */
+  readonly retrying?: boolean;
   /** Whom a refusal is traced to. */
   readonly user?: string;
   /** `token` is the one given with the publish. Called once for each, maybe before `publish` returns. */
@@ -68,5 +70,6 @@ export interface Pipeline {
     answerer: Answerer,
     token: number,
     failure: StorageFailure,
+    passedOn?: boolean,
   ): void;
 }

@@ -1,9 +1,11 @@
-import type {
-  LatestStore,
-  Provider,
-  PublishEntry,
-  PublishRow,
-  StorageFailure,
+import {
+  isAtBound,
+  isOutage,
+  type LatestStore,
+  type Provider,
+  type PublishEntry,
+  type PublishRow,
+  type StorageFailure,
 } from "../../storage/contract.ts";
 import { type Message, type Offset, ownedMessage, recordSize } from "../../storage/record.ts";
 import type { Audience } from "../broadcast/broadcast.ts";
@@ -97,9 +99,9 @@ interface Part {
 }
 
 /**
- * A row that the publisher is answered for, and a log row that yields: a log without room loses the
- * message for those it was owed to and refuses nobody. One transaction where
- * one provider keeps both.
+ * A publish with a row of its own and a row in the broadcast log, in one transaction where one provider
+ * keeps both. At the provider's `max_bytes` the log row is left out, and the message is lost to those it was
+ * owed to. Any other failure of the log row, a full disk included, refuses the publish.
  */
 abstract class LoggedPublication {
   #pending = 0;
@@ -113,7 +115,7 @@ abstract class LoggedPublication {
   constructor(
     protected readonly publisher: Pipeline,
     protected readonly message: Message,
-    private readonly answerer: Answerer,
+    protected readonly answerer: Answerer,
     private readonly token: number,
   ) {}
 
@@ -134,8 +136,12 @@ abstract class LoggedPublication {
   protected abstract answered(logged: boolean): void;
   /** The log had no room for its row. */
   protected abstract lost(): void;
-  /** Refused: nothing is delivered. */
-  protected refused(): void {}
+  /** The publish is refused. It is delivered only if `passedOn` is true. */
+  protected refused(_passedOn: boolean): void {}
+  /** Whether connected subscribers get the message although `failure` kept it from being stored. */
+  protected passesOn(_failure: StorageFailure): boolean {
+    return false;
+  }
 
   submit(release?: Release): void {
     const { logRow, publisher } = this;
@@ -196,7 +202,7 @@ abstract class LoggedPublication {
   #together(part: Part, logRow: LogRow, write: ValueWrite | undefined): void {
     const { home, rows, bytes } = part;
     this.#enter(home, [...rows, logRow], bytes + recordSize(this.message), (failure) => {
-      if (failure?.kind !== "full") return this.#settled(part, write, failure);
+      if (!isAtBound(failure)) return this.#settled(part, write, failure);
       // One of them found no room: the log's may go.
       this.lost();
       if (write === undefined) this.#retry(part, write, "again");
@@ -230,8 +236,9 @@ abstract class LoggedPublication {
 
   #logAlone(home: Provider, logRow: LogRow): void {
     this.#enter(home, [logRow], recordSize(this.message), (failure) => {
-      if (failure?.kind === "full") this.lost();
-      this.#done(failure?.kind === "full" ? undefined : failure);
+      if (!isAtBound(failure)) return this.#done(failure);
+      this.lost();
+      this.#done(undefined);
     });
   }
 
@@ -259,14 +266,19 @@ abstract class LoggedPublication {
     const { publisher, message } = this;
     if (this.#failure !== undefined) {
       const { topic, clientId } = message;
-      for (const copies of this.copies) copies.refused(this.#written.includes(copies.provider));
-      publisher.failed(topic, clientId, this.answerer, this.token, this.#failure);
+      const passedOn = this.passesOn(this.#failure);
+      for (const copies of this.copies) {
+        const written = this.#written.includes(copies.provider);
+        if (passedOn && (written || copies.rows.length === 0)) copies.accepted();
+        else copies.refused(written);
+      }
+      publisher.failed(topic, clientId, this.answerer, this.token, this.#failure, passedOn);
       // Another provider may have logged it all the same: nobody is owed that row.
       const { logRow } = this;
       if (logRow !== undefined && logRow.offset > 0) {
         publisher.destinations.broadcastLog.recorded(logRow.offset, logRow.message, []);
       }
-      this.refused();
+      this.refused(passedOn);
       return;
     }
     for (const copies of this.copies) copies.accepted();
@@ -329,7 +341,7 @@ export class BroadcastPublication extends LoggedPublication {
       super.submit(release);
       if (this.message.retain && this.onceSubmitted(() => order.liftBar())) order.bar();
     };
-    if (!order.goesAhead(this.message)) return order.handOver(submit);
+    if (!order.goesAhead(this.message) || this.answerer.retrying) return order.handOver(submit);
     this.#ahead = true;
     if (this.message.retain) this.#valueWritten = order.writing();
     const owned = ownedMessage(this.message);
@@ -357,8 +369,13 @@ export class BroadcastPublication extends LoggedPublication {
     this.#place(() => this.#deliver(owned, logged));
   }
 
-  protected override refused(): void {
-    if (this.#ahead) this.#valueWritten?.(0);
+  protected override passesOn(failure: StorageFailure): boolean {
+    return this.message.qos === 0 && !this.answerer.retrying && isOutage(failure);
+  }
+
+  protected override refused(passedOn: boolean): void {
+    if (passedOn && !this.#ahead) this.answered(false);
+    else if (this.#ahead) this.#valueWritten?.(0);
     else this.#place?.(() => {});
   }
 

@@ -1,6 +1,11 @@
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
-import { type Provider, type PublishEntry, StorageFailure } from "../../storage/contract.ts";
+import {
+  isOutage,
+  type Provider,
+  type PublishEntry,
+  StorageFailure,
+} from "../../storage/contract.ts";
 import {
   type Headers,
   type Message,
@@ -383,8 +388,10 @@ export class Publisher implements Pipeline {
     answerer: Answerer,
     token: number,
     failure: StorageFailure,
+    passedOn = false,
   ) {
-    this.refuse({ topic }, clientId, answerer, token, storageRefusal(failure));
+    const refusal = { ...storageRefusal(failure), ...passedOn && { passedOn } };
+    this.refuse({ topic }, clientId, answerer, token, refusal);
   }
 }
 
@@ -403,6 +410,7 @@ export function storageRefusal(failure: StorageFailure): Refusal {
   return {
     code: failure.kind === "full" ? Reason.QuotaExceeded : Reason.ImplementationSpecificError,
     reason: failure.message,
+    ...isOutage(failure) && { storageAway: true },
   };
 }
 

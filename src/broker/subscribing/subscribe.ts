@@ -1,4 +1,5 @@
 import {
+  DiskFull,
   type GroupImage,
   sessionReader,
   type SessionStore,
@@ -318,6 +319,10 @@ export class Subscriptions {
       await this.store.resubscribe({ clientId, put, drop: [], found, end: [] }, "answering");
       return undefined;
     } catch (error) {
+      // Most clients repeat their subscriptions at every connect, and those are stored already.
+      const repeated = found.length === 0 &&
+        put.every((each) => isSameSubscription(each, session.subscriptions.get(each.filter)));
+      if (repeated && error instanceof DiskFull) return undefined;
       return this.#notStored(error);
     }
   }
@@ -370,4 +375,13 @@ export class Subscriptions {
   refusalNow(session: Session, subscription: StoredSubscription): Refusal | undefined {
     return this.#admission.refusalNow(session, subscription);
   }
+}
+
+function isSameSubscription(
+  asked: StoredSubscription,
+  held: StoredSubscription | undefined,
+): boolean {
+  return held !== undefined && asked.qos === held.qos && asked.noLocal === held.noLocal &&
+    asked.retainAsPublished === held.retainAsPublished && asked.identifier === held.identifier &&
+    JSON.stringify(asked.partitions) === JSON.stringify(held.partitions);
 }

@@ -302,6 +302,8 @@ export interface Failure {
   /** A decision of the write itself: nothing is wrong with the file. */
   readonly decided?: true;
   readonly unstorable?: true;
+  /** With the kind `full`: the disk has no space, whatever `max_bytes` says. */
+  readonly diskFull?: true;
 }
 
 /**

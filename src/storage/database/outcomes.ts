@@ -1,5 +1,5 @@
 import { Fifo } from "../../platform/fifo.ts";
-import { type PublishEntry, StorageFailure, Unstorable } from "../contract.ts";
+import { DiskFull, type PublishEntry, StorageFailure, Unstorable } from "../contract.ts";
 import type { Failure } from "./messages.ts";
 
 /**
@@ -20,7 +20,8 @@ export interface Hearing {
   tell(turn: Turn): boolean;
 }
 
-export function errorOf({ kind, text, unstorable }: Failure): StorageFailure {
+export function errorOf({ kind, text, unstorable, diskFull }: Failure): StorageFailure {
+  if (diskFull) return new DiskFull(text);
   return unstorable ? new Unstorable(kind, text) : new StorageFailure(kind, text);
 }
 

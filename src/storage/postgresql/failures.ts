@@ -1,5 +1,5 @@
 import { errorText } from "../../platform/log.ts";
-import { StorageFailure } from "../contract.ts";
+import { DiskFull, StorageFailure } from "../contract.ts";
 import type { Failure } from "../database/messages.ts";
 import { sqlState } from "./connection.ts";
 import { Raised } from "./statement.ts";
@@ -16,6 +16,7 @@ const ADVICE = new Map([
 
 /** An error as the one line that an operator reads. */
 export function failureOf(error: unknown, place: string): Failure {
+  if (error instanceof DiskFull) return { kind: "full", text: error.message, diskFull: true };
   if (error instanceof StorageFailure) return { kind: error.kind, text: error.message };
   const code = sqlState(error) ?? "";
   const advice = ADVICE.has(code) ? `; ${ADVICE.get(code)}` : "";
@@ -23,12 +24,14 @@ export function failureOf(error: unknown, place: string): Failure {
     kind: code === DISK_FULL || code === Raised.Full ? "full" : "failed",
     text: `storage ${place}: ${errorText(error)}${advice}`,
     ...(code === Raised.Refused || code === Raised.Full) && { decided: true },
+    ...code === DISK_FULL && { diskFull: true },
     ...code === NUL_IN_TEXT && { unstorable: true },
   };
 }
 
 export function storageFailure(error: unknown, place: string): StorageFailure {
-  const { kind, text } = failureOf(error, place);
+  const { kind, text, diskFull } = failureOf(error, place);
+  if (diskFull) return new DiskFull(text, { cause: error });
   return new StorageFailure(kind, text, { cause: error });
 }
 

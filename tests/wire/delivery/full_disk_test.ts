@@ -1,0 +1,130 @@
+/** A full disk is no configured bound, so nothing that was promised may be dropped for it. */
+import assert from "node:assert/strict";
+import {
+  connecting,
+  durable,
+  left,
+  nothingMore,
+  published,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
+import { overBoth } from "../../support/house.ts";
+
+const SESSION_WRITES = ["sessions.begin", "sessions.save", "sessions.change", "sessions.end"];
+
+overBoth(
+  "D8.20 a full disk refuses what a session or a group is owed, whether it is away or not",
+  { channels: "state: {type: latest}" },
+  async (house) => {
+    const { client: away } = await durable(house, "away");
+    await subscribed(away, "away/#");
+    await left(away);
+    const { client: here } = await durable(house, "here");
+    for (const filter of ["here/#", "$share/g/group/#", "$share/g/state/#"]) {
+      await subscribed(here, filter);
+    }
+    using writer = await house.client({ clientId: "w" });
+    for (const topic of ["away/x", "here/x", "group/x", "state/x"]) {
+      for (const retain of [false, true]) {
+        house.faults.refuse("submit", "disk", 1);
+        await writer.publish({ topic, payload: "no", qos: 1, retain, packetId: 1 });
+        await writer.expectPuback(1, 0x97);
+      }
+    }
+    await nothingMore(here);
+    assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full") ?? 0, 0);
+    here.close();
+  },
+);
+
+overBoth("D8.20 a QoS 2 publish stays held while the disk is full", {}, async (house) => {
+  const { client: reader } = await durable(house, "reader");
+  await subscribed(reader, "t", 2);
+  const { client: writer } = await durable(house, "w");
+  await writer.publish({ topic: "t", payload: "once", qos: 2, packetId: 1 });
+  await writer.expectPubrec(1);
+  house.faults.refuse("release", "disk", 1);
+  await writer.pubrel(1);
+  await writer.expectClose(0x97);
+  const { client: again } = await durable(house, "w");
+  await again.pubrel(1);
+  await again.expectPubcomp(1);
+  await taken(reader, "t", "once");
+  await nothingMore(reader);
+  for (const client of [reader, writer, again]) client.close();
+});
+
+overBoth("D8.21 a retained QoS 0 publish that cannot be stored is delivered", {}, async (house) => {
+  using reader = await house.client({ clientId: "r" });
+  await subscribed(reader, "t", 0);
+  using member = await house.client({ clientId: "m" });
+  await subscribed(member, "$share/g/t", 0);
+  using writer = await house.client({ clientId: "w" });
+  for (const kind of ["disk", "failed"] as const) {
+    house.faults.refuse("submit", kind, 1);
+    await published(writer, "t", kind, { qos: 0, retain: true });
+    await published(writer, "t", "next", { qos: 0 });
+    for (const client of [reader, member]) {
+      await taken(client, "t", kind);
+      await taken(client, "t", "next");
+    }
+  }
+});
+
+overBoth("D8.21 a durable subscriber gets retained values without the log", {}, async (house) => {
+  using writer = await house.client({ clientId: "w" });
+  for (const topic of ["t/a", "t/b"]) await published(writer, topic, "on", { retain: true });
+  for (const kind of ["disk", "failed"] as const) {
+    const { client } = await durable(house, kind);
+    house.faults.refuse("submit", kind);
+    await subscribed(client, "t/#");
+    for (const topic of ["t/a", "t/b"]) assert.ok((await taken(client, topic, "on")).retain);
+    await nothingMore(client);
+    client.close();
+  }
+});
+
+overBoth(
+  "D8.22 a stored session is resumed and drained on a full disk",
+  {},
+  async (house, provider) => {
+    const { client } = await durable(house, "a");
+    await subscribed(client, "t");
+    await left(client);
+    await house.away("a");
+    using writer = await house.client({ clientId: "w" });
+    for (let i = 0; i < 10; i++) await published(writer, "t", `${i}`);
+    await house.settled();
+    for (const place of SESSION_WRITES) house.faults.refuse(place, "disk");
+
+    const back = await durable(house, "a", { expiry: 7_200, properties: { receiveMaximum: 2 } });
+    assert.equal(back.present, true);
+    for (let i = 0; i < 10; i++) await taken(back.client, "t", `${i}`);
+    // Most clients subscribe again at every connect. Only a change has to be stored.
+    await subscribed(back.client, "t");
+    await back.client.subscribe({ subscriptions: [{ filter: "new", qos: 1 }] });
+    await back.client.expectSuback(1, [0x97]);
+
+    house.faults.clear();
+    await house.time.pass(1_000);
+    await house.settled();
+    if (provider === "sqlite") {
+      const [row] = house.rows("SELECT expiry, away_since FROM sessions WHERE client = 'a'");
+      assert.deepEqual([row.expiry, row.away_since], [7_200, 0]);
+    }
+    back.client.close();
+  },
+);
+
+overBoth(
+  "D8.22 MQTT 3.1.1 is refused a session that a full disk cannot keep",
+  {},
+  async (house) => {
+    house.faults.refuse("sessions.begin", "disk");
+    using old = await connecting(house, { clientId: "old", level: 4, cleanStart: false });
+    await old.expectConnack(3);
+    using told = await connecting(house, { clientId: "told", properties: { sessionExpiry: 60 } });
+    assert.equal((await told.expectConnack()).properties.sessionExpiry, 0);
+  },
+);
