@@ -177,6 +177,10 @@ export async function startBroker(
       log,
     );
     const code = await stop.requested;
+    // MQTT workers stay connected while bridges and AMQP clients say goodbye, and would keep taking jobs.
+    for (const channel of broker.channels.values()) {
+      if (channel.kind === "queue") channel.stopOffering();
+    }
     for (const provider of providers.values()) provider.stopWaiting?.();
     // The files of the stop need the descriptors that it holds.
     await tried;

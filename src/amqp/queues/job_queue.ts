@@ -144,7 +144,7 @@ export class JobQueue implements Source {
   }
 
   get settling(): Promise<void> | undefined {
-    return this.channel.settling ? this.channel.settled() : undefined;
+    return this.channel.settled();
   }
 
   get unackedCount(): number {

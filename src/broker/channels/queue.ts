@@ -426,19 +426,21 @@ export class QueueChannel implements WorkerEvents {
 
   // ------------------------------------------------------------------------------------------ stop
 
-  /** No further offer; resolves when what was under way is stored. Jobs held stay in the store. */
-  async stop(): Promise<void> {
+  /** Hands out no further job. Workers can still answer for those that they hold. */
+  stopOffering(): void {
     this.#stopped = true;
     this.#tick?.cancel();
     this.#tick = undefined;
+  }
+
+  /** No further offer; resolves when what was under way is stored. Jobs held stay in the store. */
+  async stop(): Promise<void> {
+    this.stopOffering();
     await this.settled();
   }
 
-  get settling(): boolean {
-    return this.#outcomes.settling;
-  }
-
-  settled(): Promise<void> {
+  /** Resolves when every outcome so far is stored; undefined when all are. */
+  settled(): Promise<void> | undefined {
     return this.#outcomes.settled();
   }
 }

@@ -1,5 +1,6 @@
 import { errorText } from "../../platform/log.ts";
 import { RETRY_MS } from "../../platform/retry.ts";
+import { PendingWork } from "../../platform/pending_work.ts";
 import type { QueueStore } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
@@ -25,8 +26,7 @@ export class JobOutcomes {
     returned: 0,
     redelivered: 0,
   };
-  #unsettled = 0;
-  #allSettled: PromiseWithResolvers<void> | undefined;
+  readonly #unsettled = new PendingWork();
 
   /** `available` hears of a job that can be offered again. */
   constructor(
@@ -82,29 +82,20 @@ export class JobOutcomes {
     }
   }
 
-  /** Some answer, acknowledgement or return has no outcome yet. */
-  get settling(): boolean {
-    return this.#unsettled > 0;
-  }
-
-  /** Resolves when every answer, acknowledgement and return so far has its outcome. */
-  async settled(): Promise<void> {
-    while (this.settling) await (this.#allSettled ??= Promise.withResolvers()).promise;
+  /**
+   * Resolves when every answer, acknowledgement and return so far has its outcome, whatever workers do
+   * meanwhile. Undefined when all have.
+   */
+  settled(): Promise<void> | undefined {
+    return this.#unsettled.finished();
   }
 
   track(work: Promise<void>): void {
-    this.#unsettled++;
-    work.then(this.#settle, (error) => {
-      this.report("a job could not be settled", undefined, error);
-      this.#settle();
-    });
+    this.#unsettled.add(work, this.#failed);
   }
 
-  readonly #settle = () => {
-    if (--this.#unsettled > 0) return;
-    this.#allSettled?.resolve();
-    this.#allSettled = undefined;
-  };
+  readonly #failed = (error: unknown) =>
+    this.report("a job could not be settled", undefined, error);
 
   /** One line a step of a job, for who asks for as much. */
   step(msg: string, { offer, worker }: LeasedJob, why?: Loss): void {
