@@ -1,8 +1,8 @@
 import type { LatestChannel } from "../../broker/channels/latest.ts";
+import { StoredPosition } from "../../broker/channels/stored_position.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { type Message, type Offset, ownedMessage } from "../../storage/record.ts";
 import { Note } from "../notes.ts";
-import { Bookmark } from "./bookmark.ts";
 import type { Lane } from "./lane.ts";
 import { BYTES_IN_HAND, type OutboundRule, type Source } from "./rule.ts";
 
@@ -27,7 +27,7 @@ export class LatestSource implements Source {
   /** Goes on where it stopped: a fresh one would step over all that was deleted. */
   #turn = this.#waiting.entries();
   readonly #sending = new Map<string, Change>();
-  readonly #bookmark: Bookmark;
+  readonly #position: StoredPosition;
   #next: Offset;
   #bytes = 0;
   #reading = false;
@@ -40,13 +40,12 @@ export class LatestSource implements Source {
     stored: Offset,
   ) {
     this.#next = channel.store.next();
-    this.#bookmark = new Bookmark(
-      `${rule.reader} on ${channel.name}`,
-      stored,
-      () => this.#oldest?.offset ?? this.#next,
-      (offset) => note.write(offset),
-      rule.parts.context.drain,
-    );
+    this.#position = new StoredPosition({
+      label: `${rule.reader} on ${channel.name}`,
+      stored: { offset: stored },
+      current: () => ({ offset: this.#oldest?.offset ?? this.#next }),
+      save: ({ offset }) => note.write(offset),
+    }, rule.parts.context.drain);
   }
 
   /** Before anything is published. @throws StorageFailure */
@@ -55,7 +54,7 @@ export class LatestSource implements Source {
     const stored = await note.read();
     const source = new LatestSource(rule, channel, lane, note, stored ?? 0);
     if (stored !== undefined && stored < channel.store.next()) await source.#recover(stored);
-    await rule.guarded(channel.name, () => source.#bookmark.flush());
+    await rule.guarded(channel.name, () => source.#position.flush("answering"));
     return source;
   }
 
@@ -151,7 +150,7 @@ export class LatestSource implements Source {
 
   #send(topic: string, change: Change, value: Message | undefined): void {
     this.#waiting.delete(topic);
-    this.#bookmark.touch();
+    this.#position.touch();
     if (value === undefined || this.channel.isPast(value)) {
       return void this.rule.parts.unsent.expired++;
     }
@@ -162,7 +161,7 @@ export class LatestSource implements Source {
     const done = () => {
       this.#sending.delete(topic);
       this.#bytes -= message.payload.length;
-      this.#bookmark.touch();
+      this.#position.touch();
       this.tick();
     };
     this.lane.add({ message, perishable: false, done });

@@ -1,8 +1,8 @@
 import { AppendCursor, type ReadChannel } from "../../broker/channels/append_cursor.ts";
+import { saveTo, StoredPosition } from "../../broker/channels/stored_position.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
-import { Bookmark } from "./bookmark.ts";
 import type { Lane } from "./lane.ts";
 import { BYTES_IN_HAND, type OutboundRule, type Source } from "./rule.ts";
 import { ReadSize } from "./read_size.ts";
@@ -19,7 +19,7 @@ export interface Readable {
   readonly start: Offset;
   readonly perishable: boolean;
   /** Records from `position` up to `floor` were removed before they were read. */
-  passed(position: Offset, floor: Offset): void;
+  readonly passed: (position: Offset, floor: Offset) => void;
 }
 
 interface Taken {
@@ -42,7 +42,7 @@ export class LogSource implements Source {
   /** In the lane, or acknowledged behind one that is. */
   readonly #open = new Fifo<Taken>();
   readonly #read = new Fifo<StoredRecord>();
-  readonly #bookmark: Bookmark;
+  readonly #position: StoredPosition;
   readonly #cursor: AppendCursor;
   readonly #readSize: ReadSize;
   /** Of payloads that are read or in the lane. */
@@ -58,24 +58,21 @@ export class LogSource implements Source {
   ) {
     const { reader, parts: { context: { clock, drain } } } = rule;
     const filters = [rule.filter];
-    this.#cursor = new AppendCursor(log.channel, stored ?? log.start, () => filters);
+    this.#cursor = new AppendCursor(log.channel, stored ?? log.start, () => filters, log.passed);
     this.#readSize = new ReadSize(rule.parts.context);
-    this.#bookmark = new Bookmark(
-      `${reader} on ${log.channel.store.channel}`,
-      stored ?? 0,
-      () => this.position,
-      (offset) =>
-        log.channel.store.savePosition(
-          { reader, offset, expiry: 0, lastSeen: clock.wall() },
-          "answering",
-        ),
-      drain,
-    );
-    // A full disk must not stop the records from leaving it, so a failed write opens the window too.
-    this.#bookmark.tried = (offset) => {
-      while ((this.#unstored.peek() ?? offset) < offset) this.#unstored.shift();
-      this.fill();
-    };
+    const save = saveTo(log.channel.store, reader, clock);
+    this.#position = new StoredPosition({
+      label: `${reader} on ${log.channel.store.channel}`,
+      stored: { offset: stored ?? 0 },
+      current: () => ({ offset: this.position }),
+      // Sending waits for these writes, so none of them may queue behind those of idle sessions.
+      save: (standing) => save(standing, "answering"),
+      // A full disk must not stop the records from leaving it, so a failed write opens the window too.
+      tried: (offset) => {
+        while ((this.#unstored.peek() ?? offset) < offset) this.#unstored.shift();
+        this.fill();
+      },
+    }, drain);
   }
 
   /** @throws StorageFailure */
@@ -86,7 +83,7 @@ export class LogSource implements Source {
       lane,
       (await log.channel.store.position(rule.reader))?.offset,
     );
-    await rule.guarded(log.channel.store.channel, () => source.#bookmark.flush());
+    await rule.guarded(log.channel.store.channel, () => source.#position.flush("answering"));
     return source;
   }
 
@@ -97,7 +94,7 @@ export class LogSource implements Source {
 
   /** The position as a restart would find it. */
   get stored(): Offset {
-    return this.#bookmark.stored;
+    return this.#position.stored.offset;
   }
 
   get lag(): number {
@@ -112,8 +109,8 @@ export class LogSource implements Source {
   tick(): void {
     this.fill();
     // A loss is reported when it happens, not when the link returns.
-    if (!this.#reading) this.#stepToFloor(this.log.channel.store.floor());
-    if (this.#bookmark.dirty) this.#bookmark.touch();
+    if (!this.#reading) this.#cursor.stepToFloor(this.log.channel.store.floor());
+    if (this.position !== this.stored) this.#position.touch();
   }
 
   get #wantsMore(): boolean {
@@ -140,7 +137,7 @@ export class LogSource implements Source {
         this.#keep(record);
       } else break;
     }
-    if (this.#unstored.length * 2 >= window) this.#bookmark.hurry();
+    if (this.#unstored.length * 2 >= window) this.#position.hurry();
     if (!this.#reading && this.#wantsMore && this.#cursor.behind) void this.#fetch();
   }
 
@@ -161,7 +158,7 @@ export class LogSource implements Source {
   /** Once for all the answers of one read, so that they share one write of the position. */
   readonly #answered = () => {
     this.#planned = false;
-    this.#bookmark.touch();
+    this.#position.touch();
     this.fill();
   };
 
@@ -169,18 +166,11 @@ export class LogSource implements Source {
     const { rule, log: { channel: { store } } } = this;
     this.#reading = true;
     const good = await rule.guarded(store.channel, async () => {
-      const passed = await this.#cursor.fetch(this.#readSize.next());
-      if (passed !== undefined) this.#stepToFloor(passed.floor);
+      await this.#cursor.fetch(this.#readSize.next());
     });
     // A store in memory answers at once, and a long stretch of other topics would hold the loop.
     if (this.#read.length === 0) await new Promise((resolve) => setImmediate(resolve));
     this.#reading = false;
     if (good) this.fill();
-  }
-
-  #stepToFloor(floor: Offset): void {
-    if (floor <= this.#cursor.at) return;
-    this.log.passed(this.#cursor.at, floor);
-    this.#cursor.moveTo(floor);
   }
 }

@@ -16,6 +16,7 @@ import { SubscriptionTree } from "../../topics/tree.ts";
 import { AppendConsumer } from "./append_consumer.ts";
 import { Tail, TAIL_RECORDS } from "../tail.ts";
 import type { Passing } from "../losses.ts";
+import type { Standing } from "./acknowledged.ts";
 import { PositionRounds } from "./position_rounds.ts";
 
 /** Hears of a new record; without one, of records that it has to look for with its cursor. */
@@ -212,19 +213,25 @@ export class AppendChannel {
    * `stored` is the position found for it, if any.
    */
   join(session: Session, stored: Offset | undefined, fromNow: boolean): AppendConsumer {
-    let consumer = this.#consumers.get(session);
-    if (consumer === undefined) {
-      consumer = new AppendConsumer(
-        this,
-        session,
-        fromNow ? this.store.next() : stored ?? this.start,
-        stored ?? 0,
-        this.context,
-      );
-      this.#consumers.set(session, consumer);
-      session.outbox.addSource(consumer);
-      if (fromNow) consumer.touch();
-    }
+    const known = this.#consumers.get(session);
+    if (known !== undefined) return known;
+    const start = fromNow ? this.store.next() : stored ?? this.start;
+    const consumer = this.#add(session, start, { offset: stored ?? 0 });
+    if (fromNow) consumer.touch();
+    return consumer;
+  }
+
+  /** Makes the consumer of a session that came back from the store. It waits for a filter. */
+  restore(session: Session, stored: Standing): AppendConsumer {
+    const consumer = this.#add(session, stored.offset, stored);
+    consumer.restore();
+    return consumer;
+  }
+
+  #add(session: Session, start: Offset, stored: Standing): AppendConsumer {
+    const consumer = new AppendConsumer(this, session, start, stored, this.context);
+    this.#consumers.set(session, consumer);
+    session.outbox.addSource(consumer);
     return consumer;
   }
 

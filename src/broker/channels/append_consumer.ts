@@ -1,7 +1,6 @@
 import { sessionReader, type Urgency } from "../../storage/contract.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import type { Flushable } from "../drain.ts";
 import type { Delivery } from "../session/link.ts";
 import { Reason } from "../reason.ts";
 import type { Grant, Session } from "../session/session.ts";
@@ -10,9 +9,9 @@ import { QUANTUM, type Source } from "../session/outbox.ts";
 
 import { MOST_FILTERS } from "../../storage/index/selector.ts";
 import { AppendCursor, type ReadChannel } from "./append_cursor.ts";
-import { Serial } from "../../platform/serial.ts";
 import { logAndRetry } from "../../platform/retry.ts";
-import { Acknowledged, sameStanding, type Standing } from "./acknowledged.ts";
+import { Acknowledged, type Standing } from "./acknowledged.ts";
+import { saveTo, StoredPosition } from "./stored_position.ts";
 
 /** What a consumer needs of its channel. */
 interface ConsumedChannel extends ReadChannel {
@@ -30,7 +29,7 @@ interface ConsumedChannel extends ReadChannel {
  * when its connection ends, or in its turn (`PositionRounds`): one that was killed before reads
  * the same records again and steps over them again.
  */
-export class AppendConsumer implements Source, Flushable {
+export class AppendConsumer implements Source {
   readonly neverSkips = true;
   /** Where it stands while it does not follow. */
   readonly #cursor: AppendCursor;
@@ -45,10 +44,8 @@ export class AppendConsumer implements Source, Flushable {
   /** The filters that the cursor reads by, and which version of the session's they are. */
   #filters: readonly string[] | undefined;
   #filterVersion = -1;
-  #saved: Standing;
+  readonly #position: StoredPosition;
   #acknowledged = new Acknowledged();
-  #dirty = false;
-  readonly #writes = new Serial();
   /** The record that the client may not read, and is held at; said once. */
   #heldAt: Offset = 0;
 
@@ -56,17 +53,35 @@ export class AppendConsumer implements Source, Flushable {
     readonly channel: ConsumedChannel,
     readonly session: Session,
     start: Offset,
-    saved: Offset,
+    stored: Standing,
     private readonly context: Context,
   ) {
-    this.#cursor = new AppendCursor(channel, start, () => this.#filtersToRead());
-    this.#saved = { offset: saved };
+    this.#cursor = new AppendCursor(
+      channel,
+      start,
+      () => this.#filtersToRead(),
+      (position, floor) => this.#overtaken(position, floor),
+    );
+    const { clientId, lifetime } = session;
+    const save = saveTo(
+      channel.store,
+      sessionReader(clientId),
+      context.clock,
+      () => lifetime.expiry,
+    );
+    this.#position = new StoredPosition({
+      label: `${clientId} on ${channel.name}`,
+      stored,
+      current: () => this.#acknowledged.standing(this.#onWire(), this.#next),
+      // A session that was resumed with an expiry of 0 may still have a write waiting.
+      save: (standing, urgency) => session.durable ? save(standing, urgency) : Promise.resolve(),
+      writable: () => !lifetime.frozen,
+    }, context.drain);
   }
 
   /** It came back from the store, and waits for a filter. */
-  restore(stored: Standing): void {
-    this.#saved = stored;
-    this.#acknowledged = new Acknowledged(stored);
+  restore(): void {
+    this.#acknowledged = new Acknowledged(this.#position.stored);
     this.pause();
   }
 
@@ -100,17 +115,12 @@ export class AppendConsumer implements Source, Flushable {
 
   /** True when a changed position waits to be written. */
   get dirty(): boolean {
-    return this.#dirty && this.session.durable;
-  }
-
-  get label(): string {
-    return `${this.session.clientId} on ${this.channel.name}`;
+    return this.#position.dirty;
   }
 
   /** The position is to be written. */
   touch(): void {
-    this.#dirty = true;
-    if (this.session.durable) this.context.drain.add(this);
+    if (this.session.durable) this.#position.touch();
   }
 
   // ----------------------------------------------------------------------------------- delivering
@@ -141,11 +151,11 @@ export class AppendConsumer implements Source, Flushable {
 
   /** Retention removed what is below `floor`. */
   trimmed(floor: Offset): void {
-    if (this.#saved.offset < floor) this.storeFollowing();
+    if (this.#position.stored.offset < floor) this.storeFollowing();
   }
 
   storeFollowing(): void {
-    if (this.#following && this.#saved.offset < this.position) this.touch();
+    if (this.#following && this.#position.stored.offset < this.position) this.touch();
   }
 
   /**
@@ -154,6 +164,7 @@ export class AppendConsumer implements Source, Flushable {
    */
   pause(): void {
     this.#standStill();
+    this.#cursor.drop();
     this.#paused = true;
   }
 
@@ -207,7 +218,7 @@ export class AppendConsumer implements Source, Flushable {
   detached(): void {
     this.#cursor.drop();
     this.#standStill();
-    if (this.position !== this.#saved.offset) this.#dirty = true;
+    if (this.position !== this.#position.stored.offset) this.touch();
   }
 
   /** Hands `record` over, or steps over it. False: no room, it stays next. */
@@ -274,10 +285,9 @@ export class AppendConsumer implements Source, Flushable {
     this.#reading = true;
     const { session } = this;
     const from = this.#next;
-    this.#cursor.fetch().then((passed) => {
+    this.#cursor.fetch().then(() => {
       this.#reading = false;
       if (this.#closed || this.#paused || session.link === undefined) return this.#cursor.drop();
-      if (passed !== undefined && this.#next === from) this.#overtaken(passed.floor);
       session.outbox.wake(this);
     }, (error) => {
       this.#reading = false;
@@ -302,16 +312,15 @@ export class AppendConsumer implements Source, Flushable {
   }
 
   /** Retention passed a consumer that is connected: it goes on at the floor, and that is said. */
-  #overtaken(floor: Offset): void {
-    const lost = floor - this.#next;
-    this.channel.passed(this.session, "consumer", this.#next, floor);
+  #overtaken(position: Offset, floor: Offset): void {
+    this.channel.passed(this.session, "consumer", position, floor);
     this.context.log.warn("retention removed records a connected consumer had not been sent", {
       channel: this.channel.name,
       client: this.session.clientId,
-      lost,
+      lost: floor - position,
       floor,
     });
-    this.#stepTo(floor);
+    this.touch();
   }
 
   // ------------------------------------------------------------------------------ acknowledgements
@@ -385,9 +394,7 @@ export class AppendConsumer implements Source, Flushable {
    * moves, before anything is delivered from its new place. Rejects with the reader where it was.
    */
   seekStored(offset: Offset, moved: () => void): Promise<void> {
-    return this.#writes.run(async () => {
-      await this.#save({ offset }, "answering");
-      if (this.#closed) return;
+    return this.#position.seek(offset, () => {
       moved();
       this.seek(offset);
     });
@@ -397,40 +404,16 @@ export class AppendConsumer implements Source, Flushable {
 
   /** Writes the position if it moved. Never ahead of what is acknowledged; one write at a time. */
   flush(urgency: Urgency): Promise<void> {
-    return this.#writes.run(() => this.#write(urgency));
+    return this.#position.flush(urgency);
   }
 
   *#onWire(): Iterable<Offset> {
     for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) yield entry.offset;
   }
 
-  async #write(urgency: Urgency): Promise<void> {
-    const { durable, lifetime: { frozen } } = this.session;
-    if (!this.#dirty || this.#closed || !durable || frozen) return;
-    this.#dirty = false;
-    const standing = this.#acknowledged.standing(this.#onWire(), this.#next);
-    if (sameStanding(standing, this.#saved)) return;
-    try {
-      await this.#save(standing, urgency);
-    } catch (error) {
-      this.#dirty = true;
-      throw error;
-    }
-  }
-
-  async #save(standing: Standing, urgency: Urgency): Promise<void> {
-    await this.channel.store.savePosition({
-      reader: sessionReader(this.session.clientId),
-      ...standing,
-      expiry: this.session.lifetime.expiry,
-      lastSeen: this.context.clock.wall(),
-    }, urgency);
-    this.#saved = standing;
-  }
-
   close(): void {
     this.#closed = true;
-    this.context.drain.remove(this);
+    this.#position.close();
     this.#cursor.drop();
     this.#forget(0);
   }

@@ -35,11 +35,15 @@ export class AppendCursor {
   /** Moves whenever a read that is under way becomes worthless. */
   #era = 0;
 
-  /** @param filters undefined for every record; when its answer changes, the reader calls `drop` */
+  /**
+   * @param filters undefined for every record; when its answer changes, the reader calls `drop`
+   * @param passed reports that retention removed the unread records from `position` up to `floor`
+   */
   constructor(
     private readonly channel: ReadChannel,
     start: Offset,
     private readonly filters: () => readonly string[] | undefined,
+    private readonly passed?: (position: Offset, floor: Offset) => void,
   ) {
     this.#at = start;
   }
@@ -84,9 +88,17 @@ export class AppendCursor {
     this.#era++;
   }
 
+  /** If retention has passed the cursor, reports the loss and goes on at the floor. */
+  stepToFloor(floor: Offset): void {
+    const position = this.#at;
+    if (floor <= position) return;
+    this.#at = floor;
+    this.passed?.(position, floor);
+  }
+
   /**
    * Reads on from where it stands; `peek` may still have nothing to show afterwards. When retention has
-   * passed the cursor, it stays and this answers with the floor: the reader reports the loss and moves.
+   * passed the cursor, it reports the loss and steps to the floor.
    *
    * @throws StorageFailure; the next call tries again
    */
@@ -97,12 +109,13 @@ export class AppendCursor {
       await (filters === undefined
         ? store.readFrom(from, records, READ_BYTES)
         : store.readMatching(from, filters, records, READ_BYTES));
-    if (this.#at !== from || this.#era !== era) return undefined;
-    if (read.belowFloor) return read;
+    if (this.#at !== from || this.#era !== era) return;
+    if (read.belowFloor && this.passed === undefined) return read;
+    if (read.belowFloor) return void this.stepToFloor(read.floor);
     this.#batch = read.records;
     this.#batchAt = 0;
     this.#batchEnd = "next" in read ? read.next as Offset : from;
-    if (read.records.length > 0 || this.#batchEnd > from || from >= end) return undefined;
+    if (read.records.length > 0 || this.#batchEnd > from || from >= end) return;
     // A damaged stretch that holds nothing must not be read over and over.
     throw new StorageFailure("failed", "a channel read came back empty below its next offset");
   }

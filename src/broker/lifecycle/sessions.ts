@@ -454,7 +454,7 @@ export class Sessions {
     for (const channel of this.parts.appendChannels) {
       if (channel.consumer(session) !== undefined) continue;
       const position = await channel.store.position(reader);
-      if (position !== undefined) channel.join(session, position.offset, false).restore(position);
+      if (position !== undefined) channel.restore(session, position);
     }
   }
 
