@@ -5,18 +5,17 @@ import type { Credentials } from "../auth/credentials.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { plain } from "../config/finding.ts";
 import { reason } from "../config/walk.ts";
-import { type Carried, readCarried, storeCarried } from "../mosquitto/carry_over.ts";
+import { readCarried, storeCarried } from "../mosquitto/carry_over.ts";
 import { Installation } from "../mosquitto/installation.ts";
 import { keyName, KEYS } from "../mosquitto/keys.ts";
 import { linesOf, Move, readText } from "../mosquitto/move.ts";
 import { DATABASE_NAME, translate } from "../mosquitto/translate.ts";
-import { type Nanoseconds, systemClock } from "../platform/clock.ts";
+import { systemClock } from "../platform/clock.ts";
 import { removeIfThere } from "../platform/files.ts";
-import { errorText, LogfmtLog } from "../platform/log.ts";
-import { HeapTimers } from "../platform/timers.ts";
+import { errorText } from "../platform/log.ts";
+import { withDatabaseImport } from "../storage/migrate/database_import.ts";
 import { BESIDE_DATABASE } from "../storage/migrate/places.ts";
 import { REVISION } from "../version.ts";
-import { makeProviders } from "./providers.ts";
 
 export interface FromMosquittoCommand {
   readonly kind: "from-mosquitto";
@@ -32,7 +31,6 @@ interface Checked {
 export interface MoveSurroundings {
   readonly stdout: (text: string) => void;
   readonly stderr: (text: string) => void;
-  readonly spawn: (name: string) => Worker;
   /** As `--check-config`; undefined, with the findings printed, where it refuses. */
   readonly check: (file: string) => Checked | undefined;
 }
@@ -74,7 +72,13 @@ export async function fromMosquitto(
         "the files are written, without retained messages and sessions, and need the mending above",
       );
     }
-    if (carried !== undefined) await store(carried, checked, now, on);
+    if (carried !== undefined) {
+      await withDatabaseImport(
+        database,
+        { revision: REVISION, now },
+        (target) => storeCarried(carried, target, checked.configuration, checked.credentials, now),
+      );
+    }
   } catch (error) {
     for (const path of paths.filter(existsSync)) removeIfThere(path);
     return refuse(`nothing was written to ${move.directory}: ${errorText(error)}`);
@@ -104,29 +108,4 @@ function sourceFault(path: string): string | undefined {
   const own = keys.some((key) => KEYS.has(key) && key !== "topic" && key !== "user");
   if (own || keys.every((key) => key === "user")) return undefined;
   return "is no configuration of mosquitto; name its mosquitto.conf, which leads to the other files";
-}
-
-async function store(
-  carried: Carried,
-  { configuration, credentials }: Checked,
-  now: Nanoseconds,
-  on: MoveSurroundings,
-): Promise<void> {
-  const clock = systemClock;
-  const { promise: failed, reject: onFatal } = Promise.withResolvers<never>();
-  const timers = new HeapTimers(clock, onFatal);
-  const log = new LogfmtLog(configuration.brokerId, "error", clock, on.stderr);
-  const [provider] = makeProviders(configuration, {
-    clock,
-    timers,
-    log,
-    revision: REVISION,
-    spawn: on.spawn,
-    onFatal,
-  }).values();
-  try {
-    await Promise.race([failed, storeCarried(carried, provider, configuration, credentials, now)]);
-  } finally {
-    timers.stop();
-  }
 }

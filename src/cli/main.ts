@@ -94,7 +94,6 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
     case "from-mosquitto":
       return await (await import("./from_mosquitto.ts")).fromMosquitto(command, {
         ...on,
-        spawn: on.spawn!,
         check: (file) => {
           const loaded = load(file, on);
           on.stderr(loaded.findings);

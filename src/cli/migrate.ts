@@ -5,9 +5,14 @@
 import { plain } from "../config/finding.ts";
 import { systemClock } from "../platform/clock.ts";
 import { StorageFailure } from "../storage/contract.ts";
-import type { MigrationReport, MovedChannel } from "../storage/migrate/report.ts";
+import {
+  anythingMoved,
+  type MigrationReport,
+  type MovedChannel,
+} from "../storage/migrate/report.ts";
 import { snapshotsToSqlite } from "../storage/migrate/snapshots_to_sqlite.ts";
 import { sqliteToSnapshots } from "../storage/migrate/sqlite_to_snapshots.ts";
+import { SESSIONS_FILE } from "../storage/snapshot/file_names.ts";
 import { REVISION } from "../version.ts";
 import { counted } from "./counted.ts";
 import { isFileError } from "./file_error.ts";
@@ -56,6 +61,15 @@ export async function migrate(
       line.clear();
       on.stdout(plain(`${file}: ${channels.map(measure).join("; ")}`) + "\n");
     },
+    movedSessions({ sessions, groups, messages }) {
+      line.clear();
+      const counts = [
+        counted(sessions, "session", "sessions"),
+        counted(groups, "shared group", "shared groups"),
+        counted(messages, "waiting message", "waiting messages"),
+      ];
+      on.stdout(`${SESSIONS_FILE}: ${counts.join(", ")}\n`);
+    },
     failed: say,
     note: say,
     progress: (text) => line.show(text),
@@ -63,12 +77,13 @@ export async function migrate(
   const move = flag === "snapshots-to-sqlite" ? snapshotsToSqlite : sqliteToSnapshots;
   try {
     const stamp = { revision: REVISION, now: systemClock.wall() };
-    const { moved, failed } = await move(from, into, stamp, report);
+    const outcome = await move(from, into, stamp, report);
+    const { moved, failed } = outcome;
     line.clear();
-    if (moved > 0) on.stdout(`moved ${files(moved)} into ${plain(into)}\n`);
+    if (anythingMoved(outcome)) on.stdout(`moved ${files(moved)} into ${plain(into)}\n`);
     else if (failed === 0) say(`there is nothing to move in ${from}; nothing is created`);
     if (failed > 0) say(`${files(failed)} not moved; ${from} is as it was`);
-    return moved > 0 && failed === 0 ? DONE : REFUSED;
+    return anythingMoved(outcome) && failed === 0 ? DONE : REFUSED;
   } catch (error) {
     line.clear();
     if (!(error instanceof StorageFailure) && !isFileError(error)) throw error;

@@ -9,20 +9,19 @@ import { quoted } from "../config/finding.ts";
 import { type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
 import {
   BROADCAST_LOG,
+  type ChannelImage,
   type Login,
-  type Provider,
-  type PublishRow,
   RETAINED,
+  type SessionImage,
+  type StorageImport,
+  type StoreKind,
 } from "../storage/contract.ts";
-import { type Message, recordSize } from "../storage/record.ts";
+import { FIRST_OFFSET, type Message } from "../storage/record.ts";
 import { filterFault, isSystem, matches, topicFault } from "../topics/filter.ts";
 import { isLocalId } from "./bridges.ts";
 import { type SavedMessage, type SavedSession, SavedState } from "./database.ts";
 import type { Installation } from "./installation.ts";
 import type { Move } from "./move.ts";
-
-/** Writes that are handed to the provider before it is waited for. */
-const AT_ONCE = 256;
 
 export interface Carried {
   readonly retained: readonly SavedMessage[];
@@ -94,79 +93,57 @@ export function readCarried(
   return { retained: saved.retained.filter(usable), sessions };
 }
 
-/** Fills a new provider and closes it. @throws StorageFailure */
+/** Imports the retained messages and the sessions, and finishes the import. */
 export async function storeCarried(
   { retained, sessions }: Carried,
-  provider: Provider,
+  target: StorageImport,
   configuration: Configuration,
   credentials: Credentials,
   now: Nanoseconds,
 ): Promise<void> {
-  await provider.open([{ channel: BROADCAST_LOG, kind: "append" }, {
-    channel: RETAINED,
-    kind: "latest",
-  }]);
-  try {
-    const broadcastLog = provider.append(BROADCAST_LOG);
-    const logOffset = broadcastLog.next();
-    const longest = configuration.limits.maxSessionExpiryMs / 1_000;
-    await provider.sessions().load();
-    await inGroups(sessions, (session) => {
-      const left = session.expiresAt > 0 ? session.expiresAt - secondsOf(now) : session.expiry;
-      return provider.sessions().begin(
-        {
-          clientId: session.clientId,
-          login: loginOf(session, configuration, credentials),
-          expiry: Math.min(left || longest, longest),
-          awaySince: now,
-          subscriptions: session.subscriptions.map((each) => ({ ...each, logOffset })),
-          will: undefined,
-          willDue: 0n,
-          window: 65_535,
-        },
-        logOffset,
-        "answering",
-      );
-    });
-    const submit = (row: PublishRow & { message: Message }) =>
-      new Promise<void>((resolve, reject) =>
-        provider.submit({
-          rows: [row],
-          bytes: recordSize(row.message),
-          settled: (failure) => failure === undefined ? resolve() : reject(failure),
-        })
-      );
-    await inGroups(
-      retained,
-      (saved) =>
-        submit({
-          kind: "set",
-          store: provider.latest(RETAINED),
-          message: messageOf(saved, "", now),
-          offset: 0,
-        }),
-    );
-    for (const { clientId, waiting } of sessions) {
-      await inGroups(
-        waiting,
-        (saved) =>
-          submit({
-            kind: "append",
-            store: broadcastLog,
-            message: messageOf(saved, clientId, now),
-            offset: 0,
-          }),
-      );
-    }
-  } finally {
-    await provider.close();
-  }
+  const longest = configuration.limits.maxSessionExpiryMs / 1_000;
+  const images = sessions.map((session): SessionImage => {
+    const left = session.expiresAt > 0 ? session.expiresAt - secondsOf(now) : session.expiry;
+    const record = {
+      clientId: session.clientId,
+      login: loginOf(session, configuration, credentials),
+      expiry: Math.min(left || longest, longest),
+      awaySince: now,
+      subscriptions: session.subscriptions.map((each) => ({ ...each, logOffset: FIRST_OFFSET })),
+      will: undefined,
+      willDue: 0n,
+      window: 65_535,
+    };
+    return { record, cursor: FIRST_OFFSET, inFlight: [] };
+  });
+  const waiting = sessions.flatMap(({ clientId, waiting }) =>
+    waiting.map((saved) => messageOf(saved, clientId, now))
+  );
+  // A topic has one retained message, and an empty payload means that it has none.
+  const values = [...new Map(retained.map((saved) => [saved.topic, saved])).values()]
+    .filter(({ payload }) => payload.byteLength > 0)
+    .map((saved) => messageOf(saved, "", now));
+  const log = channelOf(BROADCAST_LOG, "append", waiting);
+  await target.write({ channels: [log], sessions: images, groups: [] });
+  await target.write({
+    channels: [channelOf(RETAINED, "latest", values)],
+    sessions: [],
+    groups: [],
+  });
+  await target.finish();
 }
 
-async function inGroups<T>(items: readonly T[], write: (item: T) => Promise<void>): Promise<void> {
-  for (let at = 0; at < items.length; at += AT_ONCE) {
-    await Promise.all(items.slice(at, at + AT_ONCE).map(write));
-  }
+function channelOf(name: string, kind: StoreKind, messages: readonly Message[]): ChannelImage {
+  return {
+    name,
+    kind,
+    floor: FIRST_OFFSET,
+    next: FIRST_OFFSET + messages.length,
+    records: messages.map((message, i) => ({ offset: FIRST_OFFSET + i, message })),
+    jobs: [],
+    positions: [],
+    holds: [],
+  };
 }
 
 /** Undefined where no password stands behind the name: the session is then the first comer's. */

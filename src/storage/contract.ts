@@ -17,6 +17,7 @@ import type { Message, Offset, StoredRecord } from "./record.ts";
 import type { Beyond } from "./beyond.ts";
 
 export type * from "./contract/sessions.ts";
+export type * from "./contract/transfer.ts";
 export type { Urgency };
 
 // ---------------------------------------------------------------------------------------- failures

@@ -1,5 +1,12 @@
 import { type Nanoseconds, NANOSECONDS_PER_MS } from "../platform/clock.ts";
-import { BROADCAST_LOG, type Position, sessionReader, type StoreKind } from "./contract.ts";
+import {
+  BROADCAST_LOG,
+  type ChannelImage,
+  type Position,
+  type SessionImage,
+  sessionReader,
+  type StoreKind,
+} from "./contract.ts";
 import type { Offset } from "./record.ts";
 
 const SESSION_PREFIX = sessionReader("");
@@ -49,4 +56,27 @@ export function groupOfReader(reader: string): string | undefined {
 /** The client whose position this is; undefined for any other reader. */
 export function clientOfReader(reader: string): string | undefined {
   return reader.startsWith(SESSION_PREFIX) ? reader.slice(SESSION_PREFIX.length) : undefined;
+}
+
+/** Files and tables keep each session's cursor as a position of the broadcast log. This adds them. */
+export function withSessionCursors<Channel extends ChannelImage>(
+  channel: Channel,
+  sessions: readonly SessionImage[],
+): Channel {
+  if (channel.name !== BROADCAST_LOG) return channel;
+  const cursors = sessions.map(({ record, cursor, beyond }) => ({
+    reader: sessionReader(record.clientId),
+    offset: cursor,
+    beyond,
+    expiry: record.expiry,
+    lastSeen: record.awaySince,
+  }));
+  return { ...channel, positions: [...channel.positions, ...cursors] };
+}
+
+/** Removes the sessions' cursors from the broadcast log. Any other channel is returned as it is. */
+export function withoutSessionCursors<Channel extends ChannelImage>(channel: Channel): Channel {
+  if (channel.name !== BROADCAST_LOG) return channel;
+  const positions = channel.positions.filter(({ reader }) => !reader.startsWith(SESSION_PREFIX));
+  return { ...channel, positions };
 }

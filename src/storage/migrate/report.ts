@@ -1,6 +1,5 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { StoreKind } from "../contract.ts";
-import { FIRST_OFFSET, type Offset } from "../record.ts";
 
 /** A channel that was moved, and how much of it there was. */
 export interface MovedChannel {
@@ -9,6 +8,14 @@ export interface MovedChannel {
   /** Records, values or jobs. */
   readonly entries: number;
   readonly positions: number;
+}
+
+/** How much arrived with the sessions. */
+export interface MovedSessions {
+  readonly sessions: number;
+  readonly groups: number;
+  /** Messages of the broadcast log. */
+  readonly messages: number;
 }
 
 export interface MigrationStamp {
@@ -21,6 +28,8 @@ export interface MigrationStamp {
 export interface MigrationReport {
   /** Everything of one snapshot file has arrived. */
   moved(file: string, channels: readonly MovedChannel[]): void;
+  /** The sessions have arrived, with the shared groups and the broadcast log. */
+  movedSessions(counts: MovedSessions): void;
   /** Something did not arrive; the rest goes on. */
   failed(sentence: string): void;
   /** What stays behind, and what the source itself has lost. */
@@ -33,17 +42,11 @@ export interface MigrationReport {
 export interface MigrationOutcome {
   /** Snapshot files whose channels arrived. */
   readonly moved: number;
+  /** Whether the broadcast log and the sessions arrived. They are not counted in `moved`. */
+  readonly sessions: boolean;
   readonly failed: number;
 }
 
-/** A channel that never held anything: a start without it is the same. */
-export function isUnused(channel: {
-  readonly next: Offset;
-  readonly entries: number;
-  readonly positions: number;
-}): boolean {
-  return channel.next === FIRST_OFFSET && channel.entries === 0 && channel.positions === 0;
+export function anythingMoved({ moved, sessions }: MigrationOutcome): boolean {
+  return moved > 0 || sessions;
 }
-
-/** Entries between two reports of progress. */
-export const ENTRIES_PER_REPORT = 1000;

@@ -1,4 +1,5 @@
 import type {
+  ChannelImage,
   GroupImage,
   Hold,
   InFlight,
@@ -19,19 +20,8 @@ import {
 import type { ByteWriter } from "./byte_writer.ts";
 import { IN_FLIGHT_STATES, type ManifestEntry, STORE_KINDS } from "./format.ts";
 
-/** A list that is walked once, and whose length is known before. */
-export interface Listed<T> extends Iterable<T> {
-  readonly length: number;
-}
-
-/** A `ChannelState` whose lists need not be in memory. */
-export interface EncodedChannel
-  extends Pick<ChannelState, "name" | "kind" | "next" | "floor" | "packed"> {
-  readonly records: Listed<StoredRecord>;
-  readonly jobs: Listed<Job>;
-  readonly positions: Listed<Position>;
-  readonly holds: Listed<Hold>;
-}
+/** A channel to encode. Its oldest records may still be packed as the last snapshot had them. */
+export type EncodedChannel = ChannelImage & Pick<ChannelState, "packed">;
 
 /**
  * The bodies of the three kinds of files. The generators stop where the buffer is full and has to be

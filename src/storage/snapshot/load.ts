@@ -4,11 +4,11 @@ import {
   BROADCAST_LOG,
   type GroupImage,
   type SessionImage,
-  sessionReader,
   StorageFailure,
   type StoreSpec,
 } from "../contract.ts";
 import type { ChannelState } from "../memory/state.ts";
+import { withoutSessionCursors } from "../readers.ts";
 import { decodeChannels, decodeManifest, decodeSessions } from "./decode.ts";
 import type { SnapshotDirectory } from "./directory.ts";
 import { moment, openFile } from "./file_header.ts";
@@ -25,9 +25,6 @@ import {
 } from "./file_names.ts";
 import { FileKind, type Header, SnapshotFault } from "./format.ts";
 import { checkChannel, joinSessions, type LoadedLog } from "./meaning.ts";
-
-/** What the names of sessions' cursors begin with. */
-const SESSIONS = sessionReader("");
 
 /** What the last stop said of itself: its moment, and the files it was to write. */
 interface LastStop {
@@ -77,12 +74,8 @@ export class SnapshotLoader {
     let sessionLog: LoadedLog | undefined;
     for (const file of files) {
       for (const state of await this.#channels(file, last)) {
-        if (state.name !== BROADCAST_LOG) restore(state);
-        else {
-          sessionLog = state;
-          const positions = state.positions.filter(({ reader }) => !reader.startsWith(SESSIONS));
-          restore({ ...state, positions });
-        }
+        if (state.name === BROADCAST_LOG) sessionLog = state;
+        restore(withoutSessionCursors(state));
       }
     }
     const sessions = files.some(({ file }) => file === LOG_FILE)
@@ -140,24 +133,8 @@ export class SnapshotLoader {
         warn(`it ${error.message}`);
       }
     }
-    return { at: await this.#newest(snapshots), files: undefined };
-  }
-
-  /** The latest moment that a whole file here was written at: it stands in for the manifest's. */
-  async #newest(snapshots: readonly string[]): Promise<Nanoseconds> {
-    let newest: Nanoseconds = 0n;
-    for (const name of snapshots) {
-      const bytes = await this.#attempt(name, this.directory.read(name));
-      if (bytes === undefined) continue;
-      try {
-        const { writtenAt } = openFile(bytes, undefined).header;
-        if (writtenAt > newest) newest = writtenAt;
-      } catch (error) {
-        // A damaged file says nothing; if its channel is configured, it refuses the start below.
-        if (!(error instanceof SnapshotFault)) throw error;
-      }
-    }
-    return newest;
+    const read = (name: string) => this.#attempt(name, this.directory.read(name));
+    return { at: await newestWrite(snapshots, read), files: undefined };
   }
 
   async #channels({ file, stores }: ChannelsFile, last: LastStop): Promise<ChannelState[]> {
@@ -302,4 +279,24 @@ export class SnapshotLoader {
   #path(file: string): string {
     return `${this.directory.path}/${file}`;
   }
+}
+
+/** The latest time at which an undamaged file was written. It stands in for a lost manifest's time. */
+export async function newestWrite(
+  files: readonly string[],
+  read: (file: string) => Promise<Uint8Array | undefined>,
+): Promise<Nanoseconds> {
+  let newest: Nanoseconds = 0n;
+  for (const file of files) {
+    const bytes = await read(file);
+    if (bytes === undefined) continue;
+    try {
+      const { writtenAt } = openFile(bytes, undefined).header;
+      if (writtenAt > newest) newest = writtenAt;
+    } catch (error) {
+      // The damage is reported when the file's channels are read.
+      if (!(error instanceof SnapshotFault)) throw error;
+    }
+  }
+  return newest;
 }

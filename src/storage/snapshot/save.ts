@@ -1,13 +1,15 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
-import { BROADCAST_LOG, sessionReader, type StoreSpec } from "../contract.ts";
+import type { GroupImage, SessionImage } from "../contract.ts";
 import type { ChannelState, ProviderState } from "../memory/state.ts";
+import { withSessionCursors } from "../readers.ts";
 import { ByteWriter } from "./byte_writer.ts";
 import { crc32c } from "./crc32c.ts";
 import { DirectorySync, type SnapshotDirectory } from "./directory.ts";
 import { encodeChannels, type EncodedChannel, encodeManifest, encodeSessions } from "./encode.ts";
 import { headerBytes } from "./file_header.ts";
 import {
+  type ChannelsFile,
   channelsFiles,
   LOG_FILE,
   MANIFEST_FILE,
@@ -39,90 +41,73 @@ export interface Stamp {
   readonly revision: string;
 }
 
-/** What there is to write; a channel is asked for when its file begins. */
-export interface SnapshotContent {
-  readonly stores: readonly StoreSpec[];
-  /** @throws Error when the channel cannot be read: its file then does not land */
-  readonly stored: (channel: string) => EncodedChannel;
-  /** Written after the broadcast log, which is then one of the stores. */
-  readonly sessions: Pick<ProviderState, "sessions" | "groups"> | undefined;
-}
+/** Writes single files of one stop. Each lands whole beside its predecessor, or its write throws. */
+export class SnapshotWriter {
+  readonly #names: DirectorySync;
 
-/** Writes everything a memory provider keeps. @return what did not land, all of it */
-export function saveSnapshot(
-  directory: SnapshotDirectory,
-  state: ProviderState,
-  stamp: Stamp,
-  landed?: (entry: ManifestEntry) => void,
-): Promise<readonly SaveFailure[]> {
-  const byName = new Map<string, ChannelState>();
-  for (const channel of state.channels) byName.set(channel.name, channel);
-  const content = {
-    stores: state.channels.map(({ name, kind }) => ({ channel: name, kind })),
-    stored: (channel: string) => asStored(byName.get(channel)!, state),
-    sessions: byName.has(BROADCAST_LOG) ? state : undefined,
-  };
-  return saveContent(directory, content, stamp, landed);
+  constructor(private readonly directory: SnapshotDirectory, private readonly stamp: Stamp) {
+    this.#names = new DirectorySync(directory);
+  }
+
+  /** Lists `files`, and the file of sessions if the broadcast log is one of them. */
+  manifest(files: readonly ChannelsFile[]): Promise<void> {
+    const entries = files.map(manifestEntry);
+    if (files.some(({ file }) => file === LOG_FILE)) {
+      entries.push({ file: SESSIONS_FILE, channels: [] });
+    }
+    return this.#write(MANIFEST_FILE, FileKind.Manifest, (out) => encodeManifest(out, entries));
+  }
+
+  channels(file: string, channels: readonly EncodedChannel[]): Promise<void> {
+    return this.#write(file, FileKind.Channels, (out) => encodeChannels(out, channels));
+  }
+
+  /** Call this after the log has landed. Sessions without their log would refuse the next start. */
+  sessions(sessions: readonly SessionImage[], groups: readonly GroupImage[]): Promise<void> {
+    const encode = (out: ByteWriter) => encodeSessions(out, sessions, groups);
+    return this.#write(SESSIONS_FILE, FileKind.Sessions, encode);
+  }
+
+  #write(file: string, kind: FileKind, encode: (out: ByteWriter) => Generator<void>) {
+    return writeFile(this.directory, this.#names, file, kind, this.stamp, encode);
+  }
 }
 
 /**
- * Writes a set of files in this order: the manifest, durable before anything else
- * begins; then the channels, and the broadcast log durable before the sessions begin. Every file lands
- * whole beside its predecessor or not at all.
+ * Writes everything that a memory provider keeps. The manifest is durable before anything else begins,
+ * and the broadcast log is durable before the sessions begin.
  *
- * @param landed hears of each file of channels that did
- * @return what did not land, all of it
+ * @param landed is called for each file of channels that was written
+ * @return every file that was not written
  */
-export async function saveContent(
+export async function saveSnapshot(
   directory: SnapshotDirectory,
-  { stores, stored, sessions }: SnapshotContent,
+  state: ProviderState,
   stamp: Stamp,
   landed: (entry: ManifestEntry) => void = () => {},
 ): Promise<readonly SaveFailure[]> {
-  const files = channelsFiles(stores).map(({ file, stores }) => ({
-    file,
-    channels: stores.map(({ channel }) => channel),
-  }));
-  const manifest: ManifestEntry[] = [...files];
-  if (sessions !== undefined) manifest.push({ file: SESSIONS_FILE, channels: [] });
-
+  const byName = new Map(state.channels.map((channel) => [channel.name, channel]));
+  const files = channelsFiles(state.channels.map(({ name, kind }) => ({ channel: name, kind })));
+  const writer = new SnapshotWriter(directory, stamp);
   const failures: SaveFailure[] = [];
-  const names = new DirectorySync(directory);
-  const land = async (
-    { file, channels }: ManifestEntry,
-    kind: FileKind,
-    encode: (out: ByteWriter) => Generator<void>,
-  ): Promise<boolean> => {
+  const land = async (entry: ManifestEntry, writing: Promise<void>): Promise<boolean> => {
     try {
-      await writeFile(directory, names, file, kind, stamp, encode);
+      await writing;
       return true;
     } catch (error) {
-      failures.push({ file, channels, error: errorText(error) });
+      failures.push({ ...entry, error: errorText(error) });
       return false;
     }
   };
 
-  await land(
-    { file: MANIFEST_FILE, channels: [] },
-    FileKind.Manifest,
-    (out) => encodeManifest(out, manifest),
-  );
-  const landChannels = (entry: ManifestEntry) =>
-    land(
-      entry,
-      FileKind.Channels,
-      (out) => encodeChannels(out, entry.channels.map(stored)),
-    );
-  const tasks = files.map((entry) => async () => {
-    if (!await landChannels(entry)) return;
+  await land({ file: MANIFEST_FILE, channels: [] }, writer.manifest(files));
+  const tasks = files.map(manifestEntry).map((entry) => async () => {
+    const channels = entry.channels.map((name) => asStored(byName.get(name)!, state));
+    if (!await land(entry, writer.channels(entry.file, channels))) return;
     landed(entry);
-    if (entry.file !== LOG_FILE || sessions === undefined) return;
-    // Sessions without their log would refuse the next start; older ones beside a newer log do not.
-    await land(
-      { file: SESSIONS_FILE, channels: [] },
-      FileKind.Sessions,
-      (out) => encodeSessions(out, sessions.sessions, sessions.groups),
-    );
+    if (entry.file !== LOG_FILE) return;
+    const { sessions, groups } = state;
+    await land({ file: SESSIONS_FILE, channels: [] }, writer.sessions(sessions, groups));
   });
   await Promise.all(Array.from({ length: filesAtOnce(files.length) }, async () => {
     for (let task = tasks.pop(); task !== undefined; task = tasks.pop()) await task();
@@ -130,20 +115,14 @@ export async function saveContent(
   return failures;
 }
 
-/** Values by offset, and the log with each session's cursor in it as a reader's position. */
+function manifestEntry({ file, stores }: ChannelsFile): ManifestEntry {
+  return { file, channels: stores.map(({ channel }) => channel) };
+}
+
+/** Sorts values by offset, and adds the sessions' cursors to the broadcast log. */
 function asStored(channel: ChannelState, { sessions }: ProviderState): ChannelState {
-  if (channel.kind === "latest") {
-    return { ...channel, records: channel.records.toSorted((a, b) => a.offset - b.offset) };
-  }
-  if (channel.name !== BROADCAST_LOG) return channel;
-  const cursors = sessions.map(({ record, cursor, beyond }) => ({
-    reader: sessionReader(record.clientId),
-    offset: cursor,
-    beyond,
-    expiry: record.expiry,
-    lastSeen: record.awaySince,
-  }));
-  return { ...channel, positions: [...channel.positions, ...cursors] };
+  if (channel.kind !== "latest") return withSessionCursors(channel, sessions);
+  return { ...channel, records: channel.records.toSorted((a, b) => a.offset - b.offset) };
 }
 
 async function writeFile(

@@ -1,23 +1,22 @@
-import { parseWill, storedLogin, willText } from "../../database/session_text.ts";
+import { willText } from "../../database/session_text.ts";
 import type { DatabaseSync } from "node:sqlite";
 import {
   BROADCAST_LOG,
   type GroupImage,
-  type InFlight,
   type Position,
   sessionReader,
   type SessionRecord,
+  type StorageImage,
   type SubscriptionChange,
   type WindowChange,
 } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
 import type { LoadedSessions, Write } from "../../database/messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
-import { exact } from "./reads.ts";
+import { storedSessions } from "./session_reads.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 import { Refused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
-import { readBeyond } from "../../beyond.ts";
 
 /** What a session's log cursor is kept with: positions are another part's statements. */
 interface Positions {
@@ -102,6 +101,16 @@ export class SessionWrites {
         return this.#load(write.now);
       default:
         throw new Error(`unknown write ${JSON.stringify(write)}`);
+    }
+  }
+
+  /** Stores exported sessions and groups in a new file, in the caller's transaction. */
+  import({ sessions, groups }: Pick<StorageImage, "sessions" | "groups">): void {
+    for (const group of groups) this.#found(group);
+    for (const { record, cursor, beyond, inFlight } of sessions) {
+      const { clientId, awaySince: now } = record;
+      this.#begin({ op: "beginSession", record, cursor, groups: [], now });
+      this.#change({ clientId, put: inFlight, drop: [], cursor, beyond }, now);
     }
   }
 
@@ -252,7 +261,7 @@ export class SessionWrites {
         "(SELECT offset FROM positions WHERE channel = ?1 AND reader = 'mqtt:' || client))",
       BROADCAST_LOG,
     );
-    return { sessions: this.#sessions(), groups: this.#groups() };
+    return storedSessions(this.database, this.#subscriptions);
   }
 
   #refuseImpossible(logNext: Offset | undefined): void {
@@ -282,72 +291,6 @@ export class SessionWrites {
         `session "${over.client}" has ${over.used} messages in flight in a window of ${over.window}`,
       );
     }
-  }
-
-  #sessions(): LoadedSessions["sessions"] {
-    const inFlight = new Map<string, InFlight[]>();
-    const rows = this.database.prepare(
-      "SELECT client, packet, offset, qos, state, share_group FROM session_inflight " +
-        "ORDER BY client, offset, packet",
-    );
-    for (const row of rows.iterate()) {
-      const client = row.client as string;
-      let list = inFlight.get(client);
-      if (list === undefined) inFlight.set(client, list = []);
-      list.push({
-        packetId: row.packet as number,
-        offset: exact(row.offset),
-        qos: row.qos as 1 | 2,
-        state: row.state as InFlight["state"],
-        group: row.share_group as string | null ?? "",
-      });
-    }
-    const select = this.database.prepare(
-      "SELECT client, sessions.expiry AS expiry, away_since, window, will, " +
-        "will_due, login, offset, beyond FROM sessions JOIN positions " +
-        "ON channel = ? AND reader = 'mqtt:' || client",
-    );
-    select.setReadBigInts(true);
-    const sessions: LoadedSessions["sessions"] = [];
-    for (const row of select.iterate(BROADCAST_LOG)) {
-      const clientId = row.client as string;
-      const record: SessionRecord = {
-        clientId,
-        expiry: Number(row.expiry),
-        awaySince: row.away_since as bigint,
-        subscriptions: this.#subscriptions.of(clientId),
-        will: parseWill(row.will as string | null),
-        ...row.login === null ? {} : { login: storedLogin(clientId, row.login as string) },
-        willDue: row.will_due as bigint,
-        window: Number(row.window),
-      };
-      sessions.push({
-        record,
-        cursor: exact(row.offset),
-        ...readBeyond(row.beyond),
-        inFlight: inFlight.get(clientId) ?? [],
-      });
-    }
-    return sessions;
-  }
-
-  #groups(): GroupImage[] {
-    const returned = new Map<string, Offset[]>();
-    const rows = this.database.prepare(
-      "SELECT share_group, offset FROM share_returned ORDER BY share_group, offset",
-    );
-    for (const row of rows.iterate()) {
-      const name = row.share_group as string;
-      let list = returned.get(name);
-      if (list === undefined) returned.set(name, list = []);
-      list.push(exact(row.offset));
-    }
-    const groups = this.database.prepare("SELECT name, cursor FROM share_groups ORDER BY name");
-    return groups.all().map((row) => ({
-      name: row.name as string,
-      cursor: exact(row.cursor),
-      returned: returned.get(row.name as string) ?? [],
-    }));
   }
 }
 

@@ -1,9 +1,20 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { removeIfThere } from "../../platform/files.ts";
-import { BROADCAST_LOG, type Job, type Position, type StoreKind } from "../contract.ts";
+import {
+  BROADCAST_LOG,
+  type ChannelImage,
+  type Hold,
+  type Job,
+  type Listed,
+  type Position,
+  type StorageExport,
+  type StorageImage,
+  type StoreKind,
+} from "../contract.ts";
 import { sqliteCode } from "../lock.ts";
-import type { Offset, StoredRecord } from "../record.ts";
-import type { EncodedChannel, Listed } from "../snapshot/encode.ts";
+import { FIRST_OFFSET, type Offset, type StoredRecord } from "../record.ts";
+import { withoutSessionCursors } from "../readers.ts";
+import { type ChannelsFile, channelsFiles, LOG_FILE } from "../snapshot/file_names.ts";
 import { STORE_KINDS } from "../snapshot/format.ts";
 import { arraysOf, openToLook } from "../sqlite/workers/connection.ts";
 import {
@@ -14,9 +25,15 @@ import {
   RECORD_FLAGS_SQL,
   unpackRecords,
 } from "../database/packing.ts";
-import { beyondColumn, schemaFault, TABLE_NAMES } from "../sqlite/workers/schema.ts";
+import {
+  SCHEMA_VERSION,
+  schemaFault,
+  schemaVersion,
+  TABLE_NAMES,
+} from "../sqlite/workers/schema.ts";
+import { storedSessions } from "../sqlite/workers/session_reads.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
-import { ENTRIES_PER_REPORT } from "./report.ts";
+import { upgradedTables } from "./upgraded_tables.ts";
 import { readBeyond } from "../beyond.ts";
 
 const SQLITE_NOTADB = 26;
@@ -36,29 +53,45 @@ const TABLES: Record<StoreKind, string> = {
   queue: "queue_items",
 };
 
-export interface SourceChannel {
+interface SourceChannel {
   readonly name: string;
   readonly kind: StoreKind;
   readonly next: Offset;
   readonly floor: Offset;
-  readonly entries: number;
-  readonly positions: number;
 }
 
 type JobRow = [...MessageRow, attempts: number, first: string, last: string];
+type HoldRow = [...MessageRow, packetId: number, heldAt: string];
 
 /**
- * The database of a stopped provider, read as of one moment and not written: no checkpoint, no sweep of
- * positions, and what SQLite puts beside the file to read it is gone again afterwards.
+ * Exports the database of a stopped provider as of one moment. It writes nothing: there is no checkpoint
+ * and no upgrade, and the files that SQLite puts beside the database to read it are removed again.
  */
-export class DatabaseSource {
+export class DatabaseExport implements StorageExport {
+  /** The stores that are in use, grouped as snapshot files group them. */
+  readonly files: readonly ChannelsFile[];
+  readonly names: readonly string[];
+  readonly #channels = new Map<string, SourceChannel>();
+  /** The counters, positions and sessions in today's schema: the file itself, unless it is older. */
+  readonly #current: DatabaseSync;
+
   private constructor(
     private readonly database: DatabaseSync,
     private readonly created: readonly string[],
-  ) {}
+  ) {
+    const empty = this.#count("sqlite_schema") === 0;
+    const older = !empty && schemaVersion(database) < SCHEMA_VERSION;
+    this.#current = older ? upgradedTables(database) : database;
+    if (!empty) this.#readCounters();
+    const stores = [...this.#channels.values()].map(({ name, kind }) => ({ channel: name, kind }));
+    this.files = channelsFiles(stores).filter(({ stores }) =>
+      stores.some(({ channel }) => this.#inUse(this.#channels.get(channel)!))
+    );
+    this.names = this.files.map(({ file }) => file);
+  }
 
   /** @throws StorageFailure naming the file when it is not of this broker's version */
-  static open(path: string): DatabaseSource {
+  static open(path: string): DatabaseExport {
     const created = BESIDE_DATABASE.map((suffix) => path + suffix)
       .filter((beside) => lookAt(beside) === undefined);
     let database: DatabaseSync | undefined;
@@ -67,7 +100,7 @@ export class DatabaseSource {
       const fault = schemaFault(database);
       if (fault !== undefined && fault !== "new") throw new Error(fault);
       database.prepare("BEGIN").run();
-      return new DatabaseSource(database, created);
+      return new DatabaseExport(database, created);
     } catch (error) {
       database?.close();
       for (const beside of created) removeIfThere(beside);
@@ -79,30 +112,38 @@ export class DatabaseSource {
   }
 
   close(): void {
+    if (this.#current !== this.database) this.#current.close();
     this.database.close();
     for (const beside of this.created) removeIfThere(beside);
   }
 
-  /** Every channel and the retained store; not the broadcast log. */
-  channels(): SourceChannel[] {
-    if (this.#count("sqlite_schema") === 0) return [];
-    const select = this.database.prepare(
-      "SELECT name, kind, next, floor FROM channels WHERE name <> ? ORDER BY name",
-    );
-    // Past 2^53-1 only one channel is refused, when it is asked for.
+  // deno-lint-ignore require-await
+  async read(name: string): Promise<StorageImage> {
+    const { stores } = this.files.find(({ file }) => file === name)!;
+    const channels = stores.map(({ channel }) => this.#image(this.#channels.get(channel)!));
+    if (name !== LOG_FILE) return { channels, sessions: [], groups: [] };
+    return { channels: channels.map(withoutSessionCursors), ...storedSessions(this.#current) };
+  }
+
+  #readCounters(): void {
+    const select = this.#current.prepare("SELECT * FROM channels ORDER BY name");
+    // An offset past 2^53-1 refuses only its own channel, when that is read.
     select.setReadBigInts(true);
-    return select.all(BROADCAST_LOG).map((row) => {
+    for (const row of select.all()) {
       const name = row.name as string;
       const kind = row.kind as StoreKind;
-      return {
-        name,
-        kind,
-        next: Number(row.next),
-        floor: Number(row.floor),
-        entries: kind in TABLES ? this.#countOf(TABLES[kind], name) : 0,
-        positions: this.#countOf("positions", name),
-      };
-    });
+      this.#channels.set(name, { name, kind, next: Number(row.next), floor: Number(row.floor) });
+    }
+  }
+
+  /** Decides what the manifest lists, so it has to agree with what `transfer` skips as unused. */
+  #inUse({ name, next }: SourceChannel): boolean {
+    if (name === BROADCAST_LOG ? this.#count("share_groups") > 0 : next !== FIRST_OFFSET) {
+      return true;
+    }
+    return [...Object.values(TABLES), "positions", "held_publishes"].some((table) =>
+      this.#countOf(table, name) > 0
+    );
   }
 
   /** Channels that have rows and no counters: their offsets are lost. */
@@ -118,21 +159,13 @@ export class DatabaseSource {
     return [...strays];
   }
 
-  /** What a migration does not carry, and there is something of. */
+  /** Counts the rows that a memory provider cannot keep: AMQP's, ingested ones and the operator's own. */
   leftBehind(): string[] {
     if (this.#count("sqlite_schema") === 0) return [];
     const left: string[] = [];
     const say = (count: number, one: string, several: string) => {
       if (count > 0) left.push(count === 1 ? `one ${one}` : `${count} ${several}`);
     };
-    say(this.#count("sessions"), "session", "sessions");
-    say(this.#count("share_groups"), "shared group", "shared groups");
-    say(
-      this.#countOf("records", BROADCAST_LOG),
-      "message of the broadcast log",
-      "messages of the broadcast log",
-    );
-    say(this.#count("held_publishes"), "held QoS 2 publish", "held QoS 2 publishes");
     const tables = this.database.prepare(
       "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%' ORDER BY name",
     ).all().map(({ name }) => name as string).filter((name) => !TABLE_NAMES.includes(name));
@@ -145,10 +178,9 @@ export class DatabaseSource {
   /**
    * A channel, its entries read as they are walked.
    *
-   * @param walked hears of every so many entries
    * @throws Error naming the channel when its numbers contradict each other, also while it is walked
    */
-  stored(channel: SourceChannel, walked: (entries: number) => void): EncodedChannel {
+  #image(channel: SourceChannel): ChannelImage {
     const { name, kind, next, floor } = channel;
     if (!(kind in TABLES)) throw new Error(`channel ${name} is of no known type, ${kind}`);
     if (floor < 1 || floor > next || !Number.isSafeInteger(next)) {
@@ -159,7 +191,7 @@ export class DatabaseSource {
       throw new Error(`channel ${name} is of type ${kind} and has rows in ${TABLES[other]}`);
     }
     const nothing: Listed<never> = [];
-    const entries = listed(channel.entries, () => this.#entries(channel, walked));
+    const entries = listed(this.#countOf(TABLES[kind], name), () => this.#entries(channel));
     return {
       name,
       kind,
@@ -167,18 +199,14 @@ export class DatabaseSource {
       floor,
       records: kind === "queue" ? nothing : entries as Listed<StoredRecord>,
       jobs: kind === "queue" ? entries as Listed<Job> : nothing,
-      positions: kind === "append" ? this.#positions(channel) : nothing,
-      holds: nothing,
+      positions: kind === "append" ? this.#positions(channel) : [],
+      holds: listed(this.#countOf("held_publishes", name), () => this.#holds(name)),
     };
   }
 
-  *#entries(
-    channel: SourceChannel,
-    walked: (entries: number) => void,
-  ): Generator<StoredRecord | Job> {
+  *#entries(channel: SourceChannel): Generator<StoredRecord | Job> {
     const { name, next, floor } = channel;
     let last = 0;
-    let count = 0;
     for (const batch of batches(this.#rows(channel))) {
       const history = batch as unknown as JobRow[];
       const decoded = decode(name, batch);
@@ -202,10 +230,8 @@ export class DatabaseSource {
             lastDelivered: BigInt(history[i][HISTORY_COLUMN + 2] as string),
           };
         }
-        if (++count % ENTRIES_PER_REPORT === 0) walked(ENTRIES_PER_REPORT);
       }
     }
-    walked(count % ENTRIES_PER_REPORT);
   }
 
   *#rows({ name, kind }: SourceChannel): Iterable<MessageRow> {
@@ -237,10 +263,22 @@ export class DatabaseSource {
     }
   }
 
+  *#holds(channel: string): Generator<Hold> {
+    const rows = arraysOf(
+      this.database,
+      `SELECT 0, ${messageColumns(FLAGS_SQL)}, packet, CAST(held_at AS TEXT) FROM held_publishes ` +
+        "WHERE channel = ? ORDER BY client, packet",
+    ).iterate(channel) as unknown as Iterable<HoldRow>;
+    for (const row of rows) {
+      const [{ message }] = decode(channel, [row as unknown as MessageRow]);
+      const [packetId, heldAt] = row.slice(HISTORY_COLUMN) as [number, string];
+      yield { clientId: message.clientId, packetId, heldAt: BigInt(heldAt), message };
+    }
+  }
+
   #positions({ name, next }: SourceChannel): Position[] {
-    const rows = this.database.prepare(
-      "SELECT reader, offset, expiry, CAST(last_seen AS TEXT) AS last_seen, " +
-        `${beyondColumn(this.database)} FROM positions ` +
+    const rows = this.#current.prepare(
+      "SELECT reader, offset, expiry, CAST(last_seen AS TEXT) AS last_seen, beyond FROM positions " +
         "WHERE channel = ? ORDER BY reader",
     ).all(name);
     return rows.map((row) => {

@@ -1,16 +1,23 @@
 import { dirname } from "node:path/posix";
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import { removeIfThere } from "../../platform/files.ts";
-import { syncDirectory } from "../../platform/files.ts";
-import type { StoreKind } from "../contract.ts";
-import { createPrivate } from "../lock.ts";
-import type { ChannelState } from "../memory/state.ts";
+import { removeIfThere, syncDirectory } from "../../platform/files.ts";
+import type {
+  ChannelImage,
+  Position,
+  StorageImage,
+  StorageImport,
+  StoreKind,
+} from "../contract.ts";
+import { createPrivate, ProviderLock } from "../lock.ts";
 import { type Message, type Offset, recordSize } from "../record.ts";
 import { openForWriting, pragma } from "../sqlite/workers/connection.ts";
 import { headersText, propertiesText } from "../database/message_text.ts";
 import { createSchema, MESSAGE_COLUMNS } from "../sqlite/workers/schema.ts";
-import { BESIDE_DATABASE } from "./places.ts";
-import { ENTRIES_PER_REPORT } from "./report.ts";
+import { SessionWrites } from "../sqlite/workers/session_writes.ts";
+import { StoredChannels } from "../sqlite/workers/stored_channels.ts";
+import { atomically } from "../sqlite/workers/upgrade.ts";
+import { BESIDE_DATABASE, freeForDatabase } from "./places.ts";
+import type { MigrationStamp } from "./report.ts";
 import { beyondText } from "../beyond.ts";
 
 /** The write-ahead log is copied into the file between transactions once it has so many pages. */
@@ -18,11 +25,60 @@ const CHECKPOINT_PAGES = 16_384;
 
 type Value = string | number | bigint | null | Uint8Array;
 
-/** A new database that snapshots are moved into, one transaction a file. */
-export class DatabaseTarget {
-  #begin: StatementSync;
-  #commit: StatementSync;
-  #rollback: StatementSync;
+/**
+ * Runs `use` with an import into a new database at `path`, and holds the database's lock meanwhile. If
+ * `use` returns or throws without calling `finish`, the database is removed.
+ *
+ * @throws StorageFailure if something is at `path` already, or a broker holds the lock
+ */
+export async function withDatabaseImport<T>(
+  path: string,
+  stamp: MigrationStamp,
+  use: (target: StorageImport) => Promise<T>,
+): Promise<T> {
+  const lock = ProviderLock.takeFor(`${path}.lock`, path);
+  const target = new DatabaseImport(path, stamp);
+  try {
+    freeForDatabase(path);
+    return await use(target);
+  } finally {
+    target.discard();
+    lock.abandon();
+  }
+}
+
+class DatabaseImport implements StorageImport {
+  /** Undefined before the first write and after `finish`. */
+  #file: NewDatabase | undefined;
+  #written = false;
+
+  constructor(private readonly path: string, private readonly stamp: MigrationStamp) {}
+
+  // deno-lint-ignore require-await
+  async write(image: StorageImage): Promise<void> {
+    this.#file ??= NewDatabase.create(this.path, this.stamp);
+    this.#file.put(image);
+    this.#written = true;
+  }
+
+  // deno-lint-ignore require-await
+  async finish(): Promise<void> {
+    if (!this.#written) return this.discard();
+    const file = this.#file;
+    this.#file = undefined;
+    file?.finish();
+  }
+
+  discard(): void {
+    this.#file?.discard();
+    this.#file = undefined;
+  }
+}
+
+/** The statements that fill a new database. */
+class NewDatabase {
+  #sessions: SessionWrites;
+  #insertHold: StatementSync;
   #findChannel: StatementSync;
   #insertChannel: StatementSync;
   #insertRecord: StatementSync;
@@ -32,13 +88,10 @@ export class DatabaseTarget {
 
   private constructor(private readonly path: string, private readonly database: DatabaseSync) {
     pragma(database, `wal_autocheckpoint=${CHECKPOINT_PAGES}`);
-    const insert = (table: string, columns: string) => {
+    const insert = (table: string, columns: string, verb = "INSERT") => {
       const slots = columns.split(",").map(() => "?").join(", ");
-      return database.prepare(`INSERT INTO ${table} (${columns}) VALUES (${slots})`);
+      return database.prepare(`${verb} INTO ${table} (${columns}) VALUES (${slots})`);
     };
-    this.#begin = database.prepare("BEGIN IMMEDIATE");
-    this.#commit = database.prepare("COMMIT");
-    this.#rollback = database.prepare("ROLLBACK");
     this.#findChannel = database.prepare("SELECT 1 FROM channels WHERE name = ?");
     this.#insertChannel = insert("channels", "name, kind, next, floor, bytes");
     this.#insertRecord = insert(
@@ -53,20 +106,27 @@ export class DatabaseTarget {
     this.#insertPosition = insert(
       "positions",
       "channel, reader, offset, expiry, last_seen, beyond",
+      "REPLACE",
     );
+    this.#insertHold = insert(
+      "held_publishes",
+      `channel, packet, held_at, topic, ${MESSAGE_COLUMNS}`,
+    );
+    this.#sessions = new SessionWrites(database, new StoredChannels(database), {
+      savePosition: (channel, position) => this.#putPosition(channel, position),
+      // An import ends no session.
+      dropPosition: () => false,
+    });
   }
 
-  /**
-   * @param revision of the build, which the file says it was created by
-   * @throws whatever the system or SQLite says; nothing is then there
-   */
-  static create(path: string, revision: string, now: bigint): DatabaseTarget {
+  /** @throws whatever the system or SQLite says; no file is then left */
+  static create(path: string, { revision, now }: MigrationStamp): NewDatabase {
     if (!createPrivate(path)) throw new Error(`${path} was created by somebody else meanwhile`);
     let database: DatabaseSync | undefined;
     try {
       database = openForWriting(path);
       createSchema(database, revision, now);
-      return new DatabaseTarget(path, database);
+      return new NewDatabase(path, database);
     } catch (error) {
       database?.close();
       removeDatabase(path);
@@ -74,44 +134,43 @@ export class DatabaseTarget {
     }
   }
 
-  /**
-   * Writes the channels of one snapshot file, all or none.
-   * @param written hears of every so many entries
-   */
-  put(channels: readonly ChannelState[], written: (entries: number) => void): void {
-    this.#begin.run();
-    try {
-      for (const channel of channels) this.#putChannel(channel, written);
-      this.#commit.run();
-    } catch (error) {
-      // A full disk ends the transaction by itself.
-      if (this.database.isTransaction) this.#rollback.run();
-      throw error;
-    }
+  /** Writes an image in one transaction. */
+  put(image: StorageImage): void {
+    atomically(this.database, () => {
+      for (const channel of image.channels) this.#putChannel(channel);
+      this.#sessions.import(image);
+    });
   }
 
-  #putChannel(channel: ChannelState, written: (entries: number) => void): void {
-    const { name, kind, next, floor, records, jobs, positions } = channel;
+  #putChannel(channel: ChannelImage): void {
+    const { name, kind, next, floor, records, jobs, positions, holds } = channel;
     if (this.#findChannel.get(name) !== undefined) {
       throw new Error(`channel ${name} has come from another file already`);
     }
     let bytes = 0;
-    let count = 0;
     for (const { offset, message } of records) {
       if (kind === "append") bytes += recordSize(message);
       this.#putEntry(kind, name, offset, message);
-      if (++count % ENTRIES_PER_REPORT === 0) written(ENTRIES_PER_REPORT);
     }
     for (const { offset, message, attempts, firstDelivered, lastDelivered } of jobs) {
       const history = [name, offset, attempts, firstDelivered, lastDelivered];
       this.#insertJob.run(...history, message.topic, ...columns(message));
-      if (++count % ENTRIES_PER_REPORT === 0) written(ENTRIES_PER_REPORT);
     }
-    for (const { reader, offset, expiry, lastSeen, beyond } of positions) {
-      this.#insertPosition.run(name, reader, offset, expiry, lastSeen, beyondText(beyond));
+    for (const position of positions) this.#putPosition(name, position);
+    for (const { clientId, packetId, heldAt, message } of holds) {
+      this.#insertHold.run(
+        name,
+        packetId,
+        heldAt,
+        message.topic,
+        ...columns({ ...message, clientId }),
+      );
     }
     this.#insertChannel.run(name, kind, next, floor, bytes);
-    written(count % ENTRIES_PER_REPORT);
+  }
+
+  #putPosition(channel: string, { reader, offset, expiry, lastSeen, beyond }: Position): void {
+    this.#insertPosition.run(channel, reader, offset, expiry, lastSeen, beyondText(beyond));
   }
 
   #putEntry(kind: StoreKind, channel: string, offset: Offset, message: Message): void {

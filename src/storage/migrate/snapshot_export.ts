@@ -1,0 +1,124 @@
+import type { Nanoseconds } from "../../platform/clock.ts";
+import { BROADCAST_LOG, type StorageExport, type StorageImage } from "../contract.ts";
+import type { ChannelState } from "../memory/state.ts";
+import { withoutSessionCursors } from "../readers.ts";
+import { decodeChannels, decodeManifest, decodeSessions } from "../snapshot/decode.ts";
+import type { SnapshotDirectory } from "../snapshot/directory.ts";
+import { moment, openFile } from "../snapshot/file_header.ts";
+import {
+  channelsFiles,
+  isSnapshotFile,
+  LOG_FILE,
+  MANIFEST_FILE,
+  SESSIONS_FILE,
+} from "../snapshot/file_names.ts";
+import { FileKind, SnapshotFault } from "../snapshot/format.ts";
+import { newestWrite } from "../snapshot/load.ts";
+import { checkChannel, joinSessions } from "../snapshot/meaning.ts";
+import { refusal } from "./places.ts";
+
+/** Exports the snapshots of a stopped memory provider as its next start would read them. */
+export class SnapshotExport implements StorageExport {
+  readonly names: readonly string[];
+  /** The files that the last stop set out to write. */
+  readonly #listed = new Set<string>();
+  /** Undefined if there is no readable manifest and the time has not been needed yet. */
+  #stoppedAt: Nanoseconds | undefined;
+
+  private constructor(
+    private readonly directory: SnapshotDirectory,
+    private readonly present: readonly string[],
+    private readonly note: (sentence: string) => void,
+  ) {
+    this.names = [...new Set(present.map((file) => file === SESSIONS_FILE ? LOG_FILE : file))];
+  }
+
+  /** @param note is told what the directory has lost, as a start would log it */
+  static async open(
+    directory: SnapshotDirectory,
+    note: (sentence: string) => void,
+  ): Promise<SnapshotExport> {
+    const present = (await directory.list()).filter(isSnapshotFile).sort();
+    const opened = new SnapshotExport(directory, present, note);
+    if (present.length > 0) await opened.#readManifest();
+    return opened;
+  }
+
+  async read(file: string): Promise<StorageImage> {
+    if (!this.present.includes(file)) {
+      throw refusal(
+        `${this.#path(SESSIONS_FILE)} has lost its log: there is no ${LOG_FILE} beside it`,
+      );
+    }
+    const channels = await this.#decode(file, (bytes) => this.#channels(file, bytes));
+    if (file !== LOG_FILE) return { channels, sessions: [], groups: [] };
+    const log = channels.find(({ name }) => name === BROADCAST_LOG)!;
+    const image = { channels: [withoutSessionCursors(log)], sessions: [], groups: [] };
+    if (!this.present.includes(SESSIONS_FILE)) return image;
+    return await this.#decode(SESSIONS_FILE, (bytes) => {
+      const { body, format } = openFile(bytes, FileKind.Sessions);
+      const { sessions, groups } = decodeSessions(body, format);
+      return { ...image, sessions: joinSessions(sessions, log).sessions, groups };
+    });
+  }
+
+  /** @throws StorageFailure that names the file if it is damaged */
+  async #decode<T>(file: string, decode: (bytes: Uint8Array) => T | Promise<T>): Promise<T> {
+    try {
+      const bytes = await this.directory.read(file);
+      if (bytes === undefined) throw new SnapshotFault("has gone meanwhile");
+      return await decode(bytes);
+    } catch (error) {
+      if (!(error instanceof SnapshotFault)) throw error;
+      throw refusal(`${this.#path(file)} ${error.message}`, error);
+    }
+  }
+
+  async #channels(file: string, bytes: Uint8Array): Promise<ChannelState[]> {
+    const { header, body, format } = openFile(bytes, FileKind.Channels);
+    const channels = decodeChannels(body, undefined, format);
+    const owner = channelsFiles(channels.map(({ name, kind }) => ({ channel: name, kind })));
+    if (owner.length !== 1 || owner[0].file !== file) {
+      const names = channels.map(({ name }) => name).join(", ") || "no channel";
+      throw new SnapshotFault(`holds ${names}, which belongs to a file of another name`);
+    }
+    for (const channel of channels) checkChannel(channel);
+    if (this.#listed.has(file) && header.writtenAt < this.#stoppedAt!) {
+      this.note(
+        `${this.#path(file)} is of ${moment(header.writtenAt)}, before the last stop at ` +
+          `${moment(this.#stoppedAt!)}: what came after it is not in it`,
+      );
+    }
+    const holds = channels.reduce((sum, channel) => sum + channel.holds.length, 0);
+    if (holds === 0) return channels;
+    this.#stoppedAt ??= await newestWrite(this.present, (name) => this.directory.read(name));
+    if (header.writtenAt >= this.#stoppedAt) return channels;
+    // A later run has answered these exchanges, and their packet ids may be in use again.
+    this.note(`${this.#path(file)}: ${holds} held QoS 2 publishes stay behind`);
+    return channels.map((channel) => ({ ...channel, holds: [] }));
+  }
+
+  async #readManifest(): Promise<void> {
+    const path = this.#path(MANIFEST_FILE);
+    try {
+      const bytes = await this.directory.read(MANIFEST_FILE);
+      if (bytes === undefined) throw new SnapshotFault("is missing");
+      const { header, body, format } = openFile(bytes, FileKind.Manifest);
+      const present = new Set(this.present);
+      for (const { file, channels } of decodeManifest(body, format)) {
+        this.#listed.add(file);
+        if (present.has(file)) continue;
+        const lost = channels.length > 0 ? `channels ${channels.join(", ")}` : "what it kept";
+        this.note(`${this.#path(file)} is missing: ${lost} cannot be moved`);
+      }
+      this.#stoppedAt = header.writtenAt;
+    } catch (error) {
+      if (!(error instanceof SnapshotFault)) throw error;
+      this.note(`${path} ${error.message}; whether the files are of one stop is not known`);
+    }
+  }
+
+  #path(file: string): string {
+    return `${this.directory.path}/${file}`;
+  }
+}

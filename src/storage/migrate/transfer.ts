@@ -1,0 +1,108 @@
+/** Copies an export into an import and reports on it. It knows nothing of either format. */
+import { errorText } from "../../platform/log.ts";
+import {
+  BROADCAST_LOG,
+  type ChannelImage,
+  type Listed,
+  type StorageExport,
+  StorageFailure,
+  type StorageImage,
+  type StorageImport,
+} from "../contract.ts";
+import { FIRST_OFFSET } from "../record.ts";
+import type { MigrationOutcome, MigrationReport } from "./report.ts";
+
+/** How many entries are written between two reports of progress. */
+const ENTRIES_PER_REPORT = 1000;
+
+export interface TransferOptions {
+  /** The path of the destination. */
+  readonly into: string;
+  readonly report: MigrationReport;
+  /** Begins the sentence about an image that failed. A `StorageFailure` is a whole sentence already. */
+  readonly failure: (name: string) => string;
+}
+
+/** Copies every image that is in use and finishes the import. One that fails does not stop the others. */
+export async function transfer(
+  source: StorageExport,
+  target: StorageImport,
+  { into, report, failure }: TransferOptions,
+): Promise<MigrationOutcome> {
+  let [moved, failed, sessions] = [0, 0, false];
+  for (const [i, name] of source.names.entries()) {
+    const place = `file ${i + 1} of ${source.names.length}, ${name}`;
+    try {
+      report.progress(`reading ${place}`);
+      const image = await source.read(name);
+      if (isUnused(image)) continue;
+      await target.write(
+        withProgress(image, (text) => report.progress(`writing ${place}: ${text}`)),
+      );
+      if (image.channels.some(({ name }) => name === BROADCAST_LOG)) {
+        sessions = true;
+        report.movedSessions({
+          sessions: image.sessions.length,
+          groups: image.groups.length,
+          messages: image.channels[0].records.length,
+        });
+      } else {
+        moved++;
+        report.moved(name, image.channels.map(measure));
+      }
+    } catch (error) {
+      failed++;
+      report.failed(
+        error instanceof StorageFailure ? error.message : `${failure(name)}: ${errorText(error)}`,
+      );
+    }
+  }
+  try {
+    report.progress("forcing it to the disk");
+    await target.finish();
+  } catch (error) {
+    failed++;
+    report.failed(`${into} is not known to be on the disk: ${errorText(error)}`);
+  }
+  return { moved, sessions, failed };
+}
+
+/** True if a broker would start the same way without this image. */
+function isUnused({ channels, sessions, groups }: StorageImage): boolean {
+  return sessions.length + groups.length === 0 && channels.every((channel) => {
+    const { name, next, positions, holds } = channel;
+    // Only sessions and groups refer to offsets of the broadcast log.
+    const counted = next !== FIRST_OFFSET && name !== BROADCAST_LOG;
+    return !counted && entriesOf(channel) + positions.length + holds.length === 0;
+  });
+}
+
+function entriesOf({ records, jobs }: ChannelImage): number {
+  return records.length + jobs.length;
+}
+
+function measure(channel: ChannelImage) {
+  const { name, kind, positions } = channel;
+  return { name, kind, entries: entriesOf(channel), positions: positions.length };
+}
+
+/** Returns the same image, whose lists call `show` now and then while they are walked. */
+function withProgress(image: StorageImage, show: (text: string) => void): StorageImage {
+  const total = image.channels.reduce((sum, channel) => sum + entriesOf(channel), 0);
+  let walked = 0;
+  const watched = <T>(list: Listed<T>): Listed<T> => ({
+    length: list.length,
+    *[Symbol.iterator]() {
+      for (const entry of list) {
+        yield entry;
+        if (++walked % ENTRIES_PER_REPORT === 0) show(`${walked} of ${total} entries`);
+      }
+    },
+  });
+  const channels = image.channels.map((channel) => ({
+    ...channel,
+    records: watched(channel.records),
+    jobs: watched(channel.jobs),
+  }));
+  return { ...image, channels };
+}

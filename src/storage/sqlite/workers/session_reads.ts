@@ -1,0 +1,91 @@
+/** Reads the stored sessions and shared groups, for a start and for an export. */
+import type { DatabaseSync } from "node:sqlite";
+import { readBeyond } from "../../beyond.ts";
+import {
+  BROADCAST_LOG,
+  type GroupImage,
+  type InFlight,
+  type SessionRecord,
+} from "../../contract.ts";
+import type { LoadedSessions } from "../../database/messages.ts";
+import { parseWill, storedLogin } from "../../database/session_text.ts";
+import type { Offset } from "../../record.ts";
+import { exact } from "./reads.ts";
+import { SubscriptionRows } from "./subscription_rows.ts";
+
+/** Returns every session that has a cursor in the broadcast log, and every group. It writes nothing. */
+export function storedSessions(
+  database: DatabaseSync,
+  subscriptions = new SubscriptionRows(database),
+): LoadedSessions {
+  return { sessions: sessionsOf(database, subscriptions), groups: groupsOf(database) };
+}
+
+function sessionsOf(
+  database: DatabaseSync,
+  subscriptions: SubscriptionRows,
+): LoadedSessions["sessions"] {
+  const inFlight = new Map<string, InFlight[]>();
+  const rows = database.prepare(
+    "SELECT client, packet, offset, qos, state, share_group FROM session_inflight " +
+      "ORDER BY client, offset, packet",
+  );
+  for (const row of rows.iterate()) {
+    const client = row.client as string;
+    let list = inFlight.get(client);
+    if (list === undefined) inFlight.set(client, list = []);
+    list.push({
+      packetId: row.packet as number,
+      offset: exact(row.offset),
+      qos: row.qos as 1 | 2,
+      state: row.state as InFlight["state"],
+      group: row.share_group as string | null ?? "",
+    });
+  }
+  const select = database.prepare(
+    "SELECT client, sessions.expiry AS expiry, away_since, window, will, " +
+      "will_due, login, offset, beyond FROM sessions JOIN positions " +
+      "ON channel = ? AND reader = 'mqtt:' || client",
+  );
+  select.setReadBigInts(true);
+  const sessions: LoadedSessions["sessions"] = [];
+  for (const row of select.iterate(BROADCAST_LOG)) {
+    const clientId = row.client as string;
+    const record: SessionRecord = {
+      clientId,
+      expiry: Number(row.expiry),
+      awaySince: row.away_since as bigint,
+      subscriptions: subscriptions.of(clientId),
+      will: parseWill(row.will as string | null),
+      ...row.login === null ? {} : { login: storedLogin(clientId, row.login as string) },
+      willDue: row.will_due as bigint,
+      window: Number(row.window),
+    };
+    sessions.push({
+      record,
+      cursor: exact(row.offset),
+      ...readBeyond(row.beyond),
+      inFlight: inFlight.get(clientId) ?? [],
+    });
+  }
+  return sessions;
+}
+
+function groupsOf(database: DatabaseSync): GroupImage[] {
+  const returned = new Map<string, Offset[]>();
+  const rows = database.prepare(
+    "SELECT share_group, offset FROM share_returned ORDER BY share_group, offset",
+  );
+  for (const row of rows.iterate()) {
+    const name = row.share_group as string;
+    let list = returned.get(name);
+    if (list === undefined) returned.set(name, list = []);
+    list.push(exact(row.offset));
+  }
+  const groups = database.prepare("SELECT name, cursor FROM share_groups ORDER BY name");
+  return groups.all().map((row) => ({
+    name: row.name as string,
+    cursor: exact(row.cursor),
+    returned: returned.get(row.name as string) ?? [],
+  }));
+}
