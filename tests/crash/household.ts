@@ -161,7 +161,7 @@ export async function checkChannels(port: number): Promise<void> {
     using taker = await worker(port);
     await taker.expectSilence(500);
   }
-  // The consumer goes on one past its last acknowledgement, whether its session came along or not.
+  // The consumer goes on one past its last acknowledgement.
   const { client } = await resumed(port, "reader");
   using reader = client;
   await reader.subscribe({ packetId: 2, subscriptions: [{ filter: "events/#", qos: 1 }] });

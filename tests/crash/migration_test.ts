@@ -64,6 +64,7 @@ for (const kind of ["memory", "sqlite"] as const) {
         broker.configure(configuration(how, at));
         const from = broker.lines.length;
         await broker.startAgain();
+        await checkSessions(broker.port);
         await checkChannels(broker.port);
         assert.deepEqual(said(broker, from), []);
         await broker.stop();

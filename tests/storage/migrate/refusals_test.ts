@@ -184,7 +184,7 @@ Deno.test("S165 where there is nothing to move nothing is created", () =>
     await created.stop();
     Deno.writeTextFileSync(`${path}/empty.db`, "");
     const before = everythingBelow(path);
-    const nothing = { moved: 0, failed: 0 };
+    const nothing = { moved: 0, sessions: false, failed: 0 };
     for (const from of ["empty", "unused"]) {
       const report = new RecordedReport();
       const outcome = await snapshotsToSqlite(`${path}/${from}`, `${path}/new.db`, STAMP, report);
@@ -236,7 +236,7 @@ Deno.test("S165 where every file fails nothing is created either", () =>
   inDirectory(async (path) => {
     await writeSnapshots(`${path}/snapshots`, drawState(new Dice(4)));
     for (const name of contents(`${path}/snapshots`).keys()) {
-      if (name.endsWith(".snapshot")) Deno.writeTextFileSync(`${path}/snapshots/${name}`, "gone");
+      if (name !== "saguin.manifest") Deno.writeTextFileSync(`${path}/snapshots/${name}`, "gone");
     }
     const report = new RecordedReport();
     const outcome = await snapshotsToSqlite(`${path}/snapshots`, `${path}/new.db`, STAMP, report);

@@ -1,12 +1,16 @@
 /** What crosses a migration, both ways. */
 import assert from "node:assert/strict";
-import { BROADCAST_LOG, type Provider, RETAINED } from "../../../src/storage/contract.ts";
+import { removeIfThere } from "../../../src/platform/files.ts";
+import { BROADCAST_LOG } from "../../../src/storage/contract.ts";
+import type { ProviderState } from "../../../src/storage/memory/state.ts";
+import { SnapshotExport } from "../../../src/storage/migrate/snapshot_export.ts";
 import { snapshotsToSqlite } from "../../../src/storage/migrate/snapshots_to_sqlite.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
 import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
 import { type Deliveries, Dice, draw, everything } from "../conformance/random_steps.ts";
 import { STORES } from "../conformance/subject.ts";
-import { World } from "../snapshot/world.ts";
+import { check } from "../check/support.ts";
+import { session, World } from "../snapshot/world.ts";
 import { testProvider } from "../sqlite/support/provider.ts";
 import {
   contents,
@@ -58,25 +62,32 @@ for (let seed = 1; seed <= 6; seed++) {
       const dice = new Dice(seed);
       const deliveries: Deliveries = { leases: [] };
       for (let i = 0; i < STEPS; i++) await draw(dice)[1](opened.provider, deliveries);
+      // A start drops the in-flight rows of messages that are gone, and so does a migration.
+      await opened.provider.sessions().load();
       await opened.stop();
       const report = new RecordedReport();
       await sqliteToSnapshots(from, directory, STAMP, report);
       await snapshotsToSqlite(directory, back, STAMP, report);
       assert.deepEqual(report.failures, []);
 
-      const before = rowsOf(from);
-      const notLog = ({ channel, name }: Record<string, unknown>) =>
-        channel !== BROADCAST_LOG && name !== BROADCAST_LOG;
-      const expected: Record<string, unknown[]> = {};
-      for (const [table, rows] of Object.entries(before)) {
-        const carried = ["channels", "records", "latest_values", "queue_items", "positions"];
-        expected[table] = carried.includes(table)
-          ? (rows as Record<string, unknown>[]).filter(notLog)
-          : [];
-      }
+      const expected = comparableRows(from);
       assert.ok(expected.records.length > 0 && expected.queue_items.length > 0);
-      assert.deepEqual(rowsOf(back), expected);
+      assert.deepEqual(comparableRows(back), expected);
     }));
+}
+
+/** Every row, without what nothing reads: a cursor's copy of its session's times, and gaps in `place`. */
+function comparableRows(path: string) {
+  const rows = rowsOf(path) as Record<string, Record<string, unknown>[]>;
+  for (const row of rows.positions) {
+    if (row.channel === BROADCAST_LOG) row.expiry = row.last_seen = undefined;
+  }
+  rows.saguin_subscriptions = rows.saguin_subscriptions
+    .toSorted((a, b) =>
+      String(a.client).localeCompare(String(b.client)) || Number(a.place) - Number(b.place)
+    )
+    .map((row) => ({ ...row, place: undefined }));
+  return rows;
 }
 
 Deno.test("S160 a provider opens what was moved and goes on, both ways", () =>
@@ -90,7 +101,7 @@ Deno.test("S160 a provider opens what was moved and goes on, both ways", () =>
     for (let i = 0; i < STEPS; i++) await draw(dice)[1](memory, deliveries);
     await world.stop(memory);
     const first = await world.start(new FileDirectory(from));
-    const expected = await channelsOf(first);
+    const expected = await everything(first);
     await first.abandon();
 
     const report = new RecordedReport();
@@ -99,60 +110,159 @@ Deno.test("S160 a provider opens what was moved and goes on, both ways", () =>
     assert.deepEqual(report.failures, []);
     const sqlite = testProvider(database);
     await sqlite.provider.open(STORES);
-    assert.equal(await channelsOf(sqlite.provider), expected);
+    assert.equal(await everything(sqlite.provider), expected);
     await sqlite.stop();
     const again = await world.start(new FileDirectory(back));
     assert.deepEqual(world.said(), []);
-    assert.equal(await channelsOf(again), expected);
+    assert.equal(await everything(again), expected);
     await again.abandon();
   }));
 
-/** Everything but the broadcast log. */
-async function channelsOf(provider: Provider): Promise<string> {
-  const lines = (await everything(provider)).split("\n");
-  return lines.filter((line) => !line.startsWith(BROADCAST_LOG)).join("\n");
+/** A state with something in every part of a session, and a held publish in every store. */
+function busyState(): ProviderState {
+  const state = drawState(new Dice(3));
+  const message = { ...entry(state), clientId: "c" };
+  const records = [1, 2, 3, 4, 5].map((offset) => ({ offset, message }));
+  const channels = state.channels.map((channel) => ({
+    ...channel,
+    ...channel.name === BROADCAST_LOG && { floor: 1, next: 6, records, positions: [] },
+    holds: [{ clientId: "c", packetId: 65_535, heldAt: STAMP.now, message }],
+  }));
+  const options = { qos: 2, noLocal: true, retainAsPublished: true, retainHandling: 1 } as const;
+  const record = {
+    ...session("c"),
+    login: { user: "ann", listener: "tcp", keepAlive: 30 },
+    subscriptions: [
+      { filter: "z/#", ...options, identifier: 9, logOffset: 2 },
+      { filter: "$share/g/a", ...options, logOffset: 1 },
+    ],
+    will: {
+      topic: "gone",
+      payload: Uint8Array.of(0, 255),
+      qos: 1,
+      retain: true,
+      delay: 60,
+      properties: { contentType: "raw" },
+      headers: [["a", "b"]],
+      user: "ann",
+    },
+    willDue: STAMP.now + 1n,
+    window: 3,
+  } as const;
+  const inFlight = [
+    { packetId: 9, offset: 1, qos: 1, state: "sent", group: "$share/g/a" },
+    { packetId: 8, offset: 3, qos: 2, state: "received", group: "" },
+    { packetId: 7, offset: 4, qos: 2, state: "sent", group: "" },
+  ] as const;
+  const sessions = [
+    { record, cursor: 3, beyond: [1, 1], inFlight },
+    { record: { ...session("connected"), awaySince: 0n }, cursor: 6, inFlight: [] },
+  ];
+  return { channels, sessions, groups: [{ name: "$share/g/a", cursor: 4, returned: [2] }] };
 }
 
-Deno.test("S160 sessions, groups, the log and holds stay behind, and the retained store does not", () =>
+/** What an export of a directory says of the sessions. */
+async function sessionsIn(path: string) {
+  const source = await SnapshotExport.open(new FileDirectory(path), () => {});
+  return await source.read("saguin.broadcast");
+}
+
+Deno.test("S160 sessions, in-flight rows, groups, the broadcast log and holds cross both ways", () =>
   inDirectory(async (path) => {
     const [from, database, back] = [`${path}/from`, `${path}/a.db`, `${path}/back`];
-    const state = drawState(new Dice(3));
-    const holds = state.channels.map((channel) => ({
-      ...channel,
-      holds: [{ clientId: "c", packetId: 1, heldAt: 1n, message: entry(state) }],
-    }));
-    await writeSnapshots(from, { ...state, channels: holds });
+    const state = busyState();
+    await writeSnapshots(from, state);
     const report = new RecordedReport();
     await snapshotsToSqlite(from, database, STAMP, report);
-    const files = state.channels.length - ["jobs__dlq", BROADCAST_LOG].length;
-    const held = report.notes.filter((note) => note.endsWith("held QoS 2 publishes stay behind"));
-    assert.equal(held.length, files);
-    assert.match(report.notes.at(-1)!, /saguin\.sessions stays behind: sessions, shared groups/);
-    const rows = rowsOf(database);
-    for (const table of ["held_publishes", "sessions", "session_inflight", "share_groups"]) {
-      assert.deepEqual(rows[table], [], table);
-    }
-    const names = (rows.channels as { name: string }[]).map(({ name }) => name);
-    assert.ok(names.includes(RETAINED) && !names.includes(BROADCAST_LOG));
+    assert.deepEqual([report.failures, report.notes], [[], []]);
+    assert.deepEqual(report.sessions, { sessions: 2, groups: 1, messages: 5 });
+    assert.deepEqual((await check(database)).findings, []);
 
     const file = openDatabase(database);
-    file.exec(`
-      CREATE TABLE amqp_queue (id INTEGER); INSERT INTO amqp_queue VALUES (1);
-      INSERT INTO sessions (client, expiry, away_since, window, will_due) VALUES ('a', 0, 0, 10, 0);
-      INSERT INTO share_groups VALUES ('$share/g/a', 1), ('$share/g/b', 1);
-      INSERT INTO channels VALUES ('${BROADCAST_LOG}', 'append', 2, 1, 0);
-      INSERT INTO records VALUES ('${BROADCAST_LOG}', 1, 't', 'i', 0, NULL, NULL, x'', 0, NULL, NULL, 0, 0, NULL);
-      INSERT INTO held_publishes VALUES ('events', 'c', 1, 0, 't', 'i', 0, NULL, NULL, x'', 0, NULL, 0);
-    `);
+    file.exec("CREATE TABLE amqp_queue (id INTEGER); INSERT INTO amqp_queue VALUES (1)");
     file.close();
-    const other = new RecordedReport();
-    await sqliteToSnapshots(database, back, STAMP, other);
-    assert.deepEqual(other.notes, [
-      `${database}: one session, 2 shared groups, one message of the broadcast log, ` +
-      "one held QoS 2 publish, one row of amqp_queue stay behind",
-    ]);
-    assert.ok(!contents(back).has("saguin.broadcast") && !contents(back).has("saguin.sessions"));
-    for (const [, channel] of readSnapshots(back)) assert.deepEqual(channel.holds, []);
+    await sqliteToSnapshots(database, back, STAMP, report);
+    assert.deepEqual(report.notes, [`${database}: one row of amqp_queue stay behind`]);
+    assert.deepEqual(readSnapshots(back), movable(state));
+    const returned = await sessionsIn(back);
+    assert.deepEqual([returned.sessions, returned.groups], [state.sessions, state.groups]);
+    assert.deepEqual(returned, await sessionsIn(from));
+  }));
+
+Deno.test("S160 a session or a held publish is moved even if no channel ever had a record", () =>
+  inDirectory(async (path) => {
+    const { channels, sessions } = busyState();
+    const empty = {
+      kind: "append",
+      next: 1,
+      floor: 1,
+      records: [],
+      jobs: [],
+      positions: [],
+    } as const;
+    const states: Record<string, ProviderState> = {
+      sessions: {
+        channels: [{ ...empty, name: BROADCAST_LOG, holds: [] }],
+        sessions: [{ ...sessions[1], cursor: 1 }],
+        groups: [],
+      },
+      held_publishes: {
+        channels: [{ ...empty, name: "events", holds: channels[0].holds }],
+        sessions: [],
+        groups: [],
+      },
+    };
+    for (const [table, state] of Object.entries(states)) {
+      const at = `${path}/${table}`;
+      await writeSnapshots(at, state);
+      await snapshotsToSqlite(at, `${at}.db`, STAMP, new RecordedReport());
+      await sqliteToSnapshots(`${at}.db`, `${at}.back`, STAMP, new RecordedReport());
+      await snapshotsToSqlite(`${at}.back`, `${at}.back.db`, STAMP, new RecordedReport());
+      assert.equal(rowsOf(`${at}.back.db`)[table].length, 1, table);
+    }
+  }));
+
+Deno.test("S160 the holds of a file that is older than the last stop stay behind, as at a start", () =>
+  inDirectory(async (path) => {
+    const from = `${path}/from`;
+    await writeSnapshots(from, busyState());
+    const old = Deno.readFileSync(`${from}/events.snapshot`);
+    await writeSnapshots(from, busyState(), STAMP.now + 1n);
+    Deno.writeFileSync(`${from}/events.snapshot`, old);
+    for (const database of [`${path}/with-manifest.db`, `${path}/without.db`]) {
+      const report = new RecordedReport();
+      await snapshotsToSqlite(from, database, STAMP, report);
+      assert.ok(
+        report.notes.includes(`${from}/events.snapshot: 1 held QoS 2 publishes stay behind`),
+      );
+      const held = rowsOf(database).held_publishes.map((row) =>
+        (row as { channel: string }).channel
+      );
+      assert.ok(held.includes("state") && !held.includes("events"));
+      removeIfThere(`${from}/saguin.manifest`);
+    }
+  }));
+
+Deno.test("S166 damaged sessions, or sessions without their log, are reported and the channels are moved", () =>
+  inDirectory(async (path) => {
+    const damages: Record<string, (from: string) => void> = {
+      "is damaged": (from) => Deno.writeTextFileSync(`${from}/saguin.sessions`, "cut"),
+      "has lost its log": (from) => Deno.removeSync(`${from}/saguin.broadcast`),
+    };
+    for (const [says, damage] of Object.entries(damages)) {
+      const from = `${path}/${says}`;
+      await writeSnapshots(from, busyState());
+      damage(from);
+      const report = new RecordedReport();
+      const outcome = await snapshotsToSqlite(from, `${from}.db`, STAMP, report);
+      assert.deepEqual([outcome.failed, outcome.sessions], [1, false]);
+      assert.ok(
+        report.failures[0].startsWith(`${from}/saguin.sessions ${says}`),
+        report.failures[0],
+      );
+      assert.deepEqual(rowsOf(`${from}.db`).sessions, []);
+      assert.ok(rowsOf(`${from}.db`).records.length > 0);
+    }
   }));
 
 function entry(state: ReturnType<typeof drawState>) {

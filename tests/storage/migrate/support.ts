@@ -2,7 +2,7 @@
 import type { Position, SessionImage } from "../../../src/storage/contract.ts";
 import { BROADCAST_LOG, RETAINED } from "../../../src/storage/contract.ts";
 import type { ChannelState, ProviderState } from "../../../src/storage/memory/state.ts";
-import type { MigrationReport } from "../../../src/storage/migrate/report.ts";
+import type { MigrationReport, MovedSessions } from "../../../src/storage/migrate/report.ts";
 import {
   type Headers,
   type Message,
@@ -38,9 +38,13 @@ export class RecordedReport implements MigrationReport {
   readonly failures: string[] = [];
   readonly notes: string[] = [];
   readonly steps: string[] = [];
+  sessions: MovedSessions | undefined;
 
   moved(file: string, channels: readonly { name: string; entries: number }[]): void {
     this.files.push(`${file} ${channels.map(({ name, entries }) => `${name}=${entries}`)}`);
+  }
+  movedSessions(counts: MovedSessions): void {
+    this.sessions = counts;
   }
   failed(sentence: string): void {
     this.failures.push(sentence);
@@ -155,7 +159,8 @@ function channel(
     const at = attempts === 0 ? 0n : 1_700_000_000_000_000_000n;
     return { ...entry, attempts, firstDelivered: at, lastDelivered: at + BigInt(attempts) };
   });
-  const hold = { clientId: "c", packetId: 7, heldAt: 5n, message: message(dice, "t") };
+  const held = { ...message(dice, "t"), clientId: "c" };
+  const hold = { clientId: "c", packetId: 7, heldAt: 5n, message: held };
   return {
     name,
     kind,
@@ -176,7 +181,8 @@ export function drawState(dice: Dice, most = 40): ProviderState {
     channel(dice, "jobs", "queue", most),
     channel(dice, "jobs__dlq", "append", most),
     channel(dice, RETAINED, "latest", most),
-    channel(dice, BROADCAST_LOG, "append", 3),
+    // The only positions in the broadcast log are the cursors of the sessions.
+    { ...channel(dice, BROADCAST_LOG, "append", 3), positions: [] },
   ];
   for (const name of ["a.b", "...", "A-b_c", "x".repeat(128)]) {
     if (dice.roll(2) === 0) channels.push(channel(dice, name, dice.one(["append", "latest"]), 5));
@@ -216,10 +222,15 @@ function owned(state: ChannelState): ChannelState {
     ...entry,
     message: { ...entry.message, payload: entry.message.payload.slice() },
   });
-  return { ...state, records: state.records.map(own), jobs: state.jobs.map(own) };
+  return {
+    ...state,
+    records: state.records.map(own),
+    jobs: state.jobs.map(own),
+    holds: state.holds.map(own),
+  };
 }
 
-/** What is moved of a state: no log, no holds, no channel that never held anything. */
+/** The channels of a state as `readSnapshots` returns them, which is without the broadcast log. */
 export function movable(state: ProviderState): Map<string, ChannelState> {
   const used = new Map<string, ChannelState>();
   for (const channel of state.channels) {
@@ -228,7 +239,6 @@ export function movable(state: ProviderState): Map<string, ChannelState> {
       channel.name,
       owned({
         ...channel,
-        holds: [],
         positions: channel.positions.toSorted((a, b) => a.reader < b.reader ? -1 : 1),
       }),
     );
@@ -236,7 +246,7 @@ export function movable(state: ProviderState): Map<string, ChannelState> {
   return used;
 }
 
-/** Every row of every table, in key order, but for `meta` and the counters of the log. */
+/** Every row of every table, in key order, but for `meta`. */
 export function rowsOf(path: string): Record<string, unknown[]> {
   const database = openDatabase(path, { readOnly: true });
   try {
