@@ -63,6 +63,7 @@ Deno.test("D9.29 the mark of the upgrade is shown as no reader", async () => {
 
 const MOVES = [
   ["snapshots", "--snapshots-to-sqlite", "sqlite"],
+  ["stopped", "--sqlite-to-snapshots", "memory"],
 ] as const;
 
 for (const [kind, flag, provider] of MOVES) {
