@@ -14,13 +14,29 @@ import {
 } from "../support/clients.ts";
 import type { ConnectOptions } from "../support/mqtt_bytes.ts";
 import { freePort } from "../support/ports.ts";
-import { sleep } from "../support/wait.ts";
+import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { openDatabase } from "../support/database.ts";
 
 /** A database after a stop, one with the log that a SIGKILL left, and the snapshots of a memory provider. */
 export const KINDS = ["stopped", "killed", "snapshots"] as const;
 export type Kind = typeof KINDS[number];
+
+/** The folders of fixtures/stored, by the SQLite schema of the release that wrote each. */
+export const RELEASED_SCHEMAS = [20, 21] as const;
+
+export interface ContentsOptions {
+  /** The SQLite schema of the release. Releases from 21 on also store a consumer group and a rollup. */
+  readonly schema?: number;
+  readonly records?: number;
+  /** Keeps everything in PostgreSQL. `column` returns the first column of a statement's answer. */
+  readonly postgresql?: { readonly url: string; column(sql: string): Promise<unknown[]> };
+}
+
+const ROLLED_UP_ROUTE = `  - filter: meter/#
+    table: meters
+    columns: {n: INTEGER}
+    rollups: [{table: meters_daily, every: 1d, values: [n]}]`;
 
 /** Seconds: nothing in a fixture runs out while it lies in the repository. */
 const CENTURY = 3_153_600_000;
@@ -30,19 +46,28 @@ const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 export class Contents {
   readonly #amqpPort = freePort();
 
-  constructor(private readonly kind: Kind, readonly records = 2_100) {}
+  readonly records: number;
+  readonly #hasGroupAndRollup: boolean;
+
+  constructor(private readonly kind: Kind, private readonly options: ContentsOptions = {}) {
+    this.records = options.records ?? 2_100;
+    this.#hasGroupAndRollup = (options.schema ?? 20) >= 21;
+  }
 
   readonly configuration = (place: Place, providerKeys?: string): string => {
     const tables = this.kind !== "snapshots";
     return configurationText(place, {
       provider: tables ? "sqlite" : "memory",
+      url: this.options.postgresql?.url,
       snapshotDir: place.directory,
       providerKeys,
       limits: `max_session_expiry: ${CENTURY}s\nmax_message_size: 16KiB`,
       broker: `qos2: {expires_after: ${CENTURY}s}\n${tables ? amqpListener(this.#amqpPort) : ""}`,
       channels: "log: {type: append}\nstate: {type: latest}\njobs: {type: queue}",
       // A name that a later schema might have wanted for itself.
-      ingest: tables ? 'routes: ["plant/#:subscriptions"]' : undefined,
+      ingest: tables
+        ? `routes:\n  - plant/#:subscriptions\n${this.#hasGroupAndRollup ? ROLLED_UP_ROUTE : ""}`
+        : undefined,
     });
   };
 
@@ -61,6 +86,12 @@ export class Contents {
     await left(reader);
     await fill(port, 0, this.records, (i) => `log/${i % 100}/${i}`);
 
+    if (this.#hasGroupAndRollup) {
+      using consumer = await session(port, "consumer", false);
+      await subscribed(consumer, "$share/team/log/7/read");
+      await taken(consumer, "log/7/read", "before");
+      await left(consumer);
+    }
     using member = await session(port, "member", false);
     await subscribed(member, "$share/desk/orders");
     await left(member);
@@ -89,6 +120,10 @@ export class Contents {
       await client.declare("plant", { durable: true });
       await client.call(amqp.queueBind(1, "plant", "amq.topic", "plant.#"), "bind-ok");
       await published(writer, "plant/a", '{"n":1}');
+      if (this.#hasGroupAndRollup) {
+        await published(writer, "meter/a", '{"n":40}');
+        await until("the rollup", async () => (await this.#rolledUp(broker)) === 40);
+      }
     }
     // Acknowledgements are written a moment after they came, and nothing tells a client when.
     await sleep(1_000);
@@ -97,7 +132,8 @@ export class Contents {
   }
 
   /** Fails unless all of it is there, and works on. */
-  async find({ port, database }: BrokerProcess): Promise<void> {
+  async find(broker: BrokerProcess): Promise<void> {
+    const { port } = broker;
     using reader = await session(port, "reader", true);
     let next = 7;
     await receive(reader, this.records / 100, ({ topic, properties }) => {
@@ -113,6 +149,12 @@ export class Contents {
       assert.equal(topic, next < this.records ? `log/${next % 100}/${next++}` : "log/7/marker");
     });
 
+    if (this.#hasGroupAndRollup) {
+      await client.unsubscribe({ filters: ["log/#"] });
+      await client.expectUnsuback(1);
+      using consumer = await session(port, "consumer", true);
+      await nothingBeforeMarker(consumer, client, "log/7/read");
+    }
     using member = await session(port, "member", true);
     await taken(member, "orders", "for the group");
     using listener = await session(port, "listener", true);
@@ -135,10 +177,21 @@ export class Contents {
     await published(client, "plant/b", '{"n":2}');
     using consumer = await AmqpClient.connected(this.#amqpPort);
     assert.deepEqual(await consumer.drain("plant"), ['{"n":1}', '{"n":2}']);
-    assert.deepEqual(query(database, "SELECT _topic FROM subscriptions ORDER BY _id"), [
+    assert.deepEqual(await this.#column(broker, "SELECT _topic FROM subscriptions ORDER BY _id"), [
       "plant/a",
       "plant/b",
     ]);
+    if (!this.#hasGroupAndRollup) return;
+    await published(client, "meter/a", '{"n":2}');
+    await until("the rollup to go on", async () => (await this.#rolledUp(broker)) === 42);
+  }
+
+  async #rolledUp(broker: BrokerProcess): Promise<number> {
+    return Number((await this.#column(broker, "SELECT sum(n_sum) FROM meters_daily"))[0]);
+  }
+
+  async #column({ database }: BrokerProcess, sql: string): Promise<unknown[]> {
+    return await this.options.postgresql?.column(sql) ?? query(database, sql);
   }
 }
 

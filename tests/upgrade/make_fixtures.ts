@@ -1,19 +1,25 @@
 /**
  * Lets a release store the files that every later one must open. Run it before a schema or a format changes:
  *
- *     deno run -A tests/upgrade/make_fixtures.ts EXECUTABLE fixtures/stored/schema-20
+ *     deno run -A tests/upgrade/make_fixtures.ts EXECUTABLE fixtures/stored/schema-21
+ *
+ * The folder is named after the release's SQLite schema. It also gets a dump of PostgreSQL, for which a
+ * server has to be installed.
  *
  * With a number of records in place of the folder, it keeps nothing: it opens files of that size with the
  * broker of this clone, looks for everything in them, and prints how long the starts took.
  */
 import { gzipSync } from "node:zlib";
 import { processorSeconds } from "../../bench/support/measure.ts";
+import { Server } from "../interop/postgresql/support/server.ts";
+import { dump, storedIn } from "../interop/postgresql/support/stored.ts";
 import { BrokerProcess, temporaryPlace } from "../support/broker_process.ts";
-import { Contents, KINDS } from "./contents.ts";
+import { Contents, KINDS, RELEASED_SCHEMAS } from "./contents.ts";
 
 const [release, target] = Deno.args;
 if (target === undefined) throw new Error("usage: make_fixtures.ts EXECUTABLE FOLDER|RECORDS");
 const records = /^\d+00$/.test(target) ? Number(target) : undefined;
+const schema = Number(/schema-(\d+)\/?$/.exec(target)?.[1] ?? RELEASED_SCHEMAS[0]);
 
 async function timedStart(broker: BrokerProcess): Promise<string> {
   const began = performance.now();
@@ -24,7 +30,7 @@ async function timedStart(broker: BrokerProcess): Promise<string> {
 }
 
 for (const kind of KINDS) {
-  const contents = new Contents(kind, records);
+  const contents = new Contents(kind, { records, schema });
   await using broker = await BrokerProcess.start(
     contents.configuration,
     temporaryPlace(),
@@ -45,4 +51,17 @@ for (const kind of KINDS) {
     const bytes = Deno.readFileSync(`${broker.directory}/${name}`);
     Deno.writeFileSync(`${target}/${kind}/${name}.gz`, gzipSync(bytes, { level: 9 }));
   }
+}
+
+// The first release had no PostgreSQL provider.
+if (schema > RELEASED_SCHEMAS[0]) {
+  await using server = await Server.start();
+  const contents = new Contents("killed", { schema, postgresql: storedIn(server) });
+  await using broker = await BrokerProcess.start(
+    contents.configuration,
+    temporaryPlace(),
+    () => [release],
+  );
+  await contents.store(broker);
+  Deno.writeFileSync(`${target}/postgresql.sql.gz`, gzipSync(await dump(server), { level: 9 }));
 }

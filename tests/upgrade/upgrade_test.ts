@@ -7,7 +7,7 @@ import { runSteps } from "../../src/storage/sqlite/workers/upgrade.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { rule, to } from "../bridge/sites.ts";
 import { BrokerProcess, type Place, runToEnd, temporaryPlace } from "../support/broker_process.ts";
-import { Contents, type Kind, KINDS, query } from "./contents.ts";
+import { Contents, type Kind, KINDS, query, RELEASED_SCHEMAS } from "./contents.ts";
 
 const FIXTURES = new URL("../../fixtures/stored/", import.meta.url).pathname;
 const KILLED_UPGRADE = new URL("killed_upgrade.ts", import.meta.url).pathname;
@@ -29,20 +29,28 @@ async function succeeds(...args: string[]): Promise<void> {
 
 const versionOf = ({ database }: Place) => query(database, "PRAGMA user_version")[0];
 
-for (let version = OLDEST_SCHEMA; version < SCHEMA_VERSION; version++) {
+Deno.test("F6 every schema before this one has stored files", () => {
+  for (let version = OLDEST_SCHEMA; version < SCHEMA_VERSION; version++) {
+    assert.ok(RELEASED_SCHEMAS.some((released) => released === version), `schema ${version}`);
+  }
+});
+
+for (const version of RELEASED_SCHEMAS) {
   for (const kind of KINDS) {
     Deno.test(`F6 F9 what the release of schema ${version} left is checked, opened and complete (${kind})`, async () => {
       const place = unpacked(kind, version);
       const path = kind === "snapshots" ? place.directory : place.database;
       await succeeds("--check-storage", path);
-      const contents = new Contents(kind);
+      const contents = new Contents(kind, { schema: version });
       await using broker = await BrokerProcess.start(contents.configuration, place);
       await contents.find(broker);
       assert.equal((await broker.stop()).code, 0);
       await succeeds("--check-storage", path);
       if (kind === "snapshots") return;
-      await broker.line(new RegExp(`storage is upgraded.* from=${version} to=${SCHEMA_VERSION}`));
-      await broker.line(/records are being indexed.* channel=log/);
+      if (version !== SCHEMA_VERSION) {
+        await broker.line(new RegExp(`storage is upgraded.* from=${version} to=${SCHEMA_VERSION}`));
+      }
+      if (version === OLDEST_SCHEMA) await broker.line(/records are being indexed.* channel=log/);
       assert.deepEqual(query(path, "SELECT channel FROM saguin_segments"), ["log"]);
     });
   }

@@ -1,0 +1,22 @@
+/** What earlier releases stored in PostgreSQL, under the broker as its users run it. */
+import assert from "node:assert/strict";
+import { gunzipSync } from "node:zlib";
+import { BrokerProcess, runToEnd } from "../../support/broker_process.ts";
+import { Contents, RELEASED_SCHEMAS } from "../../upgrade/contents.ts";
+import { Server } from "./support/server.ts";
+import { restore, storedIn } from "./support/stored.ts";
+
+// The first release had no PostgreSQL provider.
+for (const schema of RELEASED_SCHEMAS.slice(1)) {
+  Deno.test(`F6 what the release of schema ${schema} left in PostgreSQL opens and is complete`, async () => {
+    await using server = await Server.start();
+    const file = `../../../fixtures/stored/schema-${schema}/postgresql.sql.gz`;
+    await restore(server, gunzipSync(Deno.readFileSync(new URL(file, import.meta.url))));
+    const contents = new Contents("killed", { schema, postgresql: storedIn(server) });
+    await using broker = await BrokerProcess.start(contents.configuration);
+    await contents.find(broker);
+    assert.equal((await broker.stop()).code, 0);
+    const { code, stdout, stderr } = await runToEnd(["--check-storage", server.url]);
+    assert.equal(code, 0, stdout + stderr);
+  });
+}
