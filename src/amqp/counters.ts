@@ -4,6 +4,10 @@ import type { ReplyCode } from "./reply.ts";
 /** Why a message that the other protocol could have had did not cross. */
 export type SkipCause = "reserved_topic" | "key_too_long" | "no_topic" | "too_large" | "refused";
 
+/** Why a binding that matched got no copy: it matched by a dot within a level, or the key was not granted. */
+export const WITHHELD_CAUSES = ["dotted_level", "not_authorized"] as const;
+export type WithheldCause = typeof WITHHELD_CAUSES[number];
+
 /** Why a message left its queue unacknowledged, as `x-death` spells it. */
 export type DeathReason = "rejected" | "expired" | "maxlen" | "delivery_limit";
 
@@ -27,6 +31,7 @@ export class AmqpCounters {
   readonly died = new LabelledCounter<DeathReason>();
   readonly missed = new LabelledCounter<MissCause>();
   readonly refused = new LabelledCounter<ReplyCode>();
+  readonly withheld = new LabelledCounter<WithheldCause>();
   readonly skippedToMqtt = new LabelledCounter<SkipCause>();
   readonly skippedFromMqtt = new LabelledCounter<SkipCause>();
 }

@@ -3,13 +3,16 @@ import type { AmqpGrant } from "../auth/acl/amqp_rules.ts";
 import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { AmqpVerb } from "../auth/acl/document.ts";
 import type { Routes } from "../broker/routes.ts";
-import { filterOf, topicOf } from "./crossing/names.ts";
+import { DottedLevels } from "./crossing/dotted_levels.ts";
+import { filterOf, isTopic, topicOf } from "./crossing/names.ts";
 import {
   type Binding,
   CROSSING_EXCHANGE,
   DEFAULT_EXCHANGE,
   Exchange,
 } from "./exchanges/exchange.ts";
+import { type Author, RouteGuard } from "./exchanges/route_guard.ts";
+import { type AmqpMessage, bodyBytes } from "./message.ts";
 import { type ObjectKind, placeOf, type Refusal, refuse, Reply } from "./reply.ts";
 import { DIRECT_REPLY } from "./wire/properties.ts";
 
@@ -48,6 +51,7 @@ interface Objects {
  * undefined. The user null is nobody whom the file is about, and is asked nothing.
  */
 export class Permissions {
+  readonly dottedLevels = new DottedLevels();
   readonly #logins = new Map<string, Login>();
 
   constructor(
@@ -68,7 +72,7 @@ export class Permissions {
     let login = this.#logins.get(user);
     if (login === undefined) {
       if (this.#logins.size >= KNOWN_LOGINS) this.#logins.clear();
-      const [entry, rules] = [acl.entry(user), this.access.rules(user, "")];
+      const [entry, rules] = [acl.entry(user), this.access.rules(user, undefined)];
       const subscriber = acl.amqp.bindsEveryTopic(entry) ? undefined : rules;
       login = { rules, subscriber, may: acl.amqp.grant(entry, user) };
       this.#logins.set(user, login);
@@ -98,10 +102,8 @@ export class Permissions {
   }
 
   /** Whether the user has the right to publish to an MQTT topic. */
-  mayPublishTo(user: string | null, topic: string): boolean {
-    const route = this.routes.route(topic);
-    const channel = route.kind === "channel" ? route.channel.name : undefined;
-    return this.rulesOf(user)?.mayPublish(topic, channel, false) ?? true;
+  mayPublishTo(user: string | null, topic: string, empty = false): boolean {
+    return this.rulesOf(user)?.mayPublish(topic, this.routes.holder(topic)?.name, empty) ?? true;
   }
 
   /** Publishing to a queue through the default exchange. */
@@ -118,18 +120,35 @@ export class Permissions {
       : this.to(user, "write", "exchange", exchange);
   }
 
-  /**
-   * Asked again of each message, since a name that was free may be somebody else's by now. What its
-   * declarer may no longer configure is not held to that user's rights.
-   */
-  passesOn(
-    kind: ObjectKind,
-    { name, declaredBy }: { readonly name: string; readonly declaredBy: string | null },
-    exchange: string,
-    key?: string,
-  ): boolean {
-    return this.toPassOn(declaredBy, exchange, key) === undefined ||
-      this.to(declaredBy, "configure", kind, name) !== undefined;
+  /** Asked again of each message, since a name that was free may be somebody else's by now. */
+  passesOn(declaredBy: string | null, exchange: string, key?: string): boolean {
+    return this.toPassOn(declaredBy, exchange, key) === undefined;
+  }
+
+  /** Whether `user` may write under `key` in `amq.topic`, by whatever way the message gets there. */
+  writesKey(user: string | null, key: string, empty: boolean): boolean {
+    const rules = this.rulesOf(user);
+    if (rules === undefined) return true;
+    const topic = topicOf(key);
+    if (rules.deniesKey(topic)) return false;
+    const beyondGrants = topic === "" || topic.startsWith("$");
+    if (beyondGrants || !isTopic(topic)) {
+      if (this.to(user, "write", "exchange", CROSSING_EXCHANGE) !== undefined) return false;
+    }
+    // A key with a `+` is no topic, but it reaches the bindings of the topics beside it.
+    return beyondGrants || this.mayPublishTo(user, topic, empty);
+  }
+
+  /** The guard of a message that an AMQP user publishes or dead-letters; undefined where none is needed. */
+  guard(user: string | null, message: AmqpMessage): RouteGuard | undefined {
+    if (!this.hasAclFile) return undefined;
+    return this.guardOf({ user, rules: this.rulesOf(user) }, bodyBytes(message) === 0);
+  }
+
+  guardOf(author: Author, empty: boolean): RouteGuard | undefined {
+    return this.hasAclFile && this.objects.settings.crossing
+      ? new RouteGuard(this, author, empty)
+      : undefined;
   }
 
   toConsume(user: string | null, name: string): Refusal | undefined {
@@ -175,10 +194,9 @@ export class Permissions {
   }
 
   /** Asked of each message, since `a.#` takes the topic `a.b/c` too, which `a/#` does not grant. */
-  hears({ boundBy }: Binding, key: string, topic: string | undefined): boolean {
+  hears({ boundBy }: Binding, topic: string): boolean {
     const rules = this.#login(boundBy)?.subscriber;
-    if (rules === undefined || !this.objects.settings.crossing) return true;
-    topic ??= topicOf(key);
+    if (rules === undefined) return true;
     const route = this.routes.route(topic);
     if (route.kind !== "channel") return rules.mayRead(topic, undefined);
     return rules.mayRead(topic, route.channel.name) || rules.mayConsume(route.channel.name);

@@ -1,4 +1,5 @@
 /** Metrics of the AMQP door, there only where it is configured. */
+import { WITHHELD_CAUSES } from "../amqp/counters.ts";
 import type { Amqp } from "../amqp/amqp.ts";
 import type { AmqpQueue } from "../amqp/queues/queue.ts";
 import type { Family } from "../operations/metrics/exposition.ts";
@@ -98,6 +99,15 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
       "Properties and headers that the other protocol could not carry.",
       () => counters.propertiesLeftOut,
     ),
+    {
+      name: "saguin_crossing_withheld_total",
+      type: "counter",
+      labels: ["cause"],
+      help: "Copies that were withheld because a user may not write their routing key.",
+      samples: (_scrape, add) => {
+        for (const cause of WITHHELD_CAUSES) add(counters.withheld.get(cause), cause);
+      },
+    },
     {
       name: "saguin_crossing_skipped_total",
       type: "counter",

@@ -1,4 +1,5 @@
-import { compareExactness, covers, intersects, levelEnd } from "./filter.ts";
+import { compareExactness, covers, intersects, levelEnd, levels } from "./filter.ts";
+import { intersection } from "./intersection.ts";
 
 /** One plain filter, braces expanded, and what holds the topics it matches. */
 export interface Claim<T> {
@@ -148,6 +149,22 @@ export class TopicHolders<T> {
   }
 
   /**
+   * The claims that hold some topic which `filter` matches, each narrowed to what `filter` matches of it.
+   * A claim is left out if more exact ones take all of that part.
+   */
+  holding(filter: string): Claim<T>[] {
+    const held: Claim<T>[] = [];
+    const taken: string[] = [];
+    for (const { filter: claimed, value } of this.claims) {
+      const part = intersection(claimed, filter);
+      if (part === undefined || coverTogether(taken, part)) continue;
+      held.push({ filter: part, value });
+      taken.push(claimed);
+    }
+    return held;
+  }
+
+  /**
    * The most exact claim that `filter` lies inside of. When its value is a queue, `filter` is
    * entirely inside that queue and inside no more exact channel, so a subscription to it is
    * refused; when it is another channel, that channel (or a more exact one) holds all its topics.
@@ -155,4 +172,17 @@ export class TopicHolders<T> {
   inside(filter: string): Claim<T> | undefined {
     return this.claims.find((claim) => covers(claim.filter, filter));
   }
+}
+
+/** Whether every topic of `part` is matched by one of `filters`. It takes `a` and `a/+/#` to cover `a/#`. */
+function coverTogether(filters: readonly string[], part: string): boolean {
+  const deepest = filters.reduce((most, filter) => Math.max(most, levels(filter)), 0);
+  const covered = (inner: string) => filters.some((filter) => covers(filter, inner));
+  while (!covered(part)) {
+    if (!part.endsWith("#") || levels(part) > deepest) return false;
+    const parent = part.slice(0, -2);
+    if (parent !== "" && !covered(parent)) return false;
+    part = `${part.slice(0, -1)}+/#`;
+  }
+  return true;
 }

@@ -110,6 +110,8 @@ Deno.test("C5, C6 the start says what it found and how it acknowledges; metrics 
     "saguin_amqp_dead_letters_waiting 0",
     "saguin_amqp_dead_letters_dropped_total 0",
     "saguin_crossing_properties_left_out_total 0",
+    'saguin_crossing_withheld_total{cause="dotted_level"} 0',
+    'saguin_crossing_withheld_total{cause="not_authorized"} 0',
     'saguin_crossing_skipped_total{direction="amqp_to_mqtt",cause="no_topic"} 1',
     'saguin_crossing_skipped_total{direction="mqtt_to_amqp",cause="reserved_topic"} 1',
   ]);

@@ -103,6 +103,7 @@ export const AMQP_CATALOGUE: readonly Metric[] = [
   ["saguin_amqp_dead_letters_waiting", "gauge"],
   ["saguin_amqp_dead_letters_dropped_total", "counter"],
   ["saguin_crossing_properties_left_out_total", "counter"],
+  ["saguin_crossing_withheld_total", "counter", "cause"],
   ["saguin_crossing_skipped_total", "counter", "direction", "cause"],
 ];
 

@@ -134,7 +134,7 @@ export class Publishes implements Sender {
     if (publication.outcome !== "stored") return publication.withdraw();
     publication.enqueue();
     const { number, link } = this.channel;
-    if (!mandatory || publication.routed || !link.open) return;
+    if (!mandatory || publication.routed || publication.denied || !link.open) return;
     link.host.counters.returned++;
     link.outbound.frames.return(number, Reply.NoRoute, "NO_ROUTE", publication.message);
     link.outbound.schedule();
@@ -184,7 +184,8 @@ const ONLY_SUSPENDED = refuse(
   "only a suspended binding routes this message; a user with the right has to bind it again",
 );
 
-function routingRefusal({ full, onlySuspended }: Publication): Refusal | undefined {
+function routingRefusal({ full, onlySuspended, denied }: Publication): Refusal | undefined {
+  if (denied !== undefined) return denied;
   if (onlySuspended) return ONLY_SUSPENDED;
   return full &&
     refuse(Reply.PreconditionFailed, `queue '${full.queue.name}' is full, by ${full.bound}`);

@@ -1,4 +1,4 @@
-import type { Copies, Copying, Offered, Origin } from "../../broker/publishing/copies.ts";
+import type { Copies, Copying, Offered, Origin, Rights } from "../../broker/publishing/copies.ts";
 import type { Publisher } from "../../broker/publishing/publish.ts";
 import { InOrder } from "../../platform/in_order.ts";
 import { Reason, type Refusal } from "../../broker/reason.ts";
@@ -42,7 +42,7 @@ export class FromMqtt implements Copying {
    * A publish that is to be acknowledged is refused while a durable queue has no room for its copy, unless
    * that queue may miss it.
    */
-  noRoom(publish: Offered): Refusal | undefined {
+  noRoom(publish: Offered, rights: Rights | undefined): Refusal | undefined {
     const { topic, payload, properties } = publish;
     if (this.host.settings.whenFull === "skip") return undefined;
     if (this.#topics.bindingCount === 0 || skipCause(topic) !== undefined) return undefined;
@@ -56,8 +56,9 @@ export class FromMqtt implements Copying {
     const headers = properties.userProperties ?? NO_HEADERS;
     const crossed = amqpProperties({ properties, headers }, () => {});
     const probe = composeMessage({ exchange: CROSSING_EXCHANGE, routingKey }, crossed, NO_BYTES);
-    const routing = { message: probe, keys: [routingKey], topic };
-    const queues = route(this.host, probe, routing.keys, topic);
+    const guard = this.#guard(publish, rights);
+    const routing = { message: probe, keys: [routingKey], topic, guard };
+    const queues = route(this.host, probe, routing.keys, guard);
     const mayMiss = this.#fullReadersQueues(publish, routing, queues);
     for (const queue of queues) {
       const bound = boundOf(queue);
@@ -83,7 +84,7 @@ export class FromMqtt implements Copying {
     return new Set(full.filter((queue) => isReadersBoundedQueue(this.host, routing, queue)));
   }
 
-  copies(published: Message, origin: Origin): Copies | undefined {
+  copies(published: Message, origin: Origin, rights: Rights | undefined): Copies | undefined {
     const { host } = this;
     const { topic, qos, properties: { responseTopic } } = published;
     if (origin === "amqp" || this.#topics.bindingCount === 0 && !topic.startsWith("amq/")) {
@@ -100,8 +101,10 @@ export class FromMqtt implements Copying {
     const exchange = answers ? DEFAULT_EXCHANGE : CROSSING_EXCHANGE;
     const message = composeMessage({ exchange, routingKey }, properties, published.payload);
     const publication = new Publication(message, notesOf(message), host);
-    const routing = { message, keys: [routingKey], topic };
-    const queues = route(host, message, routing.keys, topic);
+    const guard = this.#guard(published, rights);
+    const routing = { message, keys: [routingKey], topic, guard };
+    const queues = route(host, message, routing.keys, guard);
+    guard?.report(host);
     const promised = qos > 0 && !answers && host.settings.whenFull === "refuse";
     const mayMiss = promised ? this.#fullReadersQueues(published, routing, queues) : undefined;
     for (const queue of queues) {
@@ -119,6 +122,18 @@ export class FromMqtt implements Copying {
     if (!publication.routed) return void publication.enqueue();
     if (properties.reply_to !== undefined) this.responses.remember(responseTopic!);
     return new Crossed(publication, this.#order.enter(topic));
+  }
+
+  #guard(
+    { topic, payload, clientId }: Pick<Message, "topic" | "payload"> & {
+      readonly clientId?: string;
+    },
+    rights: Rights | undefined,
+  ) {
+    const { permissions } = this.host;
+    if (!permissions.hasAclFile) return undefined;
+    const author = { user: rights?.user ?? null, rules: rights?.rules, topic, clientId };
+    return permissions.guardOf(author, payload.length === 0);
   }
 }
 

@@ -1,9 +1,4 @@
-import {
-  mayPublish,
-  NO_GRANT,
-  NOBODY_WAITS,
-  type Publisher,
-} from "../../broker/publishing/publish.ts";
+import { NO_GRANT, NOBODY_WAITS, type Publisher } from "../../broker/publishing/publish.ts";
 import type { Limits } from "../../config/configuration.ts";
 import { utf8Length } from "../../storage/record.ts";
 import { levels } from "../../topics/filter.ts";
@@ -70,17 +65,20 @@ export class ToMqtt implements Elsewhere {
 
   #topicRefusal(topic: string, { message, user }: Accepted): Refusal | undefined {
     const { host: { permissions }, publisher } = this;
-    // No rule about topics covers a key that is none.
-    if (this.#skipCause(topic) !== undefined) {
-      return permissions.to(user, "write", "exchange", CROSSING_EXCHANGE);
-    }
-    const rules = permissions.rulesOf(user);
-    const route = publisher.destinations.routes.route(topic);
-    if (rules !== undefined && !mayPublish(rules, { topic, payload: bodyOf(message) }, route)) {
+    const crosses = this.#skipCause(topic) === undefined;
+    const refusal = crosses
+      ? undefined
+      : permissions.to(user, "write", "exchange", CROSSING_EXCHANGE);
+    if (refusal !== undefined) return refusal;
+    const empty = bodyBytes(message) === 0;
+    const granted = message.exchange === DEFAULT_EXCHANGE
+      ? permissions.mayPublishTo(user, topic, empty)
+      : permissions.writesKey(user, topic, empty);
+    if (!granted) {
       publisher.refuse({ topic }, "", { ...NOBODY_WAITS, user: user! }, 0, NO_GRANT);
       return refuse(Reply.AccessRefused, NO_GRANT.reason);
     }
-    if (!this.#tooLarge(message)) return undefined;
+    if (!crosses || !this.#tooLarge(message)) return undefined;
     const copied = publisher.copying.some((each) => each.takes?.(topic, "amqp"));
     if (!copied && !this.#isTaken(topic)) return undefined;
     return refuse(

@@ -100,6 +100,7 @@ export async function publishMessage(
   const publication = publishing.place(
     granted(publishing.accept(message, notesOf(message), OPERATOR)),
   );
+  granted(publication.denied);
   const { full } = publication;
   const failure = full === undefined
     ? await publishing.commit([publication], [])

@@ -7,7 +7,8 @@ import { Unstorable } from "../../storage/contract.ts";
 import type { Alarm } from "../alarm.ts";
 import type { DeathReason } from "../counters.ts";
 import type { Binding } from "../exchanges/exchange.ts";
-import { route, type Topology } from "../exchanges/router.ts";
+import { routeDeadLetter, type Topology } from "../exchanges/router.ts";
+import type { Permissions } from "../permissions.ts";
 import { fitsBatch } from "../queues/contents.ts";
 import type { QueueEntry } from "../queues/entry.ts";
 import { type AmqpQueue, fateOf } from "../queues/queue.ts";
@@ -28,6 +29,7 @@ const SLACK = 2;
 const PER_TURN = 1_024;
 
 export interface DeadLetterHost extends PublicationHost, Topology {
+  readonly permissions: Permissions;
   readonly store: AmqpStore;
   readonly timers: Timers;
   readonly alarm: Alarm;
@@ -194,20 +196,23 @@ class Line {
     const { message, keys, circle } = deadLetterOf(entry.message!, queue, reason, now);
     const notes = notesOf(message);
     notes.persistent ||= entry.durable;
-    const routed = route(host, message, keys);
-    const missing = host.suspendedBindings.size === 0
+    const guard = host.permissions.guard(queue.declaredBy, message);
+    const routed = routeDeadLetter(host, queue, message, keys, guard);
+    const missing = host.suspendedBindings.size === 0 || guard?.withheld !== undefined
       ? []
-      : behindSuspendedBindings(host, { message, keys }, routed);
+      : behindSuspendedBindings(host, { message, keys, guard }, routed);
     const targets = routed.filter(({ name }) => !circle.includes(name));
     const bounds = targets.map((target) =>
       target.boundReached(entry.bytes, notes.persistent, SLACK)
     );
     const { keepsDeadLetters, deadLetterKey } = queue.policy;
-    const permitted = host.permissions.passesOn("queue", queue, message.exchange, deadLetterKey);
+    const permitted =
+      host.permissions.passesOn(queue.declaredBy, message.exchange, deadLetterKey) &&
+      (routed.length > 0 || guard?.withheld === undefined);
     const fields = {
       queue: queue.name,
       exchange: message.exchange,
-      ...!permitted && { no_grant_for: queue.declaredBy! },
+      ...!permitted && { no_grant_for: guard?.withheld?.[0].user ?? queue.declaredBy! },
     };
     if (
       !permitted || (keepsDeadLetters || missing.length > 0) && routed.length === 0 ||
@@ -218,6 +223,7 @@ class Line {
       }
       return false;
     }
+    guard?.report(host);
     if (!bounds.includes(undefined)) {
       host.counters.deadLettersDropped++;
       host.log.warn("dropped a dead letter of an AMQP queue that no queue takes", fields);

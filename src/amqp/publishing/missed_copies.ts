@@ -1,6 +1,7 @@
 /** Finds the queues that may go without their copy of a message although a binding names them. */
 import { topicOf } from "../crossing/names.ts";
 import { type Binding, CROSSING_EXCHANGE } from "../exchanges/exchange.ts";
+import type { RouteGuard } from "../exchanges/route_guard.ts";
 import { route, type Topology } from "../exchanges/router.ts";
 import type { AmqpMessage } from "../message.ts";
 import type { Permissions } from "../permissions.ts";
@@ -12,15 +13,16 @@ export interface Routing {
   readonly keys: readonly string[];
   /** Set where the message came from MQTT. */
   readonly topic?: string;
+  readonly guard: RouteGuard | undefined;
 }
 
 /** Answers where the message would go if exactly the bindings that `follows` accepts were active. */
 function routeAlong(
   topology: Topology,
-  { message, keys, topic }: Routing,
+  { message, keys, guard }: Routing,
   follows: (binding: Binding) => boolean,
 ): readonly AmqpQueue[] {
-  return route(topology, message, keys, topic, follows);
+  return route(topology, message, keys, guard?.fresh(), follows);
 }
 
 /** The queues that are not among `routed` only because a binding on the way is suspended. */

@@ -9,6 +9,7 @@ import type { AmqpCounters, MissCause } from "../counters.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
 import type { QueueEntry } from "../queues/entry.ts";
 import type { AmqpQueue, Bound } from "../queues/queue.ts";
+import type { Refusal } from "../reply.ts";
 import { withHeader } from "../wire/headers.ts";
 import type { PropertyNotes } from "../wire/properties.ts";
 import { keepsBlindKeys } from "./death.ts";
@@ -57,6 +58,8 @@ export class Publication implements PublishEntry, Copies, Answerer {
   user = "";
   /** Only a suspended binding would have routed it, so its publisher is to be refused. */
   onlySuspended = false;
+  /** Set when the ACL file withheld every copy. The publish is then refused. */
+  denied: Refusal | undefined;
   #full: Full[] | undefined;
   #missed: { readonly queue: AmqpQueue; readonly cause: MissCause }[] | undefined;
   readonly #entries: QueueEntry<AmqpQueue>[] = [];

@@ -1,6 +1,7 @@
 import type { AmqpDropRow } from "../../storage/amqp.ts";
 import type { StorageFailure } from "../../storage/contract.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
+import type { Withheld } from "../exchanges/route_guard.ts";
 import { route } from "../exchanges/router.ts";
 import { type AmqpMessage, bodyOf } from "../message.ts";
 import { LONGEST_TTL_MS } from "../queues/arguments.ts";
@@ -94,18 +95,23 @@ export class Publishing {
   place({ message, notes, keys, user }: Accepted): Publication {
     const { host, elsewhere } = this;
     const publication = new Publication(message, notes, host);
-    const queues = route(host, message, keys);
+    const guard = host.permissions.guard(user, message);
+    const queues = route(host, message, keys, guard);
     for (const queue of queues) publication.offer(queue);
     elsewhere.claim(publication, user);
     if (publication.full && (publication.entered || elsewhere.hasDestination(publication))) {
-      publication.skipFull((queue) => isReadersBoundedQueue(host, { message, keys }, queue));
+      publication.skipFull((queue) => isReadersBoundedQueue(host, { message, keys, guard }, queue));
     }
     if (host.suspendedBindings.size > 0) {
-      const missing = behindSuspendedBindings(host, { message, keys }, queues);
+      const missing = behindSuspendedBindings(host, { message, keys, guard }, queues);
       for (const queue of missing) publication.miss(queue, "binding_suspended");
       // A subscriber that lost its right must not stop the publishers of a topic.
       publication.onlySuspended = missing.length > 0 && !publication.routed &&
         message.exchange !== CROSSING_EXCHANGE;
+    }
+    if (guard?.withheld !== undefined) {
+      guard.report(host);
+      if (!publication.routed) publication.denied = withheldRefusal(guard.withheld[0]);
     }
     return publication;
   }
@@ -142,6 +148,13 @@ export class Publishing {
     for (const publication of own) publication.settled(failure);
     return failure;
   }
+}
+
+function withheldRefusal({ key, user }: Withheld): Refusal {
+  return refuse(
+    Reply.AccessRefused,
+    `the message would reach ${CROSSING_EXCHANGE}, where user '${user}' may not write '${key}'`,
+  );
 }
 
 function propertyRefusal(notes: PropertyNotes, sender: Sender): Refusal | undefined {

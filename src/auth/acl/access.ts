@@ -56,7 +56,7 @@ export class AccessControl {
   }
 
   /** What the client may do now. For a client that asks more than once, `client` is cheaper. */
-  rules(user: string, clientId: string, listener?: string): ClientRules {
+  rules(user: string, clientId: string | undefined, listener?: string): ClientRules {
     return this.#acl?.at(listener).rules(user, clientId) ?? this.#open;
   }
 

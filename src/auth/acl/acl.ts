@@ -1,5 +1,6 @@
 /** One ACL file at work: which entry is in force for a user, and what it comes to for a client. */
 import type { Channel } from "../../config/configuration.ts";
+import { TopicHolders } from "../../topics/holder.ts";
 import type { PublishRates } from "../publish_rates.ts";
 import { AmqpRules } from "./amqp_rules.ts";
 import { type Channels, type ClientRules, GrantedRules } from "./client_rules.ts";
@@ -15,6 +16,7 @@ const FEW_RULES = 64;
 export class Acl {
   readonly amqp: AmqpRules;
   readonly #channels: Channels;
+  readonly #holders: TopicHolders<Channel>;
   /** Figures of everybody whose entry has none of its own. */
   readonly broadRates: PublishRates;
   readonly #exact = new Map<string, UserEntry>();
@@ -29,6 +31,11 @@ export class Acl {
   ) {
     this.amqp = new AmqpRules(document);
     this.#channels = channelsByName(world.channels);
+    this.#holders = new TopicHolders(
+      world.channels.flatMap((channel) =>
+        channel.filters.map((filter) => [filter, channel] as const)
+      ),
+    );
     this.broadRates = broadRates(world);
   }
 
@@ -88,12 +95,18 @@ export class Acl {
     return this.#exact.get(user) ?? this.matching(user)[0];
   }
 
-  /** What the client may do; made at a CONNECT and after a reload, asked from then on. */
-  rules(user: string, clientId: string): ClientRules {
+  /** What the client may do; made at a CONNECT and after a reload, asked from then on. AMQP has no client id. */
+  rules(user: string, clientId: string | undefined): ClientRules {
     const entry = this.entry(user);
     const roles = entry?.roles.map((role) => atOnce(this.#grantsOf(role)));
     const grants = roles && new Grants(roles, { user, clientId });
-    return new GrantedRules(this.#channels, grants, this.rates(entry), this.document.narrows);
+    return new GrantedRules(
+      this.#channels,
+      this.#holders,
+      grants,
+      this.rates(entry),
+      this.document.narrows,
+    );
   }
 
   /** Whether one user may take over the session that another has under this id. */

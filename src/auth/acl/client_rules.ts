@@ -1,9 +1,11 @@
 /** What the broker asks about one client. The ACL only narrows: structural refusals come before. */
 import type { Channel } from "../../config/configuration.ts";
-import { covers } from "../../topics/filter.ts";
+import { compareExactness, covers } from "../../topics/filter.ts";
+import type { TopicHolders } from "../../topics/holder.ts";
 import type { PublishRates } from "../publish_rates.ts";
 import { CHANNEL_VERBS, type Feature, type Verb } from "./document.ts";
-import { type Grants, touched, type WithheldRule } from "./grants.ts";
+import type { Grants, WithheldRule } from "./grants.ts";
+import { splitAtDots, type WholeLevels } from "./key_patterns.ts";
 
 const QUEUE_FORM = "$saguin/queue/";
 const SEEK_REPLY = /^\$saguin\/consumer\/([^/]+)\/seek\/reply$/;
@@ -12,6 +14,14 @@ const SEEK_REPLY = /^\$saguin\/consumer\/([^/]+)\/seek\/reply$/;
 export interface ClientRules {
   /** A publish; `empty`: its payload has no byte, which on a `latest` channel is a deletion. */
   mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean;
+  /**
+   * Whether the routing key of `topic`, which has dots within a level, is the client's to write. Grants and
+   * denials are read as patterns of keys, and a grant's `+` also covers the `whole` levels.
+   */
+  mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean;
+  /** Whether a denial of writing matches the routing key of `topic`. */
+  deniesKey(topic: string): boolean;
+  deniesReading(topic: string): boolean;
   /**
    * A filter that passed every structural rule: an ordinary one, the inner one of a shared
    * subscription, `$saguin/queue/<queue>`, or a seek reply. Granted whole or not at all, unless
@@ -58,6 +68,18 @@ export class EverythingAllowed implements ClientRules {
     return true;
   }
 
+  mayPublishKey(): boolean {
+    return true;
+  }
+
+  deniesKey(): boolean {
+    return false;
+  }
+
+  deniesReading(): boolean {
+    return false;
+  }
+
   maySubscribe(): boolean {
     return true;
   }
@@ -90,6 +112,7 @@ export class GrantedRules implements ClientRules {
 
   constructor(
     private readonly channels: Channels,
+    private readonly holders: TopicHolders<Channel>,
     private readonly grants: Grants | undefined,
     readonly rates: PublishRates,
     readonly narrows: boolean,
@@ -103,6 +126,33 @@ export class GrantedRules implements ClientRules {
     return this.grants.includes(deletes ? "delete" : "write", topic, channel);
   }
 
+  mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean {
+    const { grants, holders } = this;
+    if (grants === undefined || grants.deniesKey(topic)) return false;
+    const grantedOn = (channel: Channel | undefined) =>
+      grants.includesKey(
+        empty && channel?.type === "latest" ? "delete" : "write",
+        topic,
+        channel,
+        whole,
+      );
+    const ofKey = holders.claim(splitAtDots(topic));
+    if (grantedOn(ofKey?.value)) return true;
+    // The grants on the topic's own channel count too, unless a more exact channel holds the key.
+    const own = holders.claim(topic);
+    if (own === undefined || own.value === ofKey?.value) return false;
+    return (ofKey === undefined || compareExactness(splitAtDots(own.filter), ofKey.filter) < 0) &&
+      grantedOn(own.value);
+  }
+
+  deniesKey(topic: string): boolean {
+    return this.grants?.deniesKey(topic) ?? false;
+  }
+
+  deniesReading(topic: string): boolean {
+    return this.grants?.deniesReading(topic) ?? false;
+  }
+
   maySubscribe(filter: string): boolean {
     const { grants } = this;
     if (filter.startsWith(QUEUE_FORM)) return this.mayConsume(filter.slice(QUEUE_FORM.length));
@@ -110,18 +160,19 @@ export class GrantedRules implements ClientRules {
     if (reply !== null) return this.maySeek(reply[1]);
     if (this.narrows) return true;
     if (grants === undefined || grants.deniesPartOf(filter)) return false;
-    const reached = touched(this.channels, filter);
     // The records of a queue that is crossed are left out anyway, so nothing is asked of it.
-    const readable = reached.every((channel) =>
-      channel.type === "queue" || grants.all("read", channel, filter)
+    const readable = this.holders.holding(filter).every(({ filter: part, value: { name, type } }) =>
+      type === "queue" || grants.covers("read", name, part)
     );
     if (!readable) return false;
     // Only a shared filter can lie inside a queue; it is served nothing, and still nobody's for free.
-    const inside = reached.some((channel) =>
-      channel.filters.some((claimed) => covers(claimed, filter)) &&
-      (channel.type !== "queue" || grants.verbs(channel).length > 0)
+    const inside = this.holders.claims.some(({ filter: claimed, value: channel }) =>
+      covers(claimed, filter) &&
+      (channel.type === "queue"
+        ? grants.verbs(channel).length > 0
+        : grants.covers("read", channel.name, filter))
     );
-    return inside || grants.coversBroadcast(filter);
+    return inside || grants.covers("read", undefined, filter);
   }
 
   mayRead(topic: string, channel: string | undefined): boolean {

@@ -5,8 +5,7 @@
  * as the broker has connections.
  */
 import type { Channel } from "../../config/configuration.ts";
-import { covers, intersects, matches } from "../../topics/filter.ts";
-import { intersection } from "./coverage.ts";
+import { covers, matches } from "../../topics/filter.ts";
 import {
   BROKER_VERBS,
   CHANNEL_VERBS,
@@ -16,8 +15,9 @@ import {
   type TopicRule,
   type Verb,
 } from "./document.ts";
+import { EVERY_LEVEL, matchesKey, type WholeLevels } from "./key_patterns.ts";
 import { Reach } from "./reach.ts";
-import { forEveryName, isTemplate, type Subject, substitute, withheld } from "./substitution.ts";
+import { denialFor, isTemplate, type Subject, substitute, withheld } from "./substitution.ts";
 
 type Reaches = Map<Verb, Reach>;
 type NarrowedRule = ChannelRule | TopicRule;
@@ -98,14 +98,15 @@ export class Grants {
     this.#denied = roles.flatMap(({ deniedTopics }) => deniedTopics ?? []);
     for (const { name, templates } of roles) {
       for (const rule of templates) {
-        const unusable = withheld(rule.filters, subject) !== undefined;
-        // A name that cannot be put in must not lift a denial: that then holds for every name.
-        const filters = rule.filters.map((filter) =>
-          unusable ? forEveryName(filter) : substitute(filter, subject)
-        );
-        if (rule.kind === "topic" && rule.deny) this.#deny(rule.verbs, filters);
-        else if (unusable) this.withheld.push({ role: name, rule });
-        else for (const filter of filters) this.#own.push({ rule, filter });
+        if (rule.kind === "topic" && rule.deny) {
+          this.#deny(rule.verbs, rule.filters.map((filter) => denialFor(filter, subject)));
+        } else if (withheld(rule.filters, subject) !== undefined) {
+          this.withheld.push({ role: name, rule });
+        } else {
+          for (const each of rule.filters) {
+            this.#own.push({ rule, filter: substitute(each, subject) });
+          }
+        }
       }
     }
   }
@@ -135,27 +136,42 @@ export class Grants {
     return false;
   }
 
+  deniesReading(topic: string): boolean {
+    return this.#denied.some((denied) => denied.get("read")?.includes(topic));
+  }
+
+  /** Whether a denial of writing, read as a pattern of routing keys, matches the key of `topic`. */
+  deniesKey(topic: string): boolean {
+    return this.#denied.some((denied) => denied.get("write")?.includesKey(topic, EVERY_LEVEL));
+  }
+
+  /** Whether a grant of `verb` on `channel`, read as a pattern of routing keys, matches the key of `topic`. */
+  includesKey(
+    verb: Verb,
+    topic: string,
+    channel: Channel | undefined,
+    whole: WholeLevels,
+  ): boolean {
+    const matching = (filter: string) => matchesKey(filter, topic, whole);
+    for (const role of this.roles) {
+      const reach = role.reach(verb, channel?.name);
+      if (reach?.whole ? channel!.filters.some(matching) : reach?.includesKey(topic, whole)) {
+        return true;
+      }
+    }
+    return this.#own.some(({ rule, filter }) =>
+      isAbout(rule, verb, channel?.name) && matching(filter)
+    );
+  }
+
   /** Whether `verb` is granted on any part of `channel`. */
   #some(verb: Verb, channel: string): boolean {
     return this.roles.some((role) => role.reach(verb, channel) !== undefined) ||
       this.#own.some(({ rule }) => isAbout(rule, verb, channel));
   }
 
-  /** Whether `verb` is granted on all of `channel`, or on all of its part that `filter` matches. */
-  all(verb: Verb, channel: Channel, filter: string | undefined): boolean {
-    if (this.roles.some((role) => role.reach(verb, channel.name)?.whole)) return true;
-    return channel.filters.every((claimed) => {
-      const part = filter === undefined ? claimed : intersection(claimed, filter);
-      return part === undefined || this.#cover(verb, channel.name, part);
-    });
-  }
-
-  /** Whether one topic rule grants reading everything that `filter` matches. */
-  coversBroadcast(filter: string): boolean {
-    return this.#cover("read", undefined, filter);
-  }
-
-  #cover(verb: Verb, channel: string | undefined, filter: string): boolean {
+  /** Whether one rule grants `verb` on all that `filter` matches of `channel`, or of broadcast topics. */
+  covers(verb: Verb, channel: string | undefined, filter: string): boolean {
     return this.roles.some((role) => role.reach(verb, channel)?.covers(filter)) ||
       this.#own.some((grant) => isAbout(grant.rule, verb, channel) && covers(grant.filter, filter));
   }
@@ -165,8 +181,9 @@ export class Grants {
     return CHANNEL_VERBS[channel.type].filter((verb) =>
       // A queue's job goes to whoever is free, so that half a queue cannot be consumed.
       verb === "consume"
-        ? this.all(verb, channel, undefined) &&
-          !channel.filters.some((claimed) => this.deniesPartOf(claimed))
+        ? channel.filters.every((claimed) =>
+          this.covers(verb, channel.name, claimed) && !this.deniesPartOf(claimed)
+        )
         : this.#some(verb, channel.name)
     );
   }
@@ -175,13 +192,4 @@ export class Grants {
 function isAbout(rule: NarrowedRule, verb: Verb, channel: string | undefined): boolean {
   const of = rule.kind === "channel" ? rule.channel : undefined;
   return of === channel && rule.verbs.includes(verb);
-}
-
-/** Channels that a subscription to `filter` touches. */
-export function touched(channels: ReadonlyMap<string, Channel>, filter: string): Channel[] {
-  const found: Channel[] = [];
-  for (const channel of channels.values()) {
-    if (channel.filters.some((claimed) => intersects(claimed, filter))) found.push(channel);
-  }
-  return found;
 }

@@ -1,5 +1,6 @@
 import { covers, intersects, matches } from "../../topics/filter.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
+import { matchesKey, splitAtDots, type WholeLevels } from "./key_patterns.ts";
 
 /** Fewer filters than these are compared anew each time: looking an answer up would not be faster. */
 const FILTERS_WORTH_REMEMBERING = 4;
@@ -14,6 +15,8 @@ export class Reach {
   whole = false;
   readonly #filters: string[] = [];
   #tree: SubscriptionTree<true> | undefined;
+  /** The filters under the words that their keys begin with. It is built when a key is first asked about. */
+  #byKey: SubscriptionTree<string> | undefined;
   readonly #remembered = new Map<string, boolean>();
 
   /** Answers kept. */
@@ -23,6 +26,7 @@ export class Reach {
 
   add(filter: string): void {
     this.#filters.push(filter);
+    this.#byKey = undefined;
     if (this.#tree !== undefined) this.#tree.add(filter, "", true);
     else if (this.#filters.length > SCANNED_FILTERS) {
       this.#tree = new SubscriptionTree();
@@ -60,6 +64,22 @@ export class Reach {
       if (matches(filter, topic)) return true;
     }
     return false;
+  }
+
+  /** Whether a filter, read as a pattern of routing keys, matches the key of `topic`. */
+  includesKey(topic: string, whole: WholeLevels): boolean {
+    // The leading level keeps the rule about `$` away, which keys do not have.
+    if (this.#byKey === undefined) {
+      this.#byKey = new SubscriptionTree();
+      for (const filter of this.#filters) {
+        this.#byKey.add(`key/${splitAtDots(filter).replace(/\+.*/s, "#")}`, filter, filter);
+      }
+    }
+    let found = false;
+    this.#byKey.match(`key/${splitAtDots(topic)}`, (filter) => {
+      found ||= matchesKey(filter, topic, whole);
+    });
+    return found;
   }
 
   /** Whether one grant reaches everything that `filter` matches. */

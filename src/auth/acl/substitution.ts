@@ -47,3 +47,11 @@ export function substitute(filter: string, { user, clientId }: Subject): string 
 export function forEveryName(filter: string): string {
   return filter.replace(/[^/]*%[uc].*/s, "#");
 }
+
+/** The filter of a denial for `subject`. A name that cannot be put in must not lift it, so it holds for all. */
+export function denialFor(filter: string, subject: Subject): string {
+  if (subject.clientId === undefined) filter = filter.replaceAll(/[^/]*%c[^/]*/g, "+");
+  return withheld([filter], subject) === undefined
+    ? substitute(filter, subject)
+    : forEveryName(filter);
+}

@@ -1,3 +1,4 @@
+import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { Provider, PublishRow, ReleaseRow } from "../../storage/contract.ts";
 import type { Message } from "../../storage/record.ts";
 import type { Refusal } from "../reason.ts";
@@ -38,12 +39,18 @@ export interface Offered extends Pick<Message, "topic" | "payload" | "retain"> {
   readonly properties: Message["properties"] & { readonly userProperties?: Message["headers"] };
 }
 
+/** The user who publishes, with what the ACL file allows that client. */
+export interface Rights {
+  readonly user: string;
+  readonly rules: ClientRules;
+}
+
 /** Whoever takes copies of what clients publish. */
 export interface Copying {
   /** Why a publish of MQTT is not to be acknowledged: a copy that it is owed has no room. */
-  noRoom?(publish: Offered): Refusal | undefined;
+  noRoom?(publish: Offered, rights: Rights | undefined): Refusal | undefined;
   /** Whether it is owed what is published to `topic` through that protocol. */
   takes?(topic: string, origin: Origin): boolean;
   /** Of a publish that was admitted and is no job; undefined when it is not for them. */
-  copies(message: Message, origin: Origin): Copies | undefined;
+  copies(message: Message, origin: Origin, rights: Rights | undefined): Copies | undefined;
 }

@@ -3,6 +3,7 @@ import type { Timer } from "../../platform/timers.ts";
 import { type HoldStore, type Provider, StorageFailure } from "../../storage/contract.ts";
 import { type Message, ownedMessage, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
+import type { Rights } from "./copies.ts";
 import { type Answerer, type Publisher, type PublishRequest, storageRefusal } from "./publish.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import type { Session } from "../session/session.ts";
@@ -75,6 +76,10 @@ export function heldPublishes(session: Session): number {
 /** A request to a control topic was refused, so no PUBREL is to come for it. */
 export function forgetApplied(session: Session, packetId: number): void {
   inbound.of(session)?.applied.delete(packetId);
+}
+
+function rightsOf({ user, access }: Session): Rights | undefined {
+  return access && { user, rules: access.rules };
 }
 
 function exchangesOf(session: Session): InboundExchanges {
@@ -153,7 +158,7 @@ export class ExactlyOnce {
     const route = publisher.destinations.routes.route(topic);
     const full = exchanges.held.size >= this.receiveMaximum && exchanges.bytes >= MOST_HELD_BYTES;
     const refusal = publisher.refusal(request, route, session.access?.rules) ??
-      (full ? this.tooMany : publisher.noRoom(request, route));
+      (full ? this.tooMany : publisher.noRoom(request, route, rightsOf(session)));
     if (refusal !== undefined) return publisher.refuse(request, clientId, answerer, token, refusal);
     const channel = route.kind === "channel" ? route.channel : undefined;
     const message = channel === undefined
@@ -294,10 +299,11 @@ export class ExactlyOnce {
   }
 
   async #publish(
-    { clientId, user }: Session,
+    session: Session,
     exchange: Exchange,
     submitted: () => void,
   ): Promise<Released> {
+    const { clientId, user } = session;
     const { packetId, place: { store, provider, channel } } = exchange;
     if (!provider.accepting) await new Promise<void>((resume) => provider.onceAccepting(resume));
     let message = this.#takeMessage(exchange);
@@ -314,7 +320,7 @@ export class ExactlyOnce {
       this.publisher.publishHeld(channel, message, { provider, row, submitted }, {
         user,
         answered: (_token, refusal) => resolve(refusal ? { refusal } : { code: Reason.Success }),
-      })
+      }, rightsOf(session))
     );
   }
 

@@ -15,7 +15,7 @@ import {
   utf8Length,
 } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import { type Copies, type Copying, NO_COPIES, type Release } from "./copies.ts";
+import { type Copies, type Copying, NO_COPIES, type Release, type Rights } from "./copies.ts";
 import { publishedHeaders, RESERVED_PREFIX } from "../session/delivery.ts";
 import { BroadcastPublication, ChannelPublication, GroupedPublication } from "./publications.ts";
 import { arrivalOf, type Relays } from "./relays.ts";
@@ -84,12 +84,12 @@ export class Publisher implements Pipeline {
   }
 
   /** Why a publish that is to be acknowledged cannot be, for want of room for one of its copies. */
-  noRoom(request: PublishRequest, route: Route): Refusal | undefined {
+  noRoom(request: PublishRequest, route: Route, rights: Rights | undefined): Refusal | undefined {
     if (request.qos === 0 || route.kind === "channel" && route.channel.kind === "queue") {
       return undefined;
     }
     for (const each of this.copying) {
-      const refusal = each.noRoom?.(request);
+      const refusal = each.noRoom?.(request, rights);
       if (refusal !== undefined) return refusal;
     }
     return undefined;
@@ -219,7 +219,13 @@ export class Publisher implements Pipeline {
       arrival,
       (refusal) => answerer.answered(token, refusal),
       (answer) =>
-        this.#publish(relayed, clientId, { answered: (_, refusal) => answer(refusal) }, 0),
+        this.#publish(
+          relayed,
+          clientId,
+          { user: answerer.user, answered: (_, refusal) => answer(refusal) },
+          0,
+          rules,
+        ),
     );
   }
 
@@ -232,15 +238,18 @@ export class Publisher implements Pipeline {
     copies?: Copies,
   ): void {
     const route = this.destinations.routes.route(request.topic);
+    const rights = rules && this.copying.length > 0
+      ? { user: answerer.user ?? "", rules }
+      : undefined;
     const refusal = this.refusal(request, route, rules) ??
-      (copies !== undefined || answerer.promised ? undefined : this.noRoom(request, route));
+      (copies !== undefined || answerer.promised ? undefined : this.noRoom(request, route, rights));
     if (refusal !== undefined) {
       copies?.refused(false);
       return this.refuse(request, clientId, answerer, token, refusal);
     }
     if (route.kind === "channel") {
-      this.#toChannel(route.channel, request, clientId, answerer, token, copies);
-    } else this.#toBroadcast(request, clientId, answerer, token, copies);
+      this.#toChannel(route.channel, request, clientId, answerer, token, copies, rights);
+    } else this.#toBroadcast(request, clientId, answerer, token, copies, rights);
   }
 
   #toChannel(
@@ -250,10 +259,11 @@ export class Publisher implements Pipeline {
     answerer: Answerer,
     token: number,
     given: Copies | undefined,
+    rights: Rights | undefined,
   ): void {
     const message = this.channelMessage(channel, request, clientId);
     const groups = this.#groupsOver(channel, message.topic);
-    const copies = this.copies(message, channel, given);
+    const copies = this.copies(message, channel, rights, given);
     const plain = groups.length === 0 && copies.length === 0 && !this.values.follows(message.topic);
     const publication = plain
       ? new ChannelPublication(this, channel, message, answerer, token)
@@ -273,6 +283,7 @@ export class Publisher implements Pipeline {
     answerer: Answerer,
     token: number,
     given: Copies | undefined,
+    rights: Rights | undefined,
   ): void {
     const { broadcast, broadcastLog, shares } = this.destinations;
     // Sessions that are owed it may have subscribed at the broker that took over.
@@ -293,19 +304,24 @@ export class Publisher implements Pipeline {
       return this.stored(undefined, request, answerer, token);
     }
     const message = this.broadcastMessage(request, clientId);
-    const copies = this.copies(message, undefined, given);
+    const copies = this.copies(message, undefined, rights, given);
     new BroadcastPublication(this, message, subscribers, groups, answerer, token, copies).submit();
   }
 
   /** The copies of a message: `given` where it came over from AMQP, and those of whoever takes some. */
-  copies(message: Message, channel: Destination | undefined, given?: Copies): readonly Copies[] {
+  copies(
+    message: Message,
+    channel: Destination | undefined,
+    rights: Rights | undefined,
+    given?: Copies,
+  ): readonly Copies[] {
     if (this.copying.length === 0 && given === undefined) return NO_COPIES;
     const all = given === undefined ? [] : [given];
     // A job is for one worker and nobody else.
     if (channel?.kind === "queue") return all;
     const origin = given === undefined ? "mqtt" : "amqp";
     for (const each of this.copying) {
-      const copies = each.copies(message, origin);
+      const copies = each.copies(message, origin, rights);
       if (copies !== undefined) all.push(copies);
     }
     return all;
@@ -317,10 +333,11 @@ export class Publisher implements Pipeline {
     message: Message,
     release: Release,
     answerer: Answerer,
+    rights: Rights | undefined,
   ): void {
     const { broadcast, shares } = this.destinations;
     const { topic } = message;
-    const copies = this.copies(message, channel);
+    const copies = this.copies(message, channel, rights);
     if (channel === undefined) {
       const subscribers = broadcast.subscribers(topic);
       const groups = shares.matching(topic);

@@ -3,6 +3,7 @@
  * one filter held against another by trying every topic. The tests hold the compiled rules against this.
  */
 import type { Channel } from "../../../src/config/configuration.ts";
+import { compareExactness } from "../../../src/topics/filter.ts";
 import { everySequence, plainMatches } from "../../topics/oracle.ts";
 
 export interface WrittenRule {
@@ -97,15 +98,20 @@ export class Oracle {
     for (const { name, type, filters } of this.channels) {
       for (const claimed of filters) {
         const part = intersection(asked, this.universe.matches(claimed));
-        if (part.size === asked.size && (type !== "queue" || this.#any(name, user, clientId))) {
-          inside = true;
-        }
-        if (part.size === 0 || type === "queue") continue;
+        if (part.size === 0) continue;
         const granted = this.#rules(user).some((rule) =>
           rule.channel === name && rule.allow?.includes("read") === true &&
           (rule.filter === undefined || this.#covers(rule.filter, part, user, clientId))
         );
-        if (!granted) return false;
+        if (part.size === asked.size) {
+          inside ||= type === "queue" ? this.#any(name, user, clientId) : granted;
+        }
+        const moreExact = this.channels.flatMap((channel) => channel.filters)
+          .filter((other) => compareExactness(other, claimed) < 0);
+        const holdsSome = [...part].some((topic) =>
+          !moreExact.some((other) => plainMatches(other, topic))
+        );
+        if (holdsSome && type !== "queue" && !granted) return false;
       }
     }
     return inside ||

@@ -1,4 +1,4 @@
-import { intersects, levelEnd } from "../../topics/filter.ts";
+import { intersects, levelEnd } from "./filter.ts";
 
 /**
  * The filter that matches exactly the topics which both match; undefined when there are none. Level by

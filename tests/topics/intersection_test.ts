@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { intersection } from "../../../src/auth/acl/coverage.ts";
-import { everyFilter, everySequence, plainMatches } from "../../topics/oracle.ts";
+import { intersection } from "../../src/topics/intersection.ts";
+import { everyFilter, everySequence, plainMatches } from "./oracle.ts";
 
 Deno.test("the intersection of two filters is a filter that matches what both match", () => {
   const filters = everyFilter(["a", ""], 3);

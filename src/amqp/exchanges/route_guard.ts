@@ -1,0 +1,133 @@
+import type { ClientRules } from "../../auth/acl/client_rules.ts";
+import { EVERY_LEVEL, type WholeLevels } from "../../auth/acl/key_patterns.ts";
+import type { Log } from "../../platform/log.ts";
+import { topicOf } from "../crossing/names.ts";
+import type { AmqpCounters, WithheldCause } from "../counters.ts";
+import type { Permissions } from "../permissions.ts";
+import type { Binding } from "./exchange.ts";
+
+/** Whoever gave a message its routing keys. For a dead letter that is the user who declared the queue. */
+export interface Author {
+  /** Null for an operator. */
+  readonly user: string | null;
+  /** Undefined for somebody whom the ACL file does not restrict. */
+  readonly rules: ClientRules | undefined;
+  /** The topic and the client id, if the message was published by MQTT. */
+  readonly topic?: string;
+  readonly clientId?: string;
+}
+
+/** A copy that a queue or an exchange did not get. */
+export interface Withheld {
+  readonly cause: WithheldCause;
+  readonly destination: string;
+  readonly key: string;
+  /** The user who lacks the right. */
+  readonly user: string | null;
+}
+
+/**
+ * Applies the ACL file's rules about topics to one message at each step of its route. Publishes of both
+ * protocols, commits, the management API and dead letters all pass through here. There is no guard where
+ * there is no ACL file or no crossing.
+ */
+export class RouteGuard {
+  /** The copies that were withheld so far; undefined while there is none. */
+  withheld: Withheld[] | undefined;
+
+  /** @param empty the message has no body, which on a `latest` channel is a deletion */
+  constructor(
+    private readonly permissions: Permissions,
+    private readonly author: Author,
+    private readonly empty: boolean,
+  ) {}
+
+  /** Returns a guard for the same message that has withheld nothing yet. */
+  fresh(): RouteGuard {
+    return new RouteGuard(this.permissions, this.author, this.empty);
+  }
+
+  /**
+   * Whether the message may go on to `amq.topic` by a binding, an alternate exchange or a dead-letter exchange
+   * that `owner` set up. A grant of either user suffices, and a denial of either outweighs it.
+   */
+  entersTopics(owner: string | null, keys: readonly string[], destination: string): boolean {
+    const { permissions, author, empty } = this;
+    const ownerRules = permissions.rulesOf(owner);
+    for (const key of keys) {
+      const topic = author.topic ?? topicOf(key);
+      let user = owner;
+      if (author.rules?.deniesKey(topic)) user = author.user;
+      else if (!ownerRules?.deniesKey(topic)) {
+        // What MQTT accepted is within its publisher's grants.
+        if (author.topic !== undefined || permissions.writesKey(author.user, key, empty)) continue;
+        if (permissions.writesKey(owner, key, empty)) continue;
+      }
+      return this.withhold({ cause: "not_authorized", destination, key, user });
+    }
+    return true;
+  }
+
+  /** Whether the user of a binding to `amq.topic` may read the message. */
+  reads(binding: Binding, key: string): boolean {
+    return this.permissions.hears(binding, this.author.topic ?? topicOf(key));
+  }
+
+  /** Whether the user of a binding further behind `amq.topic` is denied the message. */
+  deniesReading({ boundBy }: Binding, key: string): boolean {
+    const topic = this.author.topic ?? topicOf(key);
+    return this.permissions.rulesOf(boundBy)?.deniesReading(topic) ?? false;
+  }
+
+  /** Whether a binding that matches `key` gets its copy, although dots in the topic may be why it matches. */
+  passesDots({ exchange: { type }, routingKey, destination }: Binding, key: string): boolean {
+    const { topic } = this.author;
+    if (topic === undefined || !topic.includes(".")) return true;
+    if (type === "direct") return this.passesByName(key, destination.name);
+    const spelled = type === "topic"
+      ? this.permissions.dottedLevels.spelledOut(routingKey, topic)
+      : undefined;
+    return spelled === undefined ||
+      this.#ownsKey(topic, key, (level) => spelled[level], destination.name);
+  }
+
+  /** The same for a destination that spells out the whole key. */
+  passesByName(key: string, destination: string): boolean {
+    const { topic } = this.author;
+    return !topic?.includes(".") || this.#ownsKey(topic, key, EVERY_LEVEL, destination);
+  }
+
+  #ownsKey(topic: string, key: string, spelled: WholeLevels, destination: string): boolean {
+    const { rules, user } = this.author;
+    return rules === undefined || rules.mayPublishKey(topic, this.empty, spelled) ||
+      this.withhold({ cause: "dotted_level", destination, key, user });
+  }
+
+  /** Whether the author is denied any of these keys. */
+  deniesAny(keys: readonly string[]): boolean {
+    const { rules, topic } = this.author;
+    return rules !== undefined && keys.some((key) => rules.deniesKey(topic ?? topicOf(key)));
+  }
+
+  withhold(copy: Withheld): false {
+    (this.withheld ??= []).push(copy);
+    return false;
+  }
+
+  /** Counts and logs what was withheld. A route that was only tried out is not reported. */
+  report({ counters, log }: { readonly counters: AmqpCounters; readonly log: Log }): void {
+    if (this.withheld === undefined) return;
+    const { clientId, topic } = this.author;
+    for (const { cause, destination, key, user } of this.withheld) {
+      counters.withheld.add(cause);
+      log.warn("withheld an AMQP copy whose routing key a user may not write", {
+        client: clientId,
+        user: user ?? "",
+        topic,
+        key,
+        destination,
+        reason: cause,
+      });
+    }
+  }
+}
