@@ -1,0 +1,52 @@
+/** Every feature and every fault that a seed can draw. A new one is a file and a line here. */
+import { cutLinks } from "./faults/cut_links.ts";
+import { fullDisk } from "./faults/full_disk.ts";
+import { kill } from "./faults/kill.ts";
+import { maxBytes } from "./faults/max_bytes.ts";
+import { migration } from "./faults/migration.ts";
+import { reload } from "./faults/reload.ts";
+import { sessionQueueBytes } from "./faults/session_queue_bytes.ts";
+import { snapshots } from "./faults/snapshots.ts";
+import { stop } from "./faults/stop.ts";
+import { acl } from "./features/acl.ts";
+import { amqp } from "./features/amqp.ts";
+import { append } from "./features/append.ts";
+import { bridge } from "./features/bridge.ts";
+import { groups } from "./features/groups.ts";
+import { ingest } from "./features/ingest.ts";
+import { latest } from "./features/latest.ts";
+import { mixed } from "./features/mixed.ts";
+import { queue } from "./features/queue.ts";
+import { retained } from "./features/retained.ts";
+import { topics } from "./features/topics.ts";
+import { drawPlan, type Fault, type Feature, type Plan } from "./plan.ts";
+
+export const FEATURES: readonly Feature[] = [
+  topics,
+  retained,
+  append,
+  latest,
+  queue,
+  mixed,
+  groups,
+  amqp,
+  ingest,
+  bridge,
+  acl,
+];
+
+export const FAULTS: readonly Fault[] = [
+  kill,
+  stop,
+  fullDisk,
+  maxBytes,
+  sessionQueueBytes,
+  reload,
+  migration,
+  snapshots,
+  cutLinks,
+];
+
+export function planOf(seed: number): Plan {
+  return drawPlan(seed, FEATURES, FAULTS);
+}

@@ -1,0 +1,142 @@
+/**
+ * A subscriber that keeps its QoS 2 state over reconnects, as MQTT 4.3.3 asks: until the PUBREL of a
+ * packet identifier comes, a PUBLISH with that identifier is a repeat and the application never sees it.
+ */
+import {
+  encodePuback,
+  encodePubcomp,
+  encodePubrec,
+  encodeSubscribe,
+  type ServerPacket,
+} from "../../../support/mqtt_bytes.ts";
+import type { Received } from "../../../support/wire.ts";
+import type { Area, Destination, Message, Qos } from "../ledger.ts";
+import { randomFor } from "../plan.ts";
+import type { Run } from "../run.ts";
+import { type Behaviour, type Consumer, TurnedAway } from "./client.ts";
+import { MqttClient, type MqttOptions } from "./mqtt_client.ts";
+
+export const SESSION_DROPS = "saguin_session_deliveries_dropped_total";
+
+export interface ReaderOptions extends MqttOptions {
+  readonly filters: readonly string[];
+  readonly qos: Qos;
+  readonly destination: Destination;
+  /** Turns the topic of a delivery into the topic that was published. */
+  readonly originalTopic?: (topic: string) => string;
+}
+
+export class MqttReader extends MqttClient implements Consumer {
+  protected behaviour: Behaviour = "prompt";
+  /** The lowest QoS that a filter was granted, once the session has its subscriptions. */
+  #granted: number | undefined;
+  readonly #unreleased = new Set<number>();
+  #withheld: (() => void)[] = [];
+
+  constructor(run: Run, readonly reading: ReaderOptions) {
+    super(run, reading);
+  }
+
+  behave(behaviour: Behaviour): void {
+    this.behaviour = behaviour;
+    if (behaviour === "away") return void this.leave();
+    this.join();
+    if (behaviour !== "silent" && this.online) {
+      for (const answer of this.#withheld.splice(0)) answer();
+    }
+  }
+
+  protected override connected(sessionPresent: boolean): void {
+    this.#withheld = [];
+    if (!sessionPresent) {
+      this.#unreleased.clear();
+      this.#granted = undefined;
+    }
+    this.online = this.#granted !== undefined;
+    if (this.online) return;
+    const { filters, qos } = this.reading;
+    const subscriptions = filters.map((filter) => ({ filter, qos }));
+    this.write(encodeSubscribe({ level: this.level, subscriptions }));
+  }
+
+  protected override handle(packet: ServerPacket): void {
+    if (packet.type === "suback") this.#subscribed(packet.reasonCodes);
+    else if (packet.type === "publish") this.#published(packet);
+    else if (packet.type === "pubrel") {
+      const { packetId } = packet;
+      this.#unreleased.delete(packetId);
+      this.answer(() => this.write(encodePubcomp({ packetId })), this.behaviour !== "prompt");
+    }
+  }
+
+  /** Hands a message to the application. */
+  protected deliver(packet: Received<"publish">, payload: string): void {
+    const { destination, originalTopic = (topic) => topic } = this.reading;
+    const { topic, qos, packetId, dup } = packet;
+    const how = `(${this.name}, QoS ${qos}, packet ${packetId}${dup ? ", DUP" : ""})`;
+    const message = destination.receive(originalTopic(topic), payload, how);
+    if (message === undefined || this.#granted === undefined) return;
+    if (qos < Math.min(this.#granted, message.stream.qos)) {
+      this.run.ledger.fail(`${this.name} was served below the QoS that it was granted`, message);
+    }
+  }
+
+  protected answer(send: () => void, withhold = this.behaviour === "silent"): void {
+    if (withhold) this.#withheld.push(send);
+    else send();
+  }
+
+  #subscribed(codes: readonly number[]): void {
+    if (codes.some((code) => code >= 0x80)) throw new TurnedAway(`SUBACK ${codes}`);
+    this.#granted = Math.min(...codes);
+    if (this.#granted < 2) this.reading.destination.terms.once = false;
+    this.online = true;
+  }
+
+  #published(packet: Received<"publish">): void {
+    const { qos, packetId } = packet;
+    const { ledger } = this.run;
+    const payload = new TextDecoder().decode(packet.payload);
+    if (qos === 2 && this.#unreleased.has(packetId)) {
+      const message = ledger.find(payload);
+      if (message) ledger.note(message, `${this.name} took packet ${packetId} for a repeat`);
+    } else this.deliver(packet, payload);
+    if (qos === 2) this.#unreleased.add(packetId);
+    if (qos === 0) return;
+    this.answer(() => this.write((qos === 1 ? encodePuback : encodePubrec)({ packetId })));
+  }
+}
+
+export function within(areas: readonly Area[]): (message: Message) => boolean {
+  return ({ stream }) => areas.includes(stream.area);
+}
+
+export function filtersOf(areas: readonly Area[]): string[] {
+  return areas.map(({ name }) => `${name}/#`);
+}
+
+/** The protocol version and the window of a reader, which the seed chooses. */
+export function drawnOptions(run: Run, name: string): MqttOptions {
+  const random = randomFor(run.plan.seed, `reader ${name}`);
+  return { name, level: random.pick([5, 5, 4]), receiveMaximum: random.pick([3, 20, 1000]) };
+}
+
+/** Adds a durable session that is owed everything in `areas`. */
+export function addReader(
+  run: Run,
+  name: string,
+  areas: readonly Area[],
+  qos: 1 | 2,
+): Promise<MqttReader> {
+  const destination = run.ledger.destination({
+    name,
+    takes: within(areas),
+    // A reader of a `latest` channel may miss values, as long as it gets the newest.
+    owes: ({ stream }) => stream.area.kind !== "latest",
+    ordered: true,
+    once: qos === 2,
+    dropMetric: SESSION_DROPS,
+  });
+  const options = { ...drawnOptions(run, name), filters: filtersOf(areas), qos, destination };
+  return run.addConsumer(new MqttReader(run, options));
+}

@@ -1,0 +1,56 @@
+/**
+ * An acknowledged message arrives, and a denied one does not, whatever features and faults meet.
+ *
+ * SAGUIN_SEED repeats runs (one seed, or several with commas). SAGUIN_LEDGER_MINUTES runs fresh seeds
+ * for so long, and a campaign does that for twenty minutes.
+ */
+import assert from "node:assert/strict";
+import { CAMPAIGN } from "../../support/campaign.ts";
+import { serverOfFile } from "../postgresql/support/server.ts";
+import { planOf } from "./catalogue.ts";
+import { allPairs, pairsOf } from "./coverage.ts";
+import { describePlan } from "./plan.ts";
+import { play } from "./play.ts";
+
+const SEEDS = [36, 12, 16, 375, 629, 117, 25, 4];
+const MINUTES_IN_CI = 2;
+
+const server = await serverOfFile();
+
+function numberIn(variable: string, text: string): number {
+  assert.match(text, /^\d+$/, `${variable} takes whole numbers`);
+  return Number(text);
+}
+
+function title(seed: number): string {
+  return `seed ${seed}: ${describePlan(planOf(seed))}`;
+}
+
+async function playSeed(seed: number): Promise<void> {
+  console.log(await play(planOf(seed), server));
+}
+
+Deno.test("the fixed seeds bring every fault together with every feature and both databases", () => {
+  const met = new Set(SEEDS.map(planOf).flatMap(pairsOf));
+  assert.deepEqual(allPairs().filter((pair) => !met.has(pair)), [], "add a seed that has these");
+});
+
+const asked = Deno.env.get("SAGUIN_SEED")?.split(",").map((text) => numberIn("SAGUIN_SEED", text));
+const minutes = numberIn(
+  "SAGUIN_LEDGER_MINUTES",
+  Deno.env.get("SAGUIN_LEDGER_MINUTES") ?? `${CAMPAIGN > 1 ? CAMPAIGN * MINUTES_IN_CI : 0}`,
+);
+
+if (asked === undefined && minutes > 0) {
+  Deno.test(`the ledger balances for ${minutes} minutes of fresh seeds`, async (test) => {
+    const end = performance.now() + minutes * 60_000;
+    while (performance.now() < end) {
+      const [seed] = crypto.getRandomValues(new Uint32Array(1));
+      await test.step(title(seed), () => playSeed(seed));
+    }
+  });
+} else {
+  for (const seed of asked ?? SEEDS) {
+    Deno.test(`the ledger balances with ${title(seed)}`, () => playSeed(seed));
+  }
+}
