@@ -75,6 +75,13 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
       () => counters.queueFull,
     ),
     {
+      name: "saguin_amqp_copies_missed_total",
+      type: "counter",
+      labels: ["cause"],
+      help: "Copies that an AMQP queue did not get because it was full or a binding was suspended.",
+      samples: (_scrape, add) => addSorted(new Map(counters.missed.entries()), add),
+    },
+    {
       name: "saguin_amqp_died_total",
       type: "counter",
       labels: ["reason"],

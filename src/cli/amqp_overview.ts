@@ -1,5 +1,6 @@
 /** AMQP as the page and its routes see it. */
 import type { Amqp } from "../amqp/amqp.ts";
+import { type Binding, Exchange } from "../amqp/exchanges/exchange.ts";
 import { propertiesJson } from "../amqp/management/json.ts";
 import {
   batchesOf,
@@ -9,10 +10,11 @@ import {
   purge,
   sendBack,
 } from "../amqp/management/mending.ts";
+import { propertiesKey } from "../amqp/management/views.ts";
 import { bodyOf } from "../amqp/message.ts";
 import { refuse, Reply } from "../amqp/reply.ts";
 import { textOf } from "../amqp/wire/table.ts";
-import type { AmqpView, Waiting } from "../operations/views.ts";
+import type { AmqpView, SuspendedBindingRow, Waiting } from "../operations/views.ts";
 
 export function amqpView({ host }: Amqp): AmqpView {
   return {
@@ -26,7 +28,9 @@ export function amqpView({ host }: Amqp): AmqpView {
         unacked: queue.unackedCount,
         consumers: queue.consumerCount,
         dropped: queue.dropped,
+        missed: queue.missed,
       })),
+    suspendedBindings: () => [...host.suspendedBindings.keys()].map(suspendedRow),
     delays(name) {
       const { deadLetterExchange, messageTtlMs } = host.queues.get(name)!.policy;
       return deadLetterExchange !== undefined && messageTtlMs !== Infinity;
@@ -60,6 +64,18 @@ export function amqpView({ host }: Amqp): AmqpView {
         purge: async (only, done) => void done(await purge(host, queue, only)),
       };
     },
+  };
+}
+
+function suspendedRow(binding: Binding): SuspendedBindingRow {
+  const { exchange, destination, routingKey } = binding;
+  const type = destination instanceof Exchange ? "exchange" : "queue";
+  return {
+    id: JSON.stringify([exchange.name, type, destination.name, propertiesKey(binding)]),
+    exchange: exchange.name,
+    destination: destination.name,
+    destination_type: type,
+    routing_key: routingKey,
   };
 }
 

@@ -19,6 +19,7 @@ import { helpText } from "./flags.ts";
 import { missingFolders } from "./folders.ts";
 import { type Input, TerminalInput } from "./input.ts";
 import { rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
+import { bindingWarnings } from "../auth/acl/binding_warnings.ts";
 
 export interface Dependencies {
   /**
@@ -190,6 +191,9 @@ function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
         }; ` +
         `to keep that, add to the role: ${write}\n`,
     );
+  }
+  for (const sentence of bindingWarnings(configuration, credentials.acl)) {
+    on.stderr(`warning: ${plain(sentence)}\n`);
   }
   for (const door of doorsWithoutIdentity(configuration, credentials.acl)) {
     on.stderr(

@@ -162,7 +162,21 @@ function* ofSurvey({ channels, groups, counters }: Survey): Iterable<Problem> {
 function* ofAmqp(amqp: AmqpView): Iterable<Problem> {
   const alarm = amqp.alarm();
   if (alarm !== undefined) yield critical("storage", "", `AMQP publishers are blocked: ${alarm}`);
-  for (const { queue, ready, consumers } of amqp.queues()) {
+  for (const { exchange, destination, destination_type: type } of amqp.suspendedBindings()) {
+    yield warning(
+      "suspended_binding",
+      destination,
+      `The binding of AMQP ${type} “${destination}” to “${exchange}” is suspended: its user lacks the right`,
+    );
+  }
+  for (const { queue, ready, consumers, missed } of amqp.queues()) {
+    if (missed > 0) {
+      yield warning(
+        "missed",
+        queue,
+        `AMQP queue “${queue}” has missed ${some(missed, "message")} since the start`,
+      );
+    }
     if (ready === 0 || consumers > 0 || amqp.delays(queue)) continue;
     yield warning(
       "no_consumer",

@@ -37,6 +37,18 @@ export interface AmqpQueueRow {
   readonly unacked: number;
   readonly consumers: number;
   readonly dropped: number;
+  /** Copies that it did not get since the start, because it was full or a binding was suspended. */
+  readonly missed: number;
+}
+
+/** A binding that routes nothing because its user lacks the right. */
+export interface SuspendedBindingRow {
+  /** Tells it from the other rows. */
+  readonly id: string;
+  readonly exchange: string;
+  readonly destination: string;
+  readonly destination_type: "queue" | "exchange";
+  readonly routing_key: string;
 }
 
 export interface AmqpView {
@@ -48,6 +60,7 @@ export interface AmqpView {
   /** Why publishers are blocked. */
   alarm(): string | undefined;
   queues(): Iterable<AmqpQueueRow>;
+  suspendedBindings(): Iterable<SuspendedBindingRow>;
   /** Its messages are meant to wait without a consumer. */
   delays(queue: string): boolean;
   connections(): Iterable<object>;

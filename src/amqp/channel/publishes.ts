@@ -181,7 +181,7 @@ export class Publishes implements Sender {
 
 const ONLY_SUSPENDED = refuse(
   Reply.PreconditionFailed,
-  "only a suspended binding routes this message; a user with the right has to bind it again",
+  "only a suspended binding or alternate exchange routes this message: its user lacks the right",
 );
 
 function routingRefusal({ full, onlySuspended, denied }: Publication): Refusal | undefined {

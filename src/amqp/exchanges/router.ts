@@ -145,9 +145,10 @@ function walk(
           if (asked?.get(name) && guard.deniesReading(binding, key)) continue;
           if (!guard.passesDots(binding, key)) continue;
         }
-        const { destination } = binding;
-        if (destination instanceof Exchange) goOnTo(destination.name, name, binding.boundBy);
-        else queues.push(destination);
+        const { destination, suspended, boundBy } = binding;
+        if (destination instanceof Exchange) {
+          goOnTo(destination.name, name, suspended ? null : boundBy);
+        } else queues.push(destination);
       }
       if (exchange.type === "headers" || exchange.type === "fanout") break;
     }

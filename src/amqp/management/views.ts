@@ -84,6 +84,7 @@ export class Views {
       ...totals([source]),
       message_bytes_ready: queue?.readyBytes,
       messages_dlx: queue?.dying.count,
+      messages_missed: queue?.missed,
     };
   }
 
@@ -110,7 +111,12 @@ export class Views {
       }, destination);
     }
     for (const binding of [...this.host.bindings()]) {
-      yield this.#binding(binding, binding.destination);
+      const reason = this.host.suspendedBindings.get(binding);
+      yield {
+        ...this.#binding(binding, binding.destination),
+        ...reason !== undefined &&
+          { suspended: true, suspended_reason: reason, user: binding.boundBy },
+      };
     }
   }
 

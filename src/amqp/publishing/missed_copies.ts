@@ -25,14 +25,22 @@ function routeAlong(
   return route(topology, message, keys, guard?.fresh(), follows);
 }
 
-/** The queues that are not among `routed` only because a binding on the way is suspended. */
+/**
+ * The queues that are not among `routed` only because a binding on the way is suspended, or because the
+ * user who named an alternate exchange has lost the right to it.
+ */
 export function behindSuspendedBindings(
   topology: Topology,
   routing: Routing,
   routed: readonly AmqpQueue[],
 ): AmqpQueue[] {
   const reached = new Set(routed);
-  return routeAlong(topology, routing, () => true).filter((queue) => !reached.has(queue));
+  const unrestricted: Topology = {
+    exchanges: topology.exchanges,
+    addressed: (key) => topology.addressed(key),
+    permissions: { passesOn: () => true },
+  };
+  return routeAlong(unrestricted, routing, () => true).filter((queue) => !reached.has(queue));
 }
 
 /**

@@ -102,7 +102,9 @@ export class Publishing {
     if (publication.full && (publication.entered || elsewhere.hasDestination(publication))) {
       publication.skipFull((queue) => isReadersBoundedQueue(host, { message, keys, guard }, queue));
     }
-    if (host.suspendedBindings.size > 0) {
+    // The right to an alternate exchange is asked of each message, so no list shows that it is lost.
+    const mayLackAlternate = !publication.routed && host.permissions.hasAclFile;
+    if (host.suspendedBindings.size > 0 || mayLackAlternate) {
       const missing = behindSuspendedBindings(host, { message, keys, guard }, queues);
       for (const queue of missing) publication.miss(queue, "binding_suspended");
       // A subscriber that lost its right must not stop the publishers of a topic.

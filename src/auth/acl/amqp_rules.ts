@@ -79,7 +79,8 @@ export function rolesWithEveryAmqpName(
   });
 }
 
-function connects({ rules }: Role): boolean {
+/** Whether the role lets its users log in to AMQP. */
+export function connects({ rules }: Role): boolean {
   return rules.some((rule) => rule.kind === "broker" && rule.subject === "amqp");
 }
 

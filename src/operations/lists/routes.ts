@@ -120,8 +120,13 @@ function lists(board: Board): Answers {
     }),
     "overview/amqp-queues": of(() => amqp?.queues() ?? [], {
       texts: ["queue"],
-      figures: ["ready", "unacked", "consumers", "dropped"],
+      figures: ["ready", "unacked", "consumers", "dropped", "missed"],
       order: ["queue"],
+    }),
+    "overview/amqp-suspended-bindings": of(() => amqp?.suspendedBindings() ?? [], {
+      texts: ["exchange", "destination", "destination_type", "routing_key"],
+      figures: [],
+      order: ["exchange", "destination", "routing_key"],
     }),
     "overview/groups": of(() => groupRows(broker), {
       texts: ["group", "filter", "channel"],

@@ -84,7 +84,11 @@ export class Overview {
 function amqpBody(amqp: AmqpView) {
   const { connections, channels, published } = amqp.counters;
   const all = [...amqp.queues()].sort((a, b) => b.ready + b.unacked - a.ready - a.unacked);
-  const queues = all.slice(0, MOST_ROWS);
+  // A queue that has missed nothing has no such field.
+  const queues = all.slice(0, MOST_ROWS).map((row) => ({
+    ...row,
+    missed: row.missed || undefined,
+  }));
   return {
     connections,
     channels,

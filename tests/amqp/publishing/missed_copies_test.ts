@@ -185,6 +185,26 @@ Deno.test("A74 a publish that only a suspended binding would route gets a nack, 
   assert.deepEqual(causes(house), { binding_suspended: 4 });
 });
 
+Deno.test("A74 the same holds for a way into amq.topic, and for an alternate exchange of a removed user", async () => {
+  await using house = await open();
+  using setup = await house.client({ user: "setup" });
+  using plant = await confirming(house, "plant");
+  await declareAll(plant, { rest: {}, board: {} });
+  await bind(plant, "rest", "amq.fanout");
+  await bind(plant, "board");
+  const args = { "alternate-exchange": "amq.fanout" };
+  await setup.call(amqp.exchangeDeclare(1, "orders", "direct", { args }), "exchange.declare-ok");
+  await setup.call(amqp.exchangeBind(1, "amq.topic", "amq.direct", "k"), "exchange.bind-ok");
+  const answers =
+    async () => [await byAmqp(plant, "orders", "k"), await byAmqp(plant, "amq.direct", "k")];
+  assert.deepEqual(await answers(), ["ack", "ack"]);
+  grant(house, "setup");
+  assert.deepEqual(await answers(), ["nack", "nack"]);
+  for (const queue of ["rest", "board"]) {
+    assert.deepEqual(figures(house, queue), { ready: 1, missed: 1 });
+  }
+});
+
 Deno.test("A74 a suspended binding to amq.topic refuses nobody, and what it misses is counted", async () => {
   await using house = await open();
   using setup = await house.client({ user: "setup" });

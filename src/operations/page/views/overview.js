@@ -15,6 +15,8 @@ export function remedyOf({ kind, subject }) {
     dead_letters: ["queues", name ? { queue: name } : { "queues.sort": "-open_dead_letters" }],
     no_worker: ["queues", name ? { queue: name } : { "queues.sort": "-depth" }],
     no_consumer: ["queues", name ? { amqp: name } : { "amqp.sort": "-ready" }],
+    missed: ["queues", { "amqp.sort": "-missed" }],
+    suspended_binding: ["queues", { "suspended.filter": name }],
     slow: ["clients"],
     dropped: ["clients", { "clients.sort": "-waiting" }],
     refused: ["refused", { "refused.filter": name }],

@@ -56,8 +56,31 @@ const AMQP_QUEUES = {
     figure("unacked", "With a consumer"),
     figure("consumers", "Consumers", { on: "phone" }),
     figure("dropped", "Dropped at its limit", { tone: (row) => row.dropped > 0 && "warn" }),
+    figure("missed", "Missed", { tone: (row) => row.missed > 0 && "warn" }),
   ],
 };
+
+const SUSPENDED_BINDINGS = {
+  id: "suspended",
+  title: "Suspended AMQP bindings",
+  route: "overview/amqp-suspended-bindings",
+  key: (row) => row.id,
+  about: "These route nothing, because their user was removed or lost the right. " +
+    "A user with the right takes one over by binding it again.",
+  empty: "No binding is suspended.",
+  columns: [
+    words("destination", "Destination"),
+    words("destination_type", "Kind", { width: "narrow" }),
+    words("exchange", "From exchange", { on: "phone" }),
+    words("routing_key", "Routing key"),
+  ],
+};
+
+/** The list is left out while it is empty, which it nearly always is. */
+function suspendedSection() {
+  const { body } = feed("suspended-count", SUSPENDED_BINDINGS.route);
+  return body?.total > 0 && listSection(SUSPENDED_BINDINGS);
+}
 
 export function whyNoPayloads() {
   return state.me.actions_on && state.me.name !== null
@@ -190,6 +213,7 @@ export function queuesView() {
   }
   return [
     listSection(QUEUES),
+    state.me.amqp && suspendedSection(),
     state.me.amqp && listSection(AMQP_QUEUES),
     plotSection(["jobs", "dead_letters", "amqp_ready"]),
   ];

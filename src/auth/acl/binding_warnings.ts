@@ -1,0 +1,89 @@
+/** Finds the users of an ACL file who probably lack the `read` that a binding to `amq.topic` needs. */
+import type { Channel, Configuration } from "../../config/configuration.ts";
+import { covers } from "../../topics/filter.ts";
+import { type AmqpRules, connects } from "./amqp_rules.ts";
+import type { AclDocument, ChannelRule, Rule, TopicRule } from "./document.ts";
+import { Pattern } from "./pattern.ts";
+
+type Grant = ChannelRule | TopicRule;
+
+/**
+ * One sentence for each role whose users may log in to AMQP and cannot bind what they are likely to, with
+ * the rules to add. Bindings are made by clients, so the file can only show the likely cases:
+ *
+ * - A file without `amqp` rules may date from before bindings needed `read`. There a user is named who may
+ *   read nothing, or who may write topics that it may not read.
+ * - In any other file a user is named who may read no topic, although it may read AMQP queues and either
+ *   writes topics or has a rule for `amq.topic` by name.
+ */
+export function bindingWarnings(
+  { amqp, channels }: Configuration,
+  acl: { readonly amqp: AmqpRules; readonly document: AclDocument } | undefined,
+): string[] {
+  if (!amqp?.crossing || acl === undefined) return [];
+  const readable = channels.filter(({ type }) => type !== "queue");
+  const silent = acl.amqp.grantedBySilence.length > 0;
+  const warnings = new Set<string>();
+  // Many users may have the same roles, which are looked through once.
+  const alike = Map.groupBy(
+    acl.document.entries,
+    ({ roles }) => JSON.stringify(roles.map(({ name }) => name)),
+  );
+  for (const [entry] of alike.values()) {
+    const role = entry.roles.find(connects);
+    if (role === undefined || acl.amqp.bindsEveryTopic(entry)) continue;
+    const missing = missingRules(entry.roles.flatMap(({ rules }) => rules), readable, silent);
+    if (missing.length === 0) continue;
+    warnings.add(
+      `a binding to amq.topic needs read on its topics, or it is refused with 403; if users of role ` +
+        `${role.name} bind these, add to the role: ${missing.join(", ")}`,
+    );
+  }
+  return [...warnings];
+}
+
+function missingRules(
+  rules: readonly Rule[],
+  readable: readonly Channel[],
+  silent: boolean,
+): string[] {
+  const grants = rules.filter((rule): rule is Grant =>
+    rule.kind === "topic"
+      ? !rule.deny
+      : rule.kind === "channel" && readable.some(({ name }) => name === rule.channel)
+  );
+  // An AMQP connection has no client id, so a rule with %c grants it nothing.
+  const usable = grants.filter(({ written }) => !written?.includes("%c"));
+  const reads = usable.filter(({ verbs }) => verbs.includes("read"));
+  const unread = usable.filter((rule) => rule.verbs.includes("write") && !isRead(rule, reads));
+  if (!silent) {
+    const names = rules.flatMap((rule) =>
+      rule.kind === "amqp" && rule.verbs.includes("read") ? new Pattern(rule.written) : []
+    );
+    const namesTopics = names.some((each) => each.literals > 0 && each.matches("amq.topic"));
+    if (reads.length > 0 || !(namesTopics || names.length > 0 && unread.length > 0)) return [];
+  }
+  const subjects = reads.length > 0 || unread.length > 0
+    ? unread.map(subjectOf)
+    : ['topic: "#"', ...readable.map(({ name }) => `channel: "${name}"`)];
+  return [...new Set(subjects)].map((subject) => `{${subject}, allow: [read]}`);
+}
+
+/** Whether `reads` grant reading all the topics of `rule`. */
+function isRead(rule: Grant, reads: readonly Grant[]): boolean {
+  const alike = reads.filter((read) => channelOf(read) === channelOf(rule));
+  if (alike.some(({ written }) => written === undefined)) return true;
+  const filters = alike.flatMap(({ filters }) => filters);
+  return rule.written !== undefined &&
+    rule.filters.every((filter) => filters.some((wider) => covers(wider, filter)));
+}
+
+function channelOf(rule: Grant): string | undefined {
+  return rule.kind === "channel" ? rule.channel : undefined;
+}
+
+function subjectOf(rule: Grant): string {
+  const filter = JSON.stringify(rule.written);
+  if (rule.kind === "topic") return `topic: ${filter}`;
+  return `channel: "${rule.channel}"${rule.written === undefined ? "" : `, filter: ${filter}`}`;
+}

@@ -1,0 +1,15 @@
+import assert from "node:assert/strict";
+import { plantWithMissedCopies } from "../amqp/support/missing_plant.ts";
+import { PASSWORD } from "../operations/plant.ts";
+import { Browser } from "./browser.ts";
+
+Deno.test("A72 A74 the page leads from what needs attention to missed copies and suspended bindings", async () => {
+  await using made = await plantWithMissedCopies();
+  await using browser = Browser.start();
+  await browser.open({ url: made.plant.url, user: "ada", password: PASSWORD });
+  await browser.until("#problems", "“board” has missed 2 messages");
+  await browser.click("#problems a:has-text('is suspended')");
+  await browser.until("#suspended-list", "billing.*amq.topic.*orders");
+  await browser.until("#amqp-list", "Missed");
+  assert.deepEqual((await browser.heard()).complaints, []);
+});
