@@ -16,6 +16,8 @@ import type { WindowEntry, WindowSource } from "../session/window.ts";
 import { Serial } from "../../platform/serial.ts";
 import type { Beyond } from "../../storage/beyond.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
+import { ChannelRows, type RowOrigin, type RowWriter } from "../session/channel_rows.ts";
+import { Changes, type Receipt } from "./window_changes.ts";
 import { retryDelay } from "../../platform/retry.ts";
 
 /** Charged for a log message on the wire beside `ENTRY_BYTES` and its size. */
@@ -64,52 +66,15 @@ interface Out {
   readonly group: HandingGroup | undefined;
 }
 
-/** A PUBREC whose row waits to be stored. */
-interface Receipt {
-  readonly entry: WindowEntry;
-  readonly proceed: () => void;
-}
-
-interface HandOver {
-  readonly group: HandingGroup;
-  readonly offset: Offset;
-  readonly returned: boolean;
-}
-
-/** Changes of a window that are written together, or are added to the next ones. */
-class Changes {
-  /** By packet identifier. */
-  readonly put = new Map<number, InFlight>();
-  readonly drop: { packetId: number; offset: Offset }[] = [];
-  readonly handOvers: HandOver[] = [];
-  /** In the order in which they came, which is that of their PUBRELs (MQTT-4.6.0-4). */
-  readonly receipts: Receipt[] = [];
-  /** Deliveries that were acknowledged. */
-  acknowledged = 0;
-  /** Something is to be written; a cursor alone may be all. */
-  any = false;
-
-  /** These could not be written: `later` goes with them. `current`: a delivery still has its identifier. */
-  followedBy(later: Changes, current: (packetId: number) => boolean): Changes {
-    for (const packetId of this.put.keys()) if (!current(packetId)) this.put.delete(packetId);
-    for (const [packetId, row] of later.put) this.put.set(packetId, row);
-    this.drop.push(...later.drop);
-    this.handOvers.push(...later.handOvers);
-    this.receipts.push(...later.receipts);
-    this.acknowledged += later.acknowledged;
-    return this;
-  }
-}
-
 /**
  * What of the log is on one durable session's wire, and the changes of it that wait to be stored.
- * Lives with the session, connected or away.
+ * Lives with the session, connected or away. It also writes the rows of `channelRows`.
  *
  * A QoS 1 message leaves at once under the identifier its offset gives: a broker that was killed before
  * the identifier was stored uses it again. A QoS 2 message, and one whose identifier is taken, is stored
  * first; what follows it then waits too, so that the order stays.
  */
-export class LogWindow implements WindowSource, Flushable {
+export class LogWindow implements WindowSource, Flushable, RowWriter {
   readonly #out = new TurnoverMap<number, Out>();
   /** On the wire, or acknowledged and not yet written: what a crash would send again. */
   #unwritten = 0;
@@ -123,6 +88,7 @@ export class LogWindow implements WindowSource, Flushable {
   /** Sent once their identifiers are stored, in this order. */
   #storing: WindowEntry[] = [];
   #storingUnderWay = false;
+  #channelRows: ChannelRows | undefined;
   #closed = false;
 
   constructor(
@@ -141,8 +107,17 @@ export class LogWindow implements WindowSource, Flushable {
   }
 
   /** What is on the wire outlives the broker. */
-  get #kept(): boolean {
+  get kept(): boolean {
     return this.session.durable && this.session.lifetime.stored;
+  }
+
+  /** The rows of deliveries from channels. Most sessions never have any. */
+  get channelRows(): ChannelRows {
+    return this.#channelRows ??= new ChannelRows(this.session.outbox, this);
+  }
+
+  get channelRowCount(): number {
+    return this.#channelRows?.size ?? 0;
   }
 
   /** No more is sent before acknowledgements are written, so that a crash re-sends no more. */
@@ -180,26 +155,30 @@ export class LogWindow implements WindowSource, Flushable {
     const bytes = handing.bytes + LOG_ENTRY_BYTES;
     const known = session.outbox.window.idOf(offset);
     const packetId = known ?? session.outbox.window.nextId();
-    const first = this.#kept && (delivery.qos === 2 || known === undefined || this.storing);
+    const first = this.kept && (delivery.qos === 2 || known === undefined || this.storing);
     let entry: WindowEntry | undefined;
     if (first) {
       const { link } = session;
       if (link !== undefined && !link.takes(delivery)) return false;
       entry = session.outbox.prepare(this, offset, delivery, bytes, packetId);
-      this.#storing.push(entry);
     } else {
       entry = session.outbox.send(this, offset, 0, delivery, bytes, packetId, handing.dup);
       if (entry === undefined) return false;
     }
     this.#unwritten++;
     this.#out.set(packetId, { entry, group });
-    if (this.#kept) {
+    if (this.kept) {
       this.#changes.put.set(packetId, row(entry, group, "sent"));
       if (group !== undefined) this.#changes.handOvers.push({ group, offset, returned });
       this.#touch();
     }
-    if (first) void this.#storeThenSend();
+    if (first) this.sendWhenStored(entry);
     return true;
+  }
+
+  sendWhenStored(entry: WindowEntry): void {
+    this.#storing.push(entry);
+    void this.#storeThenSend();
   }
 
   async #storeThenSend(): Promise<void> {
@@ -222,7 +201,7 @@ export class LogWindow implements WindowSource, Flushable {
   }
 
   async #stored(): Promise<boolean> {
-    if (!this.#kept) return true;
+    if (!this.kept) return true;
     try {
       await this.flush();
       return !this.session.lifetime.frozen;
@@ -233,7 +212,8 @@ export class LogWindow implements WindowSource, Flushable {
   }
 
   #send(entry: WindowEntry): void {
-    if (this.#out.get(entry.packetId)?.entry !== entry) return;
+    if (this.#closed || this.session.outbox.window.get(entry.packetId) !== entry) return;
+    this.#channelRows?.stored(entry);
     if (this.session.outbox.sendStored(entry)) return;
     // A connection that takes less than the one it was prepared for.
     this.session.outbox.window.remove(entry);
@@ -259,7 +239,7 @@ export class LogWindow implements WindowSource, Flushable {
     if (out === undefined) return;
     this.#out.delete(packetId);
     this.#changes.acknowledged++;
-    if (this.#kept) {
+    if (this.kept) {
       this.#changes.put.delete(packetId);
       if (this.#rows.delete(packetId)) this.#changes.drop.push({ packetId, offset });
       this.#touch();
@@ -271,10 +251,13 @@ export class LogWindow implements WindowSource, Flushable {
 
   /** PUBREL leaves once the PUBREC is stored; a refusal ends the connection. */
   received(entry: WindowEntry, proceed: () => void): void {
-    if (!this.#kept) return proceed();
     const group = this.#out.get(entry.packetId)?.group;
-    this.#changes.put.set(entry.packetId, row(entry, group, "received"));
-    this.#touch();
+    this.putReceipt(row(entry, group, "received"), entry, proceed);
+  }
+
+  putReceipt(row: InFlight, entry: WindowEntry, proceed: () => void): void {
+    if (!this.kept) return proceed();
+    this.put(row);
     this.#changes.receipts.push({ entry, proceed });
     // What becomes of it is told to `#receipts`, in whose write it is.
     this.flush().catch(() => {});
@@ -318,8 +301,23 @@ export class LogWindow implements WindowSource, Flushable {
 
   // -------------------------------------------------------------------------------------- storing
 
+  put(row: InFlight): void {
+    if (!this.kept) return;
+    this.#changes.put.set(row.packetId, row);
+    this.#touch();
+  }
+
+  drop(packetId: number, offset: Offset, origin: RowOrigin): void {
+    if (!this.kept) return;
+    this.#changes.put.delete(packetId);
+    this.#rows.delete(packetId);
+    this.#changes.drop.push({ packetId, offset });
+    (this.#changes.origins ??= new Set()).add(origin);
+    this.#touch();
+  }
+
   #touch(): void {
-    if (!this.#kept) return;
+    if (!this.kept) return;
     this.#changes.any = true;
     this.broadcastLog.context.drain.add(this);
   }
@@ -331,7 +329,7 @@ export class LogWindow implements WindowSource, Flushable {
 
   /** True when changes of the window wait to be written. */
   get dirty(): boolean {
-    return this.#changes.any && this.#kept;
+    return this.#changes.any && this.kept;
   }
 
   /** The lowest offset that has not left. */
@@ -364,7 +362,7 @@ export class LogWindow implements WindowSource, Flushable {
 
   async #write(urgency: Urgency): Promise<void> {
     if (this.#closed || this.session.lifetime.frozen) return;
-    if (!this.#changes.any || !this.#kept) {
+    if (!this.#changes.any || !this.kept) {
       this.#unwritten = this.#out.size;
       this.#changes.acknowledged = 0;
       for (const { proceed } of this.#changes.receipts.splice(0)) proceed();
@@ -376,6 +374,11 @@ export class LogWindow implements WindowSource, Flushable {
     for (const packetId of changes.put.keys()) this.#rows.add(packetId);
     this.#changes = new Changes();
     try {
+      if (changes.origins !== undefined && !await this.#storePositions(changes.origins, urgency)) {
+        this.#putBack(changes);
+        // The replacement may have been undone by now. This is not awaited, so that it handles its own failure.
+        return this.#write(urgency);
+      }
       await this.broadcastLog.sessions.change(change, urgency);
       this.cursor = change.cursor!;
       this.#unwritten -= changes.acknowledged;
@@ -389,13 +392,32 @@ export class LogWindow implements WindowSource, Flushable {
         this.#unwritten -= changes.acknowledged;
         changes.acknowledged = 0;
       }
-      this.#changes = changes.followedBy(this.#changes, (packetId) => this.#out.has(packetId));
-      this.#touch();
+      this.#putBack(changes);
       this.#notReceived(notReceived);
       this.#written();
       throw error;
     }
     this.#written();
+  }
+
+  /** False if the session ended or began to be replaced meanwhile: nothing of it may be written then. */
+  async #storePositions(origins: ReadonlySet<RowOrigin>, urgency: Urgency): Promise<boolean> {
+    const { lifetime } = this.session;
+    const stored = await Promise.all([...origins].map(async (origin) => {
+      await origin.flush?.(urgency);
+      return !lifetime.frozen;
+    }));
+    return !stored.includes(false) && !lifetime.frozen && !this.#closed;
+  }
+
+  /** Changes that were not written go with the next ones. */
+  #putBack(changes: Changes): void {
+    if (this.#closed) return;
+    this.#changes = changes.followedBy(
+      this.#changes,
+      (packetId) => this.#out.has(packetId) || this.#channelRows?.has(packetId) === true,
+    );
+    this.#touch();
   }
 
   #written(): void {
@@ -429,7 +451,7 @@ export class LogWindow implements WindowSource, Flushable {
 
   /** The cursor and the window as they are, for a store that lost them and is given them back. */
   image(): { readonly cursor: Offset; readonly inFlight: readonly InFlight[] } {
-    const inFlight: InFlight[] = [];
+    const inFlight = this.#channelRows?.image() ?? [];
     for (const { entry, group } of this.#out.values()) {
       this.#rows.add(entry.packetId);
       inFlight.push(row(entry, group, entry.state === "received" ? "received" : "sent"));

@@ -1,5 +1,6 @@
 import type { SessionRecord } from "../../storage/contract.ts";
 import type { Session } from "../session/session.ts";
+import { LARGEST_PACKET_ID } from "../session/window.ts";
 import { logReaders } from "./log_reader.ts";
 
 /** What is stored of a session. The store refuses a window that more is on the wire of than it holds. */
@@ -16,7 +17,15 @@ export function sessionRecord(session: Session): SessionRecord {
   };
 }
 
-/** A Receive Maximum as it is stored: not below what an earlier connection left on the wire. */
+/**
+ * How many in-flight rows the store must allow: the Receive Maximum, or what an earlier connection left
+ * if that is more. Rows of channels come on top, because they take no room while they are withheld.
+ */
 export function storedWindow(session: Session, receiveMaximum: number): number {
-  return Math.max(receiveMaximum, logReaders.of(session)?.window.size ?? 0);
+  const window = logReaders.of(session)?.window;
+  if (window === undefined) return receiveMaximum;
+  return Math.min(
+    Math.max(receiveMaximum, window.size) + window.channelRowCount,
+    LARGEST_PACKET_ID,
+  );
 }

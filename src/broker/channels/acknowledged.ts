@@ -37,6 +37,11 @@ export class Acknowledged {
     return offset;
   }
 
+  /** True if an earlier run acknowledged `offset`, and `skip` has not passed it yet. */
+  covers(offset: Offset): boolean {
+    return this.#ahead.some(([from, to]) => from <= offset && offset < to);
+  }
+
   note(offset: Offset): void {
     if (offset >= this.#end) this.#end = offset + 1;
   }

@@ -38,6 +38,7 @@ export class LatestChannel {
   /** Readers that are no session hear of every change; offset 0 is a deletion of nothing. */
   readonly watchers: ((offset: Offset, message: Message) => void)[] = [];
   readonly arrivals: Arrivals;
+  readonly #sentBeforeStart = new WeakMap<Session, Set<Offset>>();
   readonly #views = new Map<Session, LatestView>();
   readonly #filters = new SubscriptionTree<LatestView, LatestView>();
   readonly #viewers = new Map<string, readonly LatestView[]>();
@@ -115,7 +116,8 @@ export class LatestChannel {
   join(session: Session, requests: readonly ViewRequest[]): LatestView {
     let view = this.#views.get(session);
     if (view === undefined) {
-      view = new LatestView(this, session, this.context);
+      view = new LatestView(this, session, this.context, this.#sentBeforeStart.get(session));
+      this.#sentBeforeStart.delete(session);
       this.#views.set(session, view);
       session.outbox.addSource(view);
     }
@@ -127,6 +129,11 @@ export class LatestChannel {
     this.#viewers.clear();
     view.join(requests);
     return view;
+  }
+
+  /** At the start: the session has open QoS 2 exchanges for these values, so its state leaves them out. */
+  sentBeforeStart(session: Session, offsets: readonly Offset[]): void {
+    this.#sentBeforeStart.set(session, new Set(offsets));
   }
 
   /** A filter that was unsubscribed grants nothing; here it is only room that it takes. */

@@ -10,7 +10,7 @@ import {
 } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
-import type { ClientLink } from "../session/link.ts";
+import type { ClientLink, Delivery } from "../session/link.ts";
 import { Reason } from "../reason.ts";
 import type { Grant, Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
@@ -27,6 +27,8 @@ import { TopicsOnWire } from "./topics_on_wire.ts";
 import { ValuesAhead } from "./values_ahead.ts";
 import { WaitingValues } from "./waiting_values.ts";
 import { QUANTUM, type Source } from "../session/outbox.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
+import type { ChannelRows } from "../session/channel_rows.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 
 /** Part of `limits.session_queue_bytes` that changes of one channel may wait in; the store has the rest. */
@@ -92,11 +94,17 @@ export class LatestView implements Source {
   /** A read failed and is not yet to be tried again. */
   #readFailed = false;
   #closed = false;
+  /** Undefined until a durable session is sent a value at QoS 2. */
+  #rows: ChannelRows | undefined;
+  /** The newest delivery that had to wait for a row to be stored. */
+  #lastStored: WindowEntry | undefined;
 
   constructor(
     private readonly channel: ViewedChannel,
     private readonly session: Session,
     private readonly context: Context,
+    /** Offsets of the values whose QoS 2 exchanges the start of the broker found open. */
+    private readonly sentBeforeStart?: Set<Offset>,
   ) {
     this.#waiting = new WaitingValues(session.outbox.queueBytes * WAITING_SHARE);
     this.#resuming = session.link === undefined;
@@ -260,6 +268,7 @@ export class LatestView implements Source {
     const { filter } = pass;
     if (filter === undefined) {
       this.#pass = undefined;
+      this.sentBeforeStart?.clear();
       return "moved";
     }
     if (!this.session.subscriptions.has(filter)) {
@@ -276,7 +285,9 @@ export class LatestView implements Source {
     const waiting = this.#waiting.get(topic);
     const newerWaits = waiting !== undefined && waiting.order > offset;
     // The session itself sends what it did not see acknowledged.
-    const sent = pass.kind === "resume" && this.#onWire.carries(topic, offset);
+    const sent = pass.kind === "resume" && (this.#onWire.carries(topic, offset) ||
+      (this.sentBeforeStart?.has(offset) === true &&
+        this.session.mayRead(topic, this.channel.name)));
     if (!newerWaits && !sent) {
       const handed = this.#hand(record, offset, undefined, pass.kind !== "changes");
       if (handed === "blocked") return false;
@@ -333,11 +344,16 @@ export class LatestView implements Source {
       return "let go";
     }
     const bytes = recordSize(message);
+    if (qos === 0 && this.#lastStored?.state === "storing") {
+      // A newer value must not overtake one that waits for its row.
+      session.outbox.park(this);
+      return "blocked";
+    }
     if (qos === 0 ? !session.outbox.resent() : !session.outbox.fits(bytes)) return "blocked";
     const delivery = this.#delivery(record, grant, qos, retained);
     const sent = qos === 0
       ? session.outbox.sendUnacknowledged(delivery)
-      : session.outbox.send(this, order, 0, delivery, bytes) !== undefined;
+      : this.#send(order, delivery, bytes) !== undefined;
     if (!sent) {
       this.#tooLarge(record);
       return "let go";
@@ -345,6 +361,25 @@ export class LatestView implements Source {
     if (qos !== 0) this.#onWire.enter(message.topic, order);
     this.context.counters.delivered++;
     return "sent";
+  }
+
+  /** Sends at QoS 1 or 2. Returns undefined if the value is larger than the client takes. */
+  #send(order: number, delivery: Delivery, bytes: number): WindowEntry | undefined {
+    const { session, channel } = this;
+    const needsRow = delivery.qos === 2 && logReaders.of(session)?.window.kept === true;
+    if (!needsRow && this.#lastStored?.state !== "storing") {
+      return session.outbox.send(this, order, 0, delivery, bytes);
+    }
+    this.#rows ??= logReaders.of(session)!.window.channelRows;
+    const entry = this.#rows.send(
+      this,
+      { channel: channel.name, group: "" },
+      order,
+      delivery,
+      bytes,
+    );
+    this.#lastStored = entry ?? this.#lastStored;
+    return entry;
   }
 
   #refuse(offset: Offset, qos: 0 | 1 | 2): void {
@@ -398,10 +433,13 @@ export class LatestView implements Source {
 
   acknowledged(entry: WindowEntry): void {
     this.#onWire.leave(entry.delivery.message.topic);
+    this.#rows?.remove(entry);
+    if (this.#lastStored === entry) this.#lastStored = undefined;
   }
 
-  received(_entry: WindowEntry, proceed: () => void): void {
-    proceed();
+  received(entry: WindowEntry, proceed: () => void): void {
+    if (this.#rows === undefined) proceed();
+    else this.#rows.received(entry, proceed);
   }
 
   /**

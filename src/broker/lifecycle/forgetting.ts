@@ -1,5 +1,6 @@
 /** Sessions and positions that an operator gives up. */
 import { sessionReader, StorageFailure } from "../../storage/contract.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import { Reason } from "../reason.ts";
 import type { Sessions } from "./sessions.ts";
@@ -39,6 +40,7 @@ export function forgetPosition(
       consumer.session.lifetime.joined = false;
       // A write of the position that is under way must not come after its removal.
       await consumer.flush("departed");
+      await logReaders.of(consumer.session)?.window.flush("departed");
     }
     const dropped = await channel.store.dropPosition(sessionReader(clientId), "departed");
     return dropped || consumer !== undefined;

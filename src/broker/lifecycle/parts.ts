@@ -1,4 +1,5 @@
 import type { AppendChannel } from "../channels/append.ts";
+import type { Channel } from "../channels/channel.ts";
 import type { QueueChannel } from "../channels/queue.ts";
 import type { ExactlyOnce } from "../publishing/exactly_once.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
@@ -16,7 +17,7 @@ export interface Parts {
   readonly queueChannels: readonly QueueChannel[];
   readonly broadcastLog: BroadcastLog;
   readonly access: AccessControl;
-  readonly routes: Routes;
+  readonly routes: Routes<Channel>;
   readonly broadcast: Broadcast;
   readonly wills: Wills;
   readonly exactlyOnce: ExactlyOnce;

@@ -12,8 +12,9 @@ import type { Parts } from "./parts.ts";
 import type { Session } from "../session/session.ts";
 import type { Sessions } from "./sessions.ts";
 import type { ShareGroup } from "../share/group.ts";
-import { ENTRY_BYTES, type WindowEntry } from "../session/window.ts";
+import { restoredEntry } from "../session/window.ts";
 import { beyondEnd } from "../../storage/beyond.ts";
+import { type HandedByGroup, restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
 
 const READ_RECORDS = 512;
@@ -38,6 +39,9 @@ interface RestoredGroup {
 export class Restoration {
   readonly #sessions = new Map<string, Restored>();
   readonly #groups: RestoredGroup[] = [];
+  readonly #channelRows: SessionRow[] = [];
+  /** Known once `load` has ended. */
+  handedByGroups: readonly HandedByGroup[] = [];
 
   constructor(
     private readonly context: Context,
@@ -58,6 +62,11 @@ export class Restoration {
       this.#groups.push({ group, image, returned: new Set(image.returned) });
     }
     await this.#readLog();
+    this.handedByGroups = await restoreChannelRows(
+      this.#channelRows,
+      this.parts.routes,
+      this.context,
+    );
   }
 
   /** The first release stored a user with the Will only. Without one, the session is nobody's yet. */
@@ -98,6 +107,10 @@ export class Restoration {
     }
     const inFlight = new Map<Offset, SessionImage["inFlight"][number][]>();
     for (const row of image.inFlight) {
+      if (row.channel !== undefined) {
+        this.#channelRows.push({ ...row, channel: row.channel, session });
+        continue;
+      }
       const rows = inFlight.get(row.offset);
       if (rows === undefined) inFlight.set(row.offset, [row]);
       else rows.push(row);
@@ -156,33 +169,18 @@ export class Restoration {
   }
 
   #onWire(session: Session, record: StoredRecord, row: SessionImage["inFlight"][number]): void {
-    const { message, offset } = record;
+    const { message } = record;
     const { window } = logReaders.of(session)!;
-    const entry: WindowEntry = {
-      packetId: row.packetId,
+    const delivery = {
+      message,
       qos: row.qos,
-      state: row.state === "received" ? "released" : "sent",
-      onWire: false,
-      dup: true,
-      source: window,
-      offset,
-      era: 0,
-      bytes: recordSize(message) + LOG_ENTRY_BYTES + ENTRY_BYTES,
-      order: 0,
-      older: undefined,
-      newer: undefined,
-      delivery: {
-        message,
-        qos: row.qos,
-        retain: false,
-        identifiers: [],
-        // A channel's record keeps its identity through the log.
-        labels: message.groupCopy
-          ? channelLabels({ offset: 0, message }, undefined, undefined)
-          : [],
-        expiry: undefined,
-      },
+      retain: false,
+      identifiers: [],
+      // A channel's record keeps its identity through the log.
+      labels: message.groupCopy ? channelLabels({ offset: 0, message }, undefined, undefined) : [],
+      expiry: undefined,
     };
+    const entry = restoredEntry(row, window, delivery, recordSize(message) + LOG_ENTRY_BYTES);
     session.outbox.window.add(entry);
     // A retained value left before messages with lower offsets, and does so again.
     if (message.onlyFor !== "") entry.order -= Number.MAX_SAFE_INTEGER;

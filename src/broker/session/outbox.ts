@@ -235,21 +235,6 @@ export class Outbox implements Taker {
     return entry;
   }
 
-  /**
-   * As `send`, for a record of an append channel, whose identifier is not stored. A client remembers that of
-   * an open QoS 2 exchange over a restart of the broker, and would take another record under it for a repeat.
-   */
-  sendRecord(
-    source: WindowSource,
-    offset: Offset,
-    era: number,
-    delivery: Delivery,
-    bytes: number,
-  ): WindowEntry | undefined {
-    const packetId = delivery.qos === 2 ? this.window.idOf(offset) : undefined;
-    return this.send(source, offset, era, delivery, bytes, packetId);
-  }
-
   /** As `send`, but nothing leaves before `sendStored`: the identifier is stored first. */
   prepare(
     source: WindowSource,
@@ -279,7 +264,7 @@ export class Outbox implements Taker {
 
   /**
    * Sends what `prepare` made; without a connection the next one gets it as something that was never
-   * sent. False: larger than the client takes, and still in the window.
+   * sent. False: larger than the client takes, still in the window, and for its source to drop.
    */
   sendStored(entry: WindowEntry): boolean {
     if (this.#link !== undefined) {
@@ -289,11 +274,19 @@ export class Outbox implements Taker {
         this.#resends.unshift(entry);
         return true;
       }
-      if (!this.#link.deliver(entry.delivery, entry.packetId, entry.dup)) return false;
-      this.window.sent(entry);
+      if (this.#link.deliver(entry.delivery, entry.packetId, entry.dup)) this.window.sent(entry);
+      else if (entry.source.neverSkips) this.#tooLarge(entry);
+      else return false;
     }
     entry.state = "sent";
     return true;
+  }
+
+  /** Sends a withheld entry again, as soon as the Receive Maximum allows. */
+  sendWithheld(entry: WindowEntry): void {
+    this.window.readmit(entry);
+    this.#resends.unshift(entry);
+    this.#resendSome();
   }
 
   /** Ends the connection, not the session. */
@@ -368,9 +361,10 @@ export class Outbox implements Taker {
     this.#resends = [];
     for (const entry of this.window.entries()) {
       if (entry.state === "storing") continue;
+      this.window.readmit(entry);
       if (!entry.source.resend(entry)) this.window.remove(entry);
       else if (entry.state === "sent") this.#resends.push(entry);
-      else {
+      else if (entry.state !== "withheld") {
         this.window.sent(entry);
         if (entry.state === "released") link.release(entry.packetId);
       }
@@ -398,13 +392,23 @@ export class Outbox implements Taker {
 
   /**
    * What `source` sent on an earlier connection, and this one has had no room for yet, is given up: the
-   * reader moved away from it.
+   * reader moved away from it. The client may hold a QoS 2 identifier, so PUBREL ends that exchange.
    */
   dropUnsent(source: WindowSource): void {
-    for (const entry of [...this.window.entries()]) {
-      if (entry.source === source && !entry.onWire) this.window.remove(entry);
+    for (const entry of this.window.entries()) {
+      if (entry.source !== source || entry.onWire) continue;
+      if (entry.qos === 2 && entry.dup) this.#release(entry);
+      else this.window.remove(entry);
     }
-    this.#resends = this.#resends.filter((entry) => this.window.get(entry.packetId) === entry);
+    this.#resends = this.#resends.filter((entry) => entry.source !== source);
+  }
+
+  #release(entry: WindowEntry): void {
+    this.window.readmit(entry);
+    entry.state = "released";
+    if (this.#link === undefined) return;
+    this.window.sent(entry);
+    this.#link.release(entry.packetId);
   }
 
   /** The record stays on the wire for a connection that takes it. */

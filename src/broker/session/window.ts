@@ -1,3 +1,4 @@
+import type { InFlight } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Delivery } from "./link.ts";
 
@@ -30,9 +31,10 @@ export interface WindowEntry {
   readonly qos: 1 | 2;
   /**
    * `storing` is not sent yet: its identifier is being stored first. `sent` awaits PUBACK or PUBREC,
-   * `received` has PUBREC, `released` was sent PUBREL.
+   * `received` has PUBREC, `released` was sent PUBREL. `withheld` was sent on an earlier connection,
+   * and cannot be sent again until the client may read it.
    */
-  state: "storing" | "sent" | "received" | "released";
+  state: "storing" | "sent" | "received" | "released" | "withheld";
   /** Sent on the present connection; what is not is no packet that this connection can answer. */
   onWire: boolean;
   /** The next time it is sent, it may have been sent before (MQTT-3.3.1-1). */
@@ -54,7 +56,31 @@ export interface WindowEntry {
 /** Charged for an entry beside the size of its message. */
 export const ENTRY_BYTES = 600;
 
-const LARGEST_PACKET_ID = 65_535;
+export const LARGEST_PACKET_ID = 65_535;
+
+/** The entry for a stored in-flight row. `bytes` is charged beside `ENTRY_BYTES`. */
+export function restoredEntry(
+  { packetId, offset, qos, state }: InFlight,
+  source: WindowSource,
+  delivery: Delivery,
+  bytes: number,
+): WindowEntry {
+  return {
+    packetId,
+    qos,
+    state: state === "received" ? "released" : "sent",
+    onWire: false,
+    dup: true,
+    source,
+    offset,
+    era: 0,
+    delivery,
+    bytes: bytes + ENTRY_BYTES,
+    order: 0,
+    older: undefined,
+    newer: undefined,
+  };
+}
 
 /** Places of a window that holds something; they grow with it, up to one for each identifier. */
 const FEWEST_PLACES = 8;
@@ -76,6 +102,9 @@ export class Window {
   #places = NOWHERE;
   #size = 0;
   #bytes = 0;
+  /** Withheld entries keep their identifiers, and leave their room to the session's other deliveries. */
+  #withheld = 0;
+  #withheldBytes = 0;
   #lastId = 0;
   #order = 0;
   #onWire = 0;
@@ -103,12 +132,14 @@ export class Window {
   /** Room for one more entry of `bytes`; one always fits an empty window, whatever its size. */
   fits(bytes: number): boolean {
     if (this.#size === 0) return true;
-    return this.#size < this.#receiveMaximum && this.#bytes + bytes <= this.maximumBytes;
+    return this.open &&
+      (this.#bytes - this.#withheldBytes + bytes <= this.maximumBytes ||
+        this.#size === this.#withheld);
   }
 
   /** False when the Receive Maximum is reached: no entry fits, however small. */
   get open(): boolean {
-    return this.#size < this.#receiveMaximum;
+    return this.#size - this.#withheld < this.#receiveMaximum && this.#size < LARGEST_PACKET_ID;
   }
 
   /** The present connection may be sent one more of the entries that an earlier one left behind. */
@@ -173,12 +204,28 @@ export class Window {
   /** Frees the identifier. */
   remove(entry: WindowEntry): void {
     if (this.#at(entry.packetId) !== entry) return;
+    this.readmit(entry);
     this.#places[entry.packetId & (this.#places.length - 1)] = undefined;
     this.#size--;
     this.#bytes -= entry.bytes;
     if (entry.onWire) this.#onWire--;
     entry.onWire = false;
     if (this.#size === 0 && this.#places.length > KEPT_PLACES) this.#places = NOWHERE;
+  }
+
+  /** Sets aside an entry that is `sent` and not on the present connection. */
+  withhold(entry: WindowEntry): void {
+    entry.state = "withheld";
+    this.#withheld++;
+    this.#withheldBytes += entry.bytes;
+  }
+
+  /** Undoes `withhold`, if the entry is withheld. */
+  readmit(entry: WindowEntry): void {
+    if (entry.state !== "withheld") return;
+    entry.state = "sent";
+    this.#withheld--;
+    this.#withheldBytes -= entry.bytes;
   }
 
   /** The entry was sent on the present connection. */

@@ -3,6 +3,7 @@ import { BROADCAST_LOG } from "../contract.ts";
 import type { Offset } from "../record.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
 import { type CheckReport, Findings } from "./report.ts";
+import { IN_BROADCAST_LOG, readOrigin } from "../in_flight.ts";
 import { parseLogin } from "../login_text.ts";
 import { schemaVersion } from "../sqlite/workers/schema.ts";
 
@@ -83,7 +84,8 @@ export function checkSessionRows(
     (row) => checkInFlight(row as unknown as InFlightRow, next, sessions),
   );
   each(
-    "SELECT client, offset FROM session_inflight GROUP BY client, offset HAVING count(*) > 1",
+    `SELECT client, offset FROM session_inflight WHERE ${IN_BROADCAST_LOG} ` +
+      "GROUP BY client, offset HAVING count(*) > 1",
     ({ client, offset }) =>
       sessions.add("have a message in flight twice", `${offset} of ${client}`),
   );
@@ -135,6 +137,8 @@ function checkInFlight(row: InFlightRow, next: Offset | undefined, sessions: Fin
   if (state !== "sent" && state !== "received") {
     sessions.add("have a message in flight in no known state", `${which}, ${state}`);
   }
+  // The channel may be in another provider, and a start ends the exchange if its record is gone.
+  if (readOrigin(row.share_group ?? "").channel !== undefined) return;
   if (next === undefined || offset >= next) {
     sessions.add(
       "have in flight what the log never held",

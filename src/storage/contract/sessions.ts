@@ -64,7 +64,7 @@ export interface SessionRecord {
   readonly window: number;
 }
 
-/** A log message on a session's wire. */
+/** A delivery in flight to a session: a message of the broadcast log, or a record of a channel. */
 export interface InFlight {
   readonly packetId: number;
   readonly offset: Offset;
@@ -73,6 +73,11 @@ export interface InFlight {
   readonly state: "sent" | "received";
   /** The shared group that handed it over; empty for none. */
   readonly group: string;
+  /**
+   * The channel that `offset` refers to; absent for the broadcast log. Another provider may hold that
+   * channel, so the session store does not check the offset. Offset 0 refers to no record.
+   */
+  readonly channel?: string;
 }
 
 export interface SessionImage {

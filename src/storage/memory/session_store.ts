@@ -176,8 +176,8 @@ export class MemorySessionStore implements SessionStore {
     if (change.cursor !== undefined && change.cursor > next) {
       return aheadOfLog(change.clientId, change.cursor);
     }
-    for (const { offset } of change.put) {
-      if (offset >= next) return aheadOfLog(change.clientId, offset);
+    for (const { offset, channel } of change.put) {
+      if (channel === undefined && offset >= next) return aheadOfLog(change.clientId, offset);
     }
     const dropped = change.drop.filter(({ packetId, offset }) =>
       session.inFlight.get(packetId)?.offset === offset
@@ -192,15 +192,15 @@ export class MemorySessionStore implements SessionStore {
     ) {
       return refused(`the window of session ${change.clientId} is full`);
     }
-    for (const { packetId, offset } of dropped) {
+    for (const packetId of freed) {
+      this.#offWire(session.inFlight.get(packetId)!);
       session.inFlight.delete(packetId);
-      this.#offWire(offset);
     }
     for (const entry of change.put) {
       const replaced = session.inFlight.get(entry.packetId);
-      if (replaced !== undefined) this.#offWire(replaced.offset);
+      if (replaced !== undefined) this.#offWire(replaced);
       session.inFlight.set(entry.packetId, entry);
-      this.#toWire(entry.offset);
+      this.#toWire(entry);
     }
     if (change.cursor !== undefined) {
       session.cursor = change.cursor;
@@ -247,7 +247,7 @@ export class MemorySessionStore implements SessionStore {
       const byId = new Map<number, InFlight>();
       for (const entry of inFlight) {
         byId.set(entry.packetId, entry);
-        this.#toWire(entry.offset);
+        this.#toWire(entry);
       }
       this.#keep({ record, bytes, cursor, beyond, inFlight: byId });
       this.count.adjust(bytes);
@@ -268,7 +268,7 @@ export class MemorySessionStore implements SessionStore {
   #forget(session: Session): void {
     this.#sessions.delete(session.record.clientId);
     this.#countMembers(recordOf(session), -1);
-    for (const { offset } of session.inFlight.values()) this.#offWire(offset);
+    for (const entry of session.inFlight.values()) this.#offWire(entry);
   }
 
   #found(group: GroupImage): void {
@@ -293,11 +293,13 @@ export class MemorySessionStore implements SessionStore {
     }
   }
 
-  #toWire(offset: Offset): void {
+  #toWire({ offset, channel }: InFlight): void {
+    if (channel !== undefined) return;
     this.#onWire.set(offset, (this.#onWire.get(offset) ?? 0) + 1);
   }
 
-  #offWire(offset: Offset): void {
+  #offWire({ offset, channel }: InFlight): void {
+    if (channel !== undefined) return;
     const windows = this.#onWire.get(offset) ?? 0;
     if (windows > 1) this.#onWire.set(offset, windows - 1);
     else this.#onWire.delete(offset);

@@ -1,4 +1,5 @@
 /** Holds everything a schema says against everything else it says, as of one moment. Reads only. */
+import { IN_BROADCAST_LOG } from "../in_flight.ts";
 import { quoted } from "../../config/ingest_names.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/deadletter.ts";
 import { beyondEnd, readBeyond } from "../beyond.ts";
@@ -114,7 +115,7 @@ const FAULTS: readonly Fault[] = [
     "session_inflight",
     "has in flight what the log does not hold",
     "client, packet",
-    none(`records WHERE ${LOG} AND "offset" = t.offset`),
+    `${IN_BROADCAST_LOG} AND ` + none(`records WHERE ${LOG} AND "offset" = t.offset`),
   ],
   ["share_groups", "has cursors past the broadcast log", "name, cursor", `cursor > ${LOG_NEXT}`],
   [

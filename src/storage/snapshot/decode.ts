@@ -16,6 +16,7 @@ import { decodeRecord, headers, message, properties, SMALLEST } from "./decode_r
 import { PackedRecords } from "./packed_records.ts";
 import { IN_FLIGHT_STATES, type ManifestEntry, SnapshotFault, STORE_KINDS } from "./format.ts";
 import { beyondField } from "../beyond.ts";
+import { readOrigin } from "../in_flight.ts";
 import { parseLogin } from "../login_text.ts";
 import { groupStartMark } from "../readers.ts";
 
@@ -178,5 +179,5 @@ function inFlight(from: ByteReader): InFlight {
     throw new SnapshotFault(`is damaged: a message in flight has QoS ${qos}`);
   }
   const state = IN_FLIGHT_STATES[from.oneOf(IN_FLIGHT_STATES.length)];
-  return { offset, packetId, qos, state, group: from.sharedText() };
+  return { offset, packetId, qos, state, ...readOrigin(from.sharedText()) };
 }

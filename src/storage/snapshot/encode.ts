@@ -9,6 +9,7 @@ import type {
   StoredSubscription,
   StoredWill,
 } from "../contract.ts";
+import { originText } from "../in_flight.ts";
 import type { ChannelState } from "../memory/state.ts";
 import {
   type Headers,
@@ -215,7 +216,7 @@ function encodeInFlight(out: ByteWriter, entry: InFlight): void {
   out.u16(entry.packetId);
   out.u8(entry.qos);
   out.u8(IN_FLIGHT_STATES.indexOf(entry.state));
-  out.text(entry.group);
+  out.text(originText(entry));
 }
 
 function optional<T>(out: ByteWriter, value: T | undefined, write: (value: T) => void): void {

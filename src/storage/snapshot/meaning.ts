@@ -61,7 +61,7 @@ export interface LoadedLog {
 /**
  * Joins sessions with their log: an entry that the session's cursor has passed is gone, unless a group
  * handed it over; one whose message the log no longer has counts as acknowledged; a session without a cursor
- * ended before that log was written.
+ * ended before that log was written. Entries that refer to a channel stay as they are.
  *
  * @throws SnapshotFault for a table larger than its window, or an entry the log never had
  */
@@ -80,8 +80,8 @@ export function joinSessions(
     const position = cursors.get(sessionReader(clientId));
     if (position === undefined) continue;
     const { offset: cursor, beyond } = position;
-    const kept = inFlight.filter(({ offset, group }) =>
-      (offset >= cursor || group !== "") && has(log.records, offset)
+    const kept = inFlight.filter(({ offset, group, channel }) =>
+      channel !== undefined || ((offset >= cursor || group !== "") && has(log.records, offset))
     );
     sessions.push({ record, cursor, ...beyondField(beyond), inFlight: kept });
   }
@@ -103,8 +103,8 @@ function checkWindow(
   onlyOnce(inFlight.map(({ packetId }) => packetId), (packetId) => {
     throw new SnapshotFault(`contradicts itself: session ${clientId} has two packets ${packetId}`);
   });
-  for (const { offset } of inFlight) {
-    if (offset < logNext) continue;
+  for (const { offset, channel } of inFlight) {
+    if (offset < logNext || channel !== undefined) continue;
     throw new SnapshotFault(
       `does not belong to its log: session ${clientId} has message ${offset} in flight, ` +
         `and the log's next one is ${logNext}`,

@@ -2,6 +2,7 @@
  * Removals, each small enough for publishes to go between two. Every look at a log starts from its floor:
  * below it the index is full of rows that wait for the vacuum.
  */
+import { IN_BROADCAST_LOG } from "../../in_flight.ts";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../erased.ts";
 import { TABLE_OF_KIND } from "../schema.ts";
 import type { ChannelState } from "../../database/channel_state.ts";
@@ -97,7 +98,9 @@ export function trim(log: ChannelState, before: bigint, maxBytes: number | undef
 
 /** The broadcast log gives up its oldest messages for another write, sparing those on a session's wire. */
 export function makeRoom(log: ChannelState, bytes: number): Plan {
-  const spare = oldest('"offset" NOT IN (SELECT "offset" FROM session_inflight)');
+  const spare = oldest(
+    `"offset" NOT IN (SELECT "offset" FROM session_inflight WHERE ${IN_BROADCAST_LOG})`,
+  );
   return removal(
     log,
     `ctid = ANY(ARRAY(SELECT place FROM ${spare} WHERE earlier < $2))`,

@@ -2,6 +2,7 @@ import { readBeyond } from "../../beyond.ts";
 import { BROADCAST_LOG } from "../../contract.ts";
 import type { LoadedSessions } from "../../database/messages.ts";
 import { parseWill, storedLogin } from "../../database/session_text.ts";
+import { IN_BROADCAST_LOG, readOrigin } from "../../in_flight.ts";
 import { Raised, type Rows } from "../statement.ts";
 import type { Plan } from "./plan.ts";
 
@@ -26,11 +27,12 @@ export function planLoad(now: bigint): Plan {
       ["UPDATE sessions SET away_since = $1 WHERE away_since = 0", now],
       [`SELECT saguin_raise('${Raised.Refused}', format(
           'session "%s" has message %s in flight, which the broadcast log never held', client, "offset"))
-        FROM session_inflight WHERE "offset" >= (SELECT next FROM channels WHERE name = '${BROADCAST_LOG}')`],
+        FROM session_inflight WHERE ${IN_BROADCAST_LOG}
+          AND "offset" >= (SELECT next FROM channels WHERE name = '${BROADCAST_LOG}')`],
       [`DELETE FROM session_inflight t WHERE share_group IS NULL AND "offset" < ${
         cursor('"offset"')
       }
-        OR (SELECT 1 FROM records WHERE ${LOG} AND "offset" = t.offset) IS NULL`],
+        OR ${IN_BROADCAST_LOG} AND (SELECT 1 FROM records WHERE ${LOG} AND "offset" = t.offset) IS NULL`],
       [`SELECT client, expiry, away_since, "window", will, will_due, login, c.*
         FROM sessions t, LATERAL ${cursor('"offset", beyond')} c ORDER BY client`],
       ["SELECT client, filter, options FROM saguin_subscriptions ORDER BY place"],
@@ -64,8 +66,8 @@ function loaded([sessions, subscriptions, inFlight, groups]: Rows[]): LoadedSess
       },
       cursor,
       ...readBeyond(beyond),
-      inFlight: (wires.get(clientId) ?? []).map(([, packetId, offset, qos, state, group]) => (
-        { packetId, offset, qos, state, group }
+      inFlight: (wires.get(clientId) ?? []).map(([, packetId, offset, qos, state, origin]) => (
+        { packetId, offset, qos, state, ...readOrigin(origin) }
       )),
     })),
     groups: groups.map(([name, cursor, returned]) => ({ name, cursor, returned })),

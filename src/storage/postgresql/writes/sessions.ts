@@ -9,6 +9,7 @@ import {
   type StoredSubscription,
   type WindowChange,
 } from "../../contract.ts";
+import { originText } from "../../in_flight.ts";
 import type { Write } from "../../database/messages.ts";
 import { optionsOf, willText } from "../../database/session_text.ts";
 import {
@@ -191,7 +192,8 @@ function changeWindow(change: WindowChange, now: bigint): Statement[] {
       put,
       SQL.put,
       clientId,
-      ...columnsOf(put, "packetId", "offset", "qos", "state", "group"),
+      ...columnsOf(put, "packetId", "offset", "qos", "state"),
+      put.map(originText),
     ),
     ...forAny(
       put,

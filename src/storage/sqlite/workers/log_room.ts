@@ -1,4 +1,5 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
+import { IN_BROADCAST_LOG } from "../../in_flight.ts";
 import { BROADCAST_LOG } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
 import { type SizedRow, storedSize } from "./opening.ts";
@@ -20,7 +21,9 @@ export class LogRoom {
       "SELECT offset, topic, message_id AS messageId, headers, length(payload) AS payloadBytes " +
         "FROM records WHERE channel = ? ORDER BY offset",
     );
-    this.#onWire = database.prepare("SELECT DISTINCT offset FROM session_inflight");
+    this.#onWire = database.prepare(
+      `SELECT DISTINCT offset FROM session_inflight WHERE ${IN_BROADCAST_LOG}`,
+    );
   }
 
   /** The oldest messages that come to `bytes`, or all there are; empty when the log has none to give. */

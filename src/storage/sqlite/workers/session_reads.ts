@@ -1,4 +1,5 @@
 /** Reads the stored sessions and shared groups, for a start and for an export. */
+import { readOrigin } from "../../in_flight.ts";
 import type { DatabaseSync } from "node:sqlite";
 import { readBeyond } from "../../beyond.ts";
 import {
@@ -39,7 +40,7 @@ function sessionsOf(
       offset: exact(row.offset),
       qos: row.qos as 1 | 2,
       state: row.state as InFlight["state"],
-      group: row.share_group as string | null ?? "",
+      ...readOrigin(row.share_group as string | null ?? ""),
     });
   }
   const select = database.prepare(

@@ -15,6 +15,7 @@ import type { LoadedSessions, Write } from "../../database/messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 import { storedSessions } from "./session_reads.ts";
 import type { StoredChannels } from "./stored_channels.ts";
+import { IN_BROADCAST_LOG, originText } from "../../in_flight.ts";
 import { Refused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 
@@ -185,7 +186,14 @@ export class SessionWrites {
       this.#sql.deleteInFlight.run(clientId, packetId, offset);
     }
     for (const row of put) {
-      const values = [row.offset, row.qos, row.state, row.group || null, clientId, row.packetId];
+      const values = [
+        row.offset,
+        row.qos,
+        row.state,
+        originText(row) || null,
+        clientId,
+        row.packetId,
+      ];
       if (Number(this.#sql.updateInFlight.run(...values).changes) === 0) {
         this.#sql.insertInFlight.run(...values);
       }
@@ -256,7 +264,8 @@ export class SessionWrites {
     run("UPDATE sessions SET away_since = ? WHERE away_since = 0", now);
     this.#refuseImpossible(log?.next);
     run(
-      "DELETE FROM session_inflight WHERE NOT EXISTS (SELECT 1 FROM records WHERE channel = ?1 " +
+      `DELETE FROM session_inflight WHERE ${IN_BROADCAST_LOG} ` +
+        "AND NOT EXISTS (SELECT 1 FROM records WHERE channel = ?1 " +
         "AND records.offset = session_inflight.offset) OR (share_group IS NULL AND offset < " +
         "(SELECT offset FROM positions WHERE channel = ?1 AND reader = 'mqtt:' || client))",
       BROADCAST_LOG,
@@ -266,14 +275,14 @@ export class SessionWrites {
 
   #refuseImpossible(logNext: Offset | undefined): void {
     const first = (sql: string, ...values: number[]) => this.database.prepare(sql).get(...values);
-    const any = first("SELECT client FROM session_inflight LIMIT 1");
+    const any = first(`SELECT client FROM session_inflight WHERE ${IN_BROADCAST_LOG} LIMIT 1`);
     if (any !== undefined && logNext === undefined) {
       throw new Refused(
         `holds messages in flight for session "${any.client}" and no broadcast log`,
       );
     }
     const ahead = first(
-      "SELECT client, offset FROM session_inflight WHERE offset >= ? LIMIT 1",
+      `SELECT client, offset FROM session_inflight WHERE offset >= ? AND ${IN_BROADCAST_LOG} LIMIT 1`,
       logNext ?? 0,
     );
     if (ahead !== undefined) {

@@ -1,0 +1,246 @@
+/** Puts the deliveries that sessions had in flight from channels back into their windows. */
+import { type InFlight, sessionReader } from "../../storage/contract.ts";
+import { ERASED_TOPIC } from "../../storage/erased.ts";
+import { groupReader } from "../../storage/readers.ts";
+import {
+  type Message,
+  NO_HEADERS,
+  NO_PROPERTIES,
+  type Offset,
+  ownedMessage,
+  recordSize,
+} from "../../storage/record.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
+import type { AppendChannel } from "../channels/append.ts";
+import type { Channel } from "../channels/channel.ts";
+import { HandedRecords } from "../channels/handed_records.ts";
+import type { LatestChannel } from "../channels/latest.ts";
+import type { Context } from "../context.ts";
+import type { Routes } from "../routes.ts";
+import { NO_RECORD, type RowOrigin } from "../session/channel_rows.ts";
+import { channelExpiry, channelLabels } from "../session/delivery.ts";
+import type { Delivery } from "../session/link.ts";
+import type { Session } from "../session/session.ts";
+import { restoredEntry, type WindowEntry, type WindowSource } from "../session/window.ts";
+
+const READ_RECORDS = 256;
+const READ_BYTES = 1024 * 1024;
+
+/** Stands in for the message of an exchange in which no PUBLISH is sent any more. */
+const NO_MESSAGE: Message = {
+  messageId: "",
+  topic: "",
+  timestamp: 0n,
+  headers: NO_HEADERS,
+  properties: NO_PROPERTIES,
+  payload: new Uint8Array(),
+  retain: false,
+  bridge: "",
+  clientId: "",
+  qos: 2,
+  groupCopy: false,
+  onlyFor: "",
+};
+
+/** A record that a consumer group gave to a session before the start. The stored position may not say so. */
+export interface HandedByGroup {
+  readonly channel: string;
+  readonly group: string;
+  readonly offset: Offset;
+}
+
+export interface SessionRow extends InFlight {
+  readonly session: Session;
+  readonly channel: string;
+}
+
+/** Call it after the broadcast log is restored: writing a window also writes the session's log cursor. */
+export async function restoreChannelRows(
+  all: readonly SessionRow[],
+  routes: Routes<Channel>,
+  context: Context,
+): Promise<HandedByGroup[]> {
+  const handed: HandedByGroup[] = [];
+  const sorted = all.toSorted((a, b) => a.offset - b.offset);
+  for (const [name, ofChannel] of Map.groupBy(sorted, (row) => row.channel)) {
+    const channel = routes.channel(name);
+    if (channel === undefined || channel.kind === "queue") {
+      for (const row of ofChannel) abandon(row);
+      continue;
+    }
+    // The channel's provider may have lost more in a crash than that of the sessions.
+    const exists = ({ offset }: SessionRow) =>
+      offset !== NO_RECORD && offset < channel.store.next();
+    for (const row of ofChannel) if (!exists(row)) abandon(row);
+    const rows = ofChannel.filter(exists);
+    const messages = await readUnanswered(channel, rows);
+    const restoring = new ChannelRestoration(channel, messages, routes, context);
+    for (const [session, own] of Map.groupBy(rows, (row) => row.session)) {
+      await restoring.restore(session, own);
+    }
+    for (const { group, offset } of rows) {
+      if (group !== "") handed.push({ channel: name, group, offset });
+    }
+  }
+  // Rows of lost records are rewritten before new records can take their offsets.
+  const windows = new Set(all.map(({ session }) => logReaders.of(session)!.window));
+  await Promise.all([...windows].map((window) => context.drain.write(window, "departed")));
+  return handed;
+}
+
+/** Reads the messages of the rows that await PUBACK or PUBREC. `rows` are in ascending order. */
+async function readUnanswered(
+  channel: AppendChannel | LatestChannel,
+  rows: readonly SessionRow[],
+): Promise<Map<Offset, Message>> {
+  const wanted = new Set(rows.filter(({ state }) => state === "sent").map(({ offset }) => offset));
+  const found = new Map<Offset, Message>();
+  if (wanted.size === 0) return found;
+  if (channel.kind === "latest") {
+    const scan = channel.store.scan("#", rows[0].offset, true);
+    for (let page; (page = await scan.next(READ_RECORDS)).length > 0;) {
+      for (const { offset, message } of page) {
+        if (wanted.has(offset) && !channel.isPast(message)) {
+          found.set(offset, ownedMessage(message));
+        }
+      }
+    }
+    return found;
+  }
+  let readUpTo: Offset = 0;
+  for (const from of wanted) {
+    if (from <= readUpTo) continue;
+    const page = await channel.store.readFrom(from, READ_RECORDS, READ_BYTES);
+    for (const { offset, message } of page.belowFloor ? [] : page.records) {
+      readUpTo = offset;
+      if (wanted.has(offset) && message.topic !== ERASED_TOPIC) {
+        found.set(offset, ownedMessage(message));
+      }
+    }
+  }
+  return found;
+}
+
+/** Restores the rows of one channel, session by session. */
+class ChannelRestoration {
+  constructor(
+    private readonly channel: AppendChannel | LatestChannel,
+    private readonly messages: ReadonlyMap<Offset, Message>,
+    private readonly routes: Routes<Channel>,
+    private readonly context: Context,
+  ) {}
+
+  async restore(session: Session, rows: readonly SessionRow[]): Promise<void> {
+    const { channel } = this;
+    const own = channel.kind === "append" ? rows.filter(({ group }) => group === "") : [];
+    const handed = new HandedRecords(session, channel);
+    for (const row of rows) {
+      if (channel.kind === "append" && row.group === "") continue;
+      if (!this.#isGone(row)) {
+        adopt(row, this.#entry(row, handed));
+        continue;
+      }
+      abandon(row);
+      if (channel.kind === "append" && row.offset < channel.store.floor()) {
+        channel.passed(groupReader(row.group), "group", row.offset, row.offset + 1);
+      }
+    }
+    if (channel.kind === "latest") {
+      const sent = rows.filter((row) => row.group === "" && !this.#isGone(row));
+      channel.sentBeforeStart(session, sent.map(({ offset }) => offset));
+    } else if (own.length > 0) await this.#restoreConsumer(channel, session, own);
+  }
+
+  /**
+   * Every record below the highest row was sent before it, and had a row too if it was still open
+   * (`AppendConsumer`). So the rows say where the reader stood, however old its stored position is.
+   */
+  async #restoreConsumer(channel: AppendChannel, session: Session, rows: readonly SessionRow[]) {
+    const position = await channel.store.position(sessionReader(session.clientId));
+    const consumer = channel.restore(session, position ?? { offset: 0 });
+    const floor = channel.store.floor();
+    const open = new Set(rows.filter(({ offset }) => consumer.isOpen(offset)));
+    // The position then stays below the floor, and the client is told by Session Present 0.
+    const overtaken = [...open].some(({ state, offset }) => state === "sent" && offset < floor);
+    for (const row of rows) {
+      const counts = open.has(row) && !overtaken;
+      if (counts && row.offset >= floor && !this.#isGone(row)) {
+        consumer.restoreOpen(this.#entry(row, consumer));
+        continue;
+      }
+      if (counts) consumer.restoreDone(row.offset);
+      abandon(row, consumer.origin);
+    }
+  }
+
+  /** The PUBLISH would have to be sent again, and the channel no longer has its message. */
+  #isGone({ state, offset }: SessionRow): boolean {
+    return state === "sent" && !this.messages.has(offset);
+  }
+
+  #entry(row: SessionRow, source: WindowSource): WindowEntry {
+    if (row.state !== "sent") return released(row, source);
+    const message = this.messages.get(row.offset)!;
+    const entry = restoredEntry(row, source, this.#delivery(row, message), recordSize(message));
+    row.session.outbox.window.add(entry);
+    return entry;
+  }
+
+  #delivery({ session, group, offset, qos }: SessionRow, message: Message): Delivery {
+    const { channel } = this;
+    const grant = group === "" ? session.grant(message) : undefined;
+    const shared = session.subscriptions.get(group);
+    const asPublished = (grant ?? shared)?.retainAsPublished === true && message.retain;
+    return {
+      message,
+      qos,
+      // After a restart the values of a latest channel come as its state, with RETAIN.
+      retain: asPublished || (channel.kind === "latest" && group === ""),
+      identifiers: grant?.identifiers ??
+        (shared?.identifier === undefined ? [] : [shared.identifier]),
+      labels: channelLabels(
+        { offset, message },
+        (grant?.several ?? this.#reachesSeveral(group)) ? channel.name : undefined,
+        undefined,
+      ),
+      expiry: channelExpiry(message, this.context.clock),
+    };
+  }
+
+  #reachesSeveral(group: string): boolean {
+    const filter = group.split("/").slice(2).join("/");
+    return filter !== "" &&
+      this.routes.touched(filter).filter(({ kind }) => kind !== "queue").length > 1;
+  }
+}
+
+/** The window entry of an exchange in which only PUBREL and PUBCOMP are left. */
+function released(row: SessionRow, source: WindowSource): WindowEntry {
+  const { qos, session } = row;
+  const delivery = {
+    message: NO_MESSAGE,
+    qos,
+    retain: false,
+    identifiers: [],
+    labels: NO_HEADERS,
+    expiry: undefined,
+  };
+  const entry = restoredEntry({ ...row, state: "received" }, source, delivery, 0);
+  session.outbox.window.add(entry);
+  return entry;
+}
+
+function adopt({ session, channel, group }: SessionRow, entry: WindowEntry): void {
+  logReaders.of(session)!.window.channelRows.restore(entry, { channel, group });
+}
+
+/** Gives up a delivery whose record is gone or acknowledged. At QoS 2 a PUBREL frees the identifier. */
+function abandon(row: SessionRow, origin: RowOrigin = row): void {
+  const { session } = row;
+  const { channelRows } = logReaders.of(session)!.window;
+  const entry = released(row, new HandedRecords(session, { name: row.channel }));
+  channelRows.restore(entry, origin);
+  if (row.qos === 2) return channelRows.disown(entry);
+  session.outbox.window.remove(entry);
+  channelRows.remove(entry);
+}
