@@ -28,3 +28,18 @@ export function mayUseReserve(write: Write): boolean {
       return false;
   }
 }
+
+/** Writes that go on when the disk is full: those above, removals, and what a client needs to drain its session. */
+export function mayUseDiskReserve(write: Write): boolean {
+  switch (write.op) {
+    case "trimRecords":
+    case "removeRecords":
+    case "removeValues":
+    case "beginSession":
+    case "saveSession":
+    case "resubscribe":
+      return true;
+    default:
+      return mayUseReserve(write);
+  }
+}

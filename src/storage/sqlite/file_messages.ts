@@ -20,6 +20,8 @@ export interface OpenWriter {
   readonly maxBytes: number | undefined;
   readonly reserveBytes: number;
   readonly pageSize?: number;
+  /** The disk has less than `LOW_SPACE_BYTES` free. */
+  readonly lowSpace?: boolean;
   readonly lockTimeoutMs?: number;
   /** One Int32: not 0 while a publish waits, so that a session transaction gives way. */
   readonly publishWaits: SharedArrayBuffer;
@@ -40,6 +42,11 @@ export interface Checkpoint {
   readonly ask: "checkpoint";
 }
 
+/** The free space has changed, and the writer is to adjust its limits. */
+export interface MeasureDisk {
+  readonly ask: "measureDisk";
+}
+
 export interface Close {
   readonly ask: "close";
 }
@@ -50,6 +57,7 @@ export type WriterRequest =
   | WriteGroup
   | ReadRequest
   | ResetLog
+  | MeasureDisk
   | Close;
 export type ReaderRequest = OpenReader | ReadRequest | Close;
 export type KeeperRequest = OpenReader | Checkpoint | Close;

@@ -7,7 +7,7 @@ Deno.test("S178 a full disk refuses with full, loses nothing, is said once, and 
   inTempDir(async (_, dir) => {
     // In a mount namespace of its own, so that neither root nor cleaning up is needed.
     const script = 'mount -t tmpfs -o size=8m tmpfs "$1" && exec "$2" run --no-check ' +
-      '--allow-read --allow-write --allow-env "$3" "$1"';
+      '--allow-read --allow-write --allow-sys --allow-env "$3" "$1"';
     const output = await new Deno.Command("unshare", {
       args: ["--map-root-user", "--mount", "sh", "-c", script, "sh", dir, Deno.execPath(), CHILD],
     }).output();
@@ -28,7 +28,7 @@ Deno.test("S155 a lock is taken on a full disk too, and keeps a second broker ou
   inTempDir(async (_, dir) => {
     const child = new URL("./support/full_lock_child.ts", import.meta.url).pathname;
     const script = 'mount -t tmpfs -o size=1m tmpfs "$1" && exec "$2" run --no-check ' +
-      '--allow-read --allow-write --allow-env "$3" "$1"';
+      '--allow-read --allow-write --allow-sys --allow-env "$3" "$1"';
     const output = await new Deno.Command("unshare", {
       args: ["--map-root-user", "--mount", "sh", "-c", script, "sh", dir, Deno.execPath(), child],
     }).output();

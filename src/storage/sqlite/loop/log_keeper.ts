@@ -1,4 +1,3 @@
-import type { Clock } from "../../../platform/clock.ts";
 import { errorText, type Log } from "../../../platform/log.ts";
 import type { Answer, Sizes } from "../../database/messages.ts";
 import type { Copied, KeeperRequest } from "../file_messages.ts";
@@ -17,15 +16,12 @@ const RETRY_AFTER_BYTES = 16 * MIB;
 /** What may be left for the writer to copy in its turn; more is copied by another pass first. */
 const LEFT_FOR_WRITER_BYTES = 4 * MIB;
 const MOST_PASSES = 3;
-/** Between two copies because of a full file. */
-const FULL_AGAIN_MS = 1000;
 
 export interface LogKeeperOptions {
   readonly provider: string;
   readonly pageSize: number;
   /** The worker that copies, started and opened when it is first needed. */
   keeper(): Promise<WorkerLink<KeeperRequest>>;
-  readonly clock: Clock;
   readonly log: Log;
   /** The writer is given nothing new while this says true. */
   holdWrites(held: boolean): void;
@@ -36,14 +32,14 @@ export interface LogKeeperOptions {
 /**
  * Decides when the write-ahead log is copied and started again. Light load: the keeper's
  * copy catches up and the writer starts again by itself. Under load it never quite does, so past a
- * bound the writer gets one turn for the little that is left.
+ * bound the writer gets one turn for the little that is left. On a disk that is low on space the writer
+ * checkpoints sooner by itself (`workers/disk_space.ts`).
  */
 export class LogKeeper {
   #copiedAtFrames = 0;
   /** As the writer last saw them. The keeper knows only those that were there when its pass began. */
   #frames = 0;
   #resetAfterFrames: number;
-  #notFullBefore = -Infinity;
   #failing = false;
   #busy = false;
   #holding = false;
@@ -63,17 +59,6 @@ export class LogKeeper {
     else if (logFrames - this.#copiedAtFrames >= COPY_AFTER_BYTES / this.options.pageSize) {
       this.#copy(1, false);
     }
-  }
-
-  /**
-   * The file took no more: where that is the disk, copying the log gives its blocks back to be written
-   * over. Tried again after a while at the earliest, since at `max_bytes` it helps nothing.
-   */
-  full(): void {
-    const now = this.options.clock.monotonic();
-    if (this.#busy || this.#closed || now < this.#notFullBefore) return;
-    this.#notFullBefore = now + FULL_AGAIN_MS;
-    this.#copy(MOST_PASSES, true);
   }
 
   close(): void {

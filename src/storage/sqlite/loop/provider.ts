@@ -20,14 +20,13 @@ import type { Answer, Failure } from "../../database/messages.ts";
 import type { Opened, ReaderRequest, WriterRequest } from "../file_messages.ts";
 import { ReadPool } from "../../database/read_pool.ts";
 import { sayUnclaimed } from "../../database/unclaimed.ts";
+import { LOW_SPACE_BYTES } from "../free_space.ts";
+import { availableBeside, SpaceWatch } from "./space_watch.ts";
 import { Threads } from "./threads.ts";
 import type { WorkerLink } from "./worker_link.ts";
 import { WriteQueue } from "../../database/write_queue.ts";
 import type { IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
-
-/** A file this close to its bound is full because of it; the page count known here lags a little. */
-const PAGES_NEAR_BOUND = 2048;
 
 /** A commit writes a page of each index for each device, so a backlog is cheaper in large groups. */
 const ENTRIES_WITH_INDEXES = 2048;
@@ -75,6 +74,7 @@ interface Open extends OpenDatabase {
   readonly writer: WorkerLink<WriterRequest>;
   readonly flusher: LogFlusher;
   readonly watch: FileWatch;
+  readonly spaceWatch: SpaceWatch;
   readonly logKeeper: LogKeeper;
   /** Reads ingest tables, so that no client waits behind a dashboard. */
   readonly questions: ReadPool;
@@ -123,6 +123,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
       const reader = this.options.readConnections === 0
         ? undefined
         : this.#threads.start<ReaderRequest>("reader");
+      const available = await availableBeside(filePath);
       const opened = await this.#threads.ask(writer, {
         ask: "open",
         filePath,
@@ -132,6 +133,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
         maxBytes: this.options.maxBytes,
         reserveBytes: this.options.reserveBytes,
         pageSize: this.options.pageSize,
+        lowSpace: available < LOW_SPACE_BYTES,
         lockTimeoutMs: this.options.lockTimeoutMs,
         publishWaits,
         amqp: this.options.amqp === true,
@@ -146,6 +148,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
         lock,
         writer,
         reader,
+        available,
       });
       this.#sayBound(opened);
       warnOfPlace(filePath, name, this.options.log);
@@ -162,8 +165,10 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     specs: readonly StoreSpec[],
     opened: Opened,
     publishWaits: Int32Array,
-    { lock, writer, reader }: Pick<Open, "lock" | "writer"> & {
+    { lock, writer, reader, available }: Pick<Open, "lock" | "writer"> & {
       readonly reader: WorkerLink<ReaderRequest> | undefined;
+      /** Free bytes of the disk. */
+      readonly available: number;
     },
   ): Open {
     const { options } = this;
@@ -200,6 +205,12 @@ export class SqliteProvider extends DatabaseProvider<Open> {
         writes.refuse(failure);
       },
     });
+    const spaceWatch = new SpaceWatch(
+      filePath,
+      available,
+      timers,
+      () => new Promise((resolve) => writer.ask({ ask: "measureDisk" }, [], () => resolve())),
+    );
     const flusher = new LogFlusher({
       provider,
       filePath,
@@ -221,7 +232,6 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     const logKeeper = new LogKeeper({
       provider,
       pageSize: opened.pageSize,
-      clock: options.clock,
       keeper: () => this.#threads.keeper(),
       log,
       holdWrites: (held) => writes.hold(held),
@@ -241,10 +251,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
         this.failing = false;
         flusher.committed();
       },
-      failed: (failure) => {
-        if (failure.kind === "full") logKeeper.full();
-        this.#failed(failure, opened.ceiling);
-      },
+      failed: (failure) => this.#failed(failure),
       answerable: options.acknowledge === "synced"
         ? (then) => flusher.whenFlushed(then)
         : undefined,
@@ -260,15 +267,12 @@ export class SqliteProvider extends DatabaseProvider<Open> {
       ? undefined
       : new SqliteIngest(tables, writes, questions, options.clock);
     const kept = makeStores(parts, states, opened, ingest, options);
-    return { lock, writer, flusher, watch, logKeeper, questions, ...kept };
+    return { lock, writer, flusher, watch, spaceWatch, logKeeper, questions, ...kept };
   }
 
   /** A provider at its bound is no error. */
-  #failed({ kind, text }: Failure, ceiling: Opened["ceiling"]): void {
-    const atBound = kind === "full" && ceiling !== undefined &&
-      this.#pages + PAGES_NEAR_BOUND >= ceiling.publish;
-    if (atBound) return;
-    this.notWritten(text);
+  #failed({ kind, text, diskFull }: Failure): void {
+    if (kind !== "full" || diskFull) this.notWritten(text);
   }
 
   /** What `max_bytes` came to in pages. */
@@ -328,6 +332,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     if (open === undefined) return undefined;
     const { filePath, log } = this.options;
     const closed = new StorageFailure("failed", `storage ${filePath}: is closed`);
+    open.spaceWatch.close();
     await open.restamping.close();
     await open.writes.drain(closed);
     open.logKeeper.close();

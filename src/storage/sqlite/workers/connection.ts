@@ -12,13 +12,15 @@ export const BUSY_TIMEOUT_MS = 5000;
  * The log file is cut to this many bytes after it started again from its beginning; below it, its
  * blocks are written over, which costs a flush half of what new blocks cost.
  */
-const LOG_KEPT_BYTES = 64 * 1024 * 1024;
+export const LOG_KEPT_BYTES = 64 * 1024 * 1024;
 
 /** A statement keeps a copy of what was last bound to it, so larger rows all go through the same one. */
 export const ALONE_BYTES = 4096;
 
-const SQLITE_BUSY = 5;
+export const SQLITE_BUSY = 5;
 const SQLITE_FULL = 13;
+/** The extended code for an index of the log that cannot grow, which SQLite does not report as full. */
+const SQLITE_IOERR_SHMSIZE = 4874;
 
 /** Codes that say the transaction could not be written, whoever was in it. */
 const CANNOT_WRITE = new Set([SQLITE_BUSY, 6, 7, 8, 10, 11, SQLITE_FULL, 14, 26]);
@@ -30,7 +32,11 @@ export function cannotWrite(error: unknown): boolean {
 }
 
 export function isFull(error: unknown): boolean {
-  return sqliteCode(error) === SQLITE_FULL;
+  return sqliteCode(error) === SQLITE_FULL || cannotGrowLogIndex(error);
+}
+
+export function cannotGrowLogIndex(error: unknown): boolean {
+  return (error as { errcode?: unknown } | undefined)?.errcode === SQLITE_IOERR_SHMSIZE;
 }
 
 /** A failed statement as the sentence a client or an operator reads. */
@@ -161,70 +167,6 @@ export function arraysOf(database: DatabaseSync, sql: string): StatementSync {
 /** Runs a pragma; its row, or an empty one. Prepared, since only then do errors carry their code. */
 export function pragma(database: DatabaseSync, text: string): Record<string, unknown> {
   return database.prepare(`PRAGMA ${text}`).get() ?? {};
-}
-
-/**
- * Transactions of the write connection, and the page ceiling that moves inside them. The
- * pragma is the connection's and outlives a rollback: both ends of a transaction put it back.
- */
-export class Transactions {
-  #begin: StatementSync;
-  #commit: StatementSync;
-  #rollback: StatementSync;
-  #raise: StatementSync | undefined;
-  #lower: StatementSync | undefined;
-  #raised = false;
-  /** How long another program has held the write lock without a break. */
-  #lockedMs = 0;
-
-  constructor(
-    private readonly database: DatabaseSync,
-    ceiling: { readonly publish: number; readonly total: number } | undefined,
-    private readonly lockTimeoutMs = BUSY_TIMEOUT_MS,
-    private readonly waiting: () => void = () => {},
-  ) {
-    this.#begin = database.prepare("BEGIN IMMEDIATE");
-    this.#commit = database.prepare("COMMIT");
-    this.#rollback = database.prepare("ROLLBACK");
-    if (ceiling !== undefined) {
-      this.#raise = database.prepare(`PRAGMA max_page_count=${ceiling.total}`);
-      this.#lower = database.prepare(`PRAGMA max_page_count=${ceiling.publish}`);
-      this.#lower.get();
-    }
-  }
-
-  begin(): void {
-    for (;;) {
-      try {
-        this.#begin.run();
-        this.#lockedMs = 0;
-        return;
-      } catch (error) {
-        if (sqliteCode(error) !== SQLITE_BUSY) throw error;
-        this.#lockedMs += BUSY_TIMEOUT_MS;
-        if (this.#lockedMs >= this.lockTimeoutMs) throw error;
-        if (this.#lockedMs === BUSY_TIMEOUT_MS) this.waiting();
-      }
-    }
-  }
-
-  commit(): void {
-    this.useReserve(false);
-    this.#commit.run();
-  }
-
-  /** Ends a failed transaction, where SQLite has not done so already. */
-  rollback(): void {
-    if (this.database.isTransaction) this.#rollback.run();
-    this.useReserve(false);
-  }
-
-  /** Whether what runs next in this transaction may grow the file into the reserve. */
-  useReserve(may: boolean): void {
-    if (may === this.#raised) return;
-    this.#raised = may;
-    (may ? this.#raise : this.#lower)?.get();
-  }
 }
 
 /** Prepared statements under the names of their texts. */

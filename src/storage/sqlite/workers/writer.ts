@@ -4,12 +4,14 @@ import { AmqpRows } from "./amqp_rows.ts";
 import { AMQP_TABLES } from "./amqp_schema.ts";
 import {
   BUSY_TIMEOUT_MS,
+  cannotGrowLogIndex,
   cannotWrite,
   failureOf,
   isFull,
   pragma,
-  Transactions,
 } from "./connection.ts";
+import { DiskSpace, makeRoomToOpen } from "./disk_space.ts";
+import { Transactions } from "./transactions.ts";
 import {
   type Answer,
   type Failure,
@@ -34,7 +36,7 @@ import { PublishRows } from "./publish_rows.ts";
 import { Reads } from "./reads.ts";
 import { Refused } from "./refused.ts";
 import { openPart } from "./upgrade.ts";
-import { mayUseReserve } from "../../database/reserve.ts";
+import { mayUseDiskReserve, mayUseReserve } from "../../database/reserve.ts";
 import { Writes } from "./writes.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./stored_channels.ts";
 
@@ -56,6 +58,27 @@ const RESET_TIMEOUT_MS = 50;
 /** Transactions between two looks at the sizes of file and log. */
 const TRANSACTIONS_PER_LOOK = 16;
 
+/** Publishes of fewer bytes stay in SQLite's cache until their commit, so only the commit meets the disk. */
+const CACHED_BYTES = 256 * 1024;
+
+/** The most that a transaction is taken to add to the file beyond a multiple of its messages. */
+const NEAR_BOUND_BYTES = 16 * 1024 * 1024;
+
+/** How often a transaction is tried again after room was made on the disk. Each time frees more. */
+const ATTEMPTS_ON_FULL_DISK = 16;
+
+/** Ends a publish transaction before it takes the space that an overdue checkpoint needs. */
+const STARVED = new Error("the disk has no room for a checkpoint");
+
+/** Why a transaction failed. */
+interface Fault {
+  readonly failure: Failure;
+  /** It met `max_bytes`, where the broadcast log gives up its oldest messages. */
+  readonly atBound: boolean;
+  /** The file system may have refused a write. Otherwise only a limit on pages was met. */
+  readonly noSpace: boolean;
+}
+
 /**
  * The one thread that writes a sqlite provider's file. Does one request after another, each
  * to its end; what comes next is decided on the event loop.
@@ -70,6 +93,8 @@ export class Writer {
   #reads!: Reads;
   #publishWaits!: Int32Array;
   #logRoom!: LogRoom;
+  #disk!: DiskSpace;
+  #pageSize = 0;
   #untilLook = 0;
 
   /** `now`: milliseconds of a clock that never goes back. */
@@ -89,6 +114,8 @@ export class Writer {
         return this.#attempt(() => this.#read(request.read));
       case "resetLog":
         return this.#attempt(() => this.#resetLog());
+      case "measureDisk":
+        return this.#attempt(() => this.#disk.adjust());
       case "open":
         this.#filePath = request.filePath;
         return this.#attempt(() => this.#open(request));
@@ -113,9 +140,11 @@ export class Writer {
   }
 
   #open(request: OpenWriter): Opened {
+    if (request.lowSpace) makeRoomToOpen(request.filePath);
     const { database, channels, opened } = openStore(request, this.say);
     this.#database = database;
     this.#channels = channels;
+    this.#pageSize = opened.pageSize;
     this.#rows = new PublishRows(database, channels);
     if (request.amqp) {
       openPart(database, AMQP_TABLES, { filePath: request.filePath, say: this.say });
@@ -133,6 +162,8 @@ export class Writer {
       () => this.say("another program holds the write lock; publishes wait for it", {}),
     );
     indexRecords(database, channels, this.say);
+    this.#disk = new DiskSpace(database, this.#transactions, request.filePath, this.say);
+    this.#disk.start(request.lowSpace === true);
     this.#writes = new Writes(database, channels, this.#rows);
     this.#logRoom = new LogRoom(database, channels);
     this.#reads = new Reads(database, request.stores.map((store) => store.channel));
@@ -145,22 +176,25 @@ export class Writer {
   #publish({ pack }: PackedPublishes): PublishAnswer {
     const rows = new Unpacker(pack);
     const touched = new Set<StoredChannel>();
-    for (let room = pack.buffer.byteLength;; room *= 2) {
+    const bytes = pack.buffer.byteLength + pack.text.length;
+    for (let room = pack.buffer.byteLength, attempts = 0;; room *= 2) {
       const offsets = new Float64Array(rows.rows);
       rows.rewind();
       try {
+        if (this.#disk.starved) throw STARVED;
         this.#channels.settleRanges();
         this.#transactions.begin();
         for (let i = 0; rows.next(); i++) {
           offsets[i] = this.#rows.write(rows, rows.kind & ~FIRST_OF_ENTRY);
         }
         this.#rows.flush();
-        this.#commit(touched);
+        this.#commit(touched, bytes);
         return { offsets, counters: countersOf(touched), sizes: this.#look() };
       } catch (error) {
-        this.#rollback();
-        if (isFull(error) && this.#makeRoom(room, touched)) continue;
-        const failure = failureOf(error, this.#filePath);
+        const fault = this.#fail(error, bytes);
+        const { failure } = fault;
+        if (fault.atBound && this.#makeRoom(room, touched)) continue;
+        if (this.#recovers(fault, false, attempts++)) continue;
         if (cannotWrite(error) && !isFull(error)) return { failure, counters: countersOf(touched) };
         return this.#publishApart(pack, failure, touched);
       }
@@ -186,7 +220,7 @@ export class Writer {
     entries.push(rows.rows);
     const offsets = new Float64Array(rows.rows);
     const failures = new Map<number, Failure>();
-    const publish = (from: number, to: number) => {
+    const publish = (from: number, to: number, attempts = 0): void => {
       const [first, end] = [entries[from], entries[to]];
       try {
         this.#transactions.begin();
@@ -197,11 +231,12 @@ export class Writer {
           if (i >= first) offsets[i] = this.#rows.write(rows, rows.kind & ~FIRST_OF_ENTRY);
         }
         this.#rows.flush();
-        this.#commit(touched);
+        this.#commit(touched, pack.buffer.byteLength);
       } catch (error) {
-        this.#rollback();
+        const fault = this.#fail(error, pack.buffer.byteLength);
         offsets.fill(0, first, end);
-        if (to - from === 1) return void failures.set(first, failureOf(error, this.#filePath));
+        if (this.#recovers(fault, full, attempts)) return publish(from, to, attempts + 1);
+        if (to - from === 1) return void failures.set(first, fault.failure);
         const half = from + to >> 1;
         publish(from, half);
         publish(half, to);
@@ -220,8 +255,8 @@ export class Writer {
     return { offsets, failures, counters: countersOf(touched) };
   }
 
-  /** Takes room from the broadcast log. False when it has none to give. */
-  #makeRoom(bytes: number, touched: Set<StoredChannel>): boolean {
+  /** Takes room from the broadcast log, at `max_bytes` only. False when it has none to give. */
+  #makeRoom(bytes: number, touched: Set<StoredChannel>, attempts = 0): boolean {
     const log = this.#channels.named(BROADCAST_LOG);
     const offsets = this.#logRoom.candidates(bytes);
     if (log === undefined || offsets.length === 0) return false;
@@ -230,17 +265,51 @@ export class Writer {
       this.#writes.removeRecords(log, offsets);
       this.#commit(touched);
       return true;
-    } catch {
-      // The write that needed the room answers with its own error.
-      this.#rollback();
-      return false;
+    } catch (error) {
+      // Where this fails for good, the write that needed the room answers with its own error.
+      return this.#recovers(this.#fail(error), true, attempts) &&
+        this.#makeRoom(bytes, touched, attempts + 1);
     }
   }
 
-  #commit(touched: Set<StoredChannel>): void {
+  #commit(touched: Set<StoredChannel>, bytes = 0): void {
     this.#channels.write();
     this.#transactions.commit();
     this.#channels.keep(touched);
+    this.#disk.committed(bytes);
+  }
+
+  /**
+   * Rolls back and says why. SQLite has one error for a full disk and for the limit on pages, and a doubtful
+   * case counts as the disk, for which nothing is dropped.
+   * @param bytes of the publishes; other writes may be of any size
+   */
+  #fail(error: unknown, bytes = Infinity): Fault {
+    const { committing, boundInForce } = this.#transactions;
+    this.#rollback();
+    if (!isFull(error) && error !== STARVED) {
+      return { failure: failureOf(error, this.#filePath), atBound: false, noSpace: false };
+    }
+    const noSpace = committing || cannotGrowLogIndex(error) ||
+      bytes >= CACHED_BYTES && this.#disk.exhausted;
+    if (!noSpace && error !== STARVED && this.#couldReach(boundInForce, bytes)) {
+      return { failure: failureOf(error, this.#filePath), atBound: true, noSpace };
+    }
+    const text = `storage ${this.#filePath}: no room left on the disk`;
+    return { failure: { kind: "full", text, diskFull: true }, atBound: false, noSpace };
+  }
+
+  /** Far from its bound, a transaction has met something else, such as a full folder of temporary files. */
+  #couldReach(bound: number | undefined, bytes: number): boolean {
+    if (bound === undefined) return false;
+    const left = (bound - Number(pragma(this.#database, "page_count").page_count)) * this.#pageSize;
+    return left <= NEAR_BOUND_BYTES + (bytes < Infinity ? 4 * bytes : 0);
+  }
+
+  /** Whether the disk was full and has room for another attempt now. */
+  #recovers({ failure, noSpace }: Fault, mayUseReserve: boolean, attempts: number): boolean {
+    return failure.diskFull === true && attempts < ATTEMPTS_ON_FULL_DISK &&
+      this.#disk.recover(noSpace, mayUseReserve);
   }
 
   #rollback(): void {
@@ -266,16 +335,14 @@ export class Writer {
     yields: boolean,
     first: boolean,
     touched: Set<StoredChannel>,
+    attempts = 0,
   ): Outcome[] {
-    const all = (error: unknown) => {
-      const failure = failureOf(error, this.#filePath);
-      return writes.map(() => ({ failure }));
-    };
+    const all = ({ failure }: Fault) => writes.map(() => ({ failure }));
     try {
       this.#transactions.begin();
     } catch (error) {
       // Nobody's write: an outside program holds the file, or it cannot be written at all.
-      return all(error);
+      return all(this.#fail(error));
     }
     const outcomes: Outcome[] = [];
     const began = yields ? this.now() : 0;
@@ -287,11 +354,15 @@ export class Writer {
       this.#commit(touched);
       return outcomes;
     } catch (error) {
-      this.#rollback();
-      if (first && isFull(error) && this.#makeRoom(ROOM_FOR_WRITES, touched)) {
+      const fault = this.#fail(error);
+      if (first && fault.atBound && this.#makeRoom(ROOM_FOR_WRITES, touched)) {
         return this.#together(writes, false, false, touched);
       }
-      if (writes.length === 1) return all(error);
+      // Halves need less room, so the reserve is touched only for a write that fails alone.
+      if (this.#recovers(fault, writes.length === 1 && mayUseDiskReserve(writes[0]), attempts)) {
+        return this.#together(writes, false, first, touched, attempts + 1);
+      }
+      if (writes.length === 1) return all(fault);
       const half = writes.length >> 1;
       return [writes.slice(0, half), writes.slice(half)]
         .flatMap((some) => this.#together(some, false, false, touched));
@@ -300,7 +371,7 @@ export class Writer {
 
   /** Runs a write. A refusal is decided by reads, before anything of it is written. */
   #decide(write: Write): Outcome {
-    this.#transactions.useReserve(mayUseReserve(write));
+    this.#transactions.useReserve(mayUseReserve(write), mayUseDiskReserve(write));
     try {
       return { value: this.#writes.run(write) };
     } catch (error) {
@@ -334,15 +405,23 @@ export class Writer {
   /** What the keeper left is copied, and the next commit writes the log from its beginning. */
   #resetLog(): Sizes & { readonly reset: boolean } {
     pragma(this.#database, `busy_timeout=${RESET_TIMEOUT_MS}`);
-    const { busy } = pragma(this.#database, "wal_checkpoint(RESTART)");
-    pragma(this.#database, `busy_timeout=${BUSY_TIMEOUT_MS}`);
-    return { ...this.#sizes(), reset: busy === 0 };
+    try {
+      const reset = this.#checkpoint("RESTART");
+      return { ...this.#sizes(), reset };
+    } finally {
+      pragma(this.#database, `busy_timeout=${BUSY_TIMEOUT_MS}`);
+    }
+  }
+
+  #checkpoint(mode: "RESTART" | "TRUNCATE"): boolean {
+    return this.#disk.withReserve(() => pragma(this.#database, `wal_checkpoint(${mode})`)).busy ===
+      0;
   }
 
   /** True when the main file alone is the whole database now. */
   #close(): boolean {
     try {
-      return pragma(this.#database, "wal_checkpoint(TRUNCATE)").busy === 0;
+      return this.#checkpoint("TRUNCATE");
     } finally {
       this.#database.close();
     }

@@ -1,0 +1,289 @@
+import type { DatabaseSync } from "node:sqlite";
+import { errorText } from "../../../platform/log.ts";
+import type { Say } from "../file_messages.ts";
+import { type FreeSpace, freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../free_space.ts";
+import { BUSY_TIMEOUT_MS, isFull, LOG_KEPT_BYTES, pragma, sizeOf } from "./connection.ts";
+import { ReserveFile } from "./reserve_file.ts";
+import type { Transactions } from "./transactions.ts";
+
+const KIB = 1024;
+
+/** The write-ahead log may take this share of what it and the free space come to. */
+const LOG_SHARE = 1 / 8;
+const SMALLEST_LOG_BYTES = 512 * KIB;
+
+/** The reserve is this share of the free space, within the two bounds below. */
+const RESERVE_SHARE = 1 / 16;
+const SMALLEST_RESERVE_BYTES = 256 * KIB;
+const LARGEST_RESERVE_BYTES = 16 * KIB * KIB;
+
+/** With less than this the disk counts as exhausted. */
+const EXHAUSTED_BYTES = 64 * KIB;
+
+/** What SQLite needs to open a file: the log's index and a few small transactions. */
+const OPENING_BYTES = 128 * KIB;
+
+/** Transactions after which the disk is measured again, however small they were. */
+const TRANSACTIONS_PER_MEASURE = 16;
+
+/** How long a checkpoint waits for readers, and how long it then does without waiting if they stayed. */
+const READER_WAIT_MS = 500;
+const NO_WAIT_MS = 5_000;
+
+/** How often a checkpoint asks again while another thread runs one. */
+const CHECKPOINT_POLL_MS = 5;
+
+function measureSpace(filePath: string): FreeSpace {
+  // Imported, this module would cost each worker thread megabytes at every start.
+  const { statfsSync } = globalThis.process.getBuiltinModule("node:fs");
+  try {
+    return freeSpaceOf(statfsSync(filePath));
+  } catch {
+    // The file was moved away, which the provider reports, or its file system has no such call.
+    return UNKNOWN_SPACE;
+  }
+}
+
+/** Lets a broker start on a disk that was filled while it was stopped. */
+export function makeRoomToOpen(filePath: string): void {
+  if (measureSpace(filePath).available < OPENING_BYTES) {
+    new ReserveFile(filePath).release(OPENING_BYTES);
+  }
+}
+
+/**
+ * Keeps a database writable on a disk that is small or filling up. It runs on the writer's thread, between
+ * transactions, and does nothing while the disk has plenty of space.
+ *
+ * SQLite reuses the write-ahead log only after a checkpoint, and a checkpoint needs space for the pages by
+ * which the database has grown. Without that space no write succeeds any more, not even a deletion. So:
+ *
+ * - The log is checkpointed when it reaches its share of the free space.
+ * - A reserve file holds twice the growth that may wait in the log, in case another program fills the disk.
+ * - Publishes may grow the database by half of the free space, since each new page is written twice.
+ * - Writes that drain the database or serve a session may also use the reserve.
+ */
+export class DiskSpace {
+  readonly #reserve: ReserveFile;
+  readonly #pageSize: number;
+  #low = false;
+  /** Bytes that the writer could use when it last measured. */
+  #free = Infinity;
+  /** The part of root's blocks that this process is known not to get. */
+  #denied: number | undefined;
+  #logLimit = Infinity;
+  #logKept = LOG_KEPT_BYTES;
+  #publishPages = Infinity;
+  /** Something was committed since the log last restarted here. */
+  #logUsed = true;
+  #transactionsLeft = 0;
+  #bytesLeft = 0;
+  #waitAgainAt = -Infinity;
+  #saidNoReserve = false;
+
+  /** A checkpoint is overdue and needs the space that is left, so publishes must not take it. */
+  starved = false;
+
+  constructor(
+    private readonly database: DatabaseSync,
+    private readonly transactions: Transactions,
+    private readonly filePath: string,
+    private readonly say: Say,
+  ) {
+    this.#reserve = new ReserveFile(filePath);
+    this.#pageSize = this.#count("page_size");
+  }
+
+  /** `low` is what the event loop measured. A reserve that an earlier run left may have to go. */
+  start(low: boolean): void {
+    if (low || this.#reserve.bytes > 0) this.adjust();
+  }
+
+  /** Whether the disk has next to no space at this moment. */
+  get exhausted(): boolean {
+    return this.#usable(measureSpace(this.filePath)) < EXHAUSTED_BYTES;
+  }
+
+  /** Notes a commit of about `bytes`. It never throws, because the transaction is stored. */
+  committed(bytes: number): void {
+    this.#logUsed = true;
+    if (!this.#low) return;
+    this.#bytesLeft -= bytes;
+    if (--this.#transactionsLeft <= 0 || this.#bytesLeft <= 0) this.adjust();
+  }
+
+  /** Measures the disk, checkpoints if that is due, and sets the limits for what follows. Never throws. */
+  adjust(): void {
+    this.#guarded(() => {
+      this.#measure();
+      if (this.#checkpointIsDue() && this.#checkpoint()) this.#measure();
+    });
+  }
+
+  /**
+   * Makes room after a transaction found none, and returns whether another attempt may succeed.
+   * @param noSpace the file system refused a write; otherwise only the limit on pages did
+   * @param mayUseReserve the transaction drains the database or serves a session
+   */
+  recover(noSpace: boolean, mayUseReserve: boolean): boolean {
+    return this.#guarded(() => {
+      const [pages, free, starved] = [this.#publishPages, this.#free, this.starved];
+      if (noSpace) this.#learnDenied();
+      this.#measure();
+      const worthwhile = noSpace || this.#growth() > 0 || this.#logIsOversized();
+      if (worthwhile && this.#logUsed && this.#checkpoint()) {
+        this.#measure();
+        return true;
+      }
+      if (this.#publishPages > pages && this.#free > free || starved && !this.starved) return true;
+      return noSpace && mayUseReserve && this.#reserve.bytes > this.#growth() &&
+        this.#reserve.release();
+    }) ?? false;
+  }
+
+  /** Runs a checkpoint, and gives it as much of the reserve as it turns out to need. */
+  withReserve<T>(checkpoint: () => T): T {
+    for (;;) {
+      try {
+        return checkpoint();
+      } catch (error) {
+        if (!isFull(error) || !this.#reserve.release()) throw error;
+      }
+    }
+  }
+
+  #guarded<T>(work: () => T): T | undefined {
+    try {
+      return work();
+    } catch (error) {
+      // A disk that stays full is reported by the write that it refuses.
+      if (!isFull(error)) this.say("cannot adjust storage to its free space", fieldsOf(error));
+      return undefined;
+    }
+  }
+
+  // ------------------------------------------------------------------------------------ measuring
+
+  #count(name: string): number {
+    return Number(pragma(this.database, name)[name]);
+  }
+
+  #usable({ available, forRoot }: FreeSpace): number {
+    if (forRoot === 0) return available;
+    this.#denied ??= Deno.uid() === 0 ? 0 : Infinity;
+    return available + Math.max(0, forRoot - this.#denied);
+  }
+
+  /** Root in a container does not get root's blocks, and nobody gets the last of them. */
+  #learnDenied(): void {
+    const { available, forRoot } = measureSpace(this.filePath);
+    if (available === 0 && this.#denied !== Infinity) this.#denied = forRoot;
+  }
+
+  /** Bytes by which the next checkpoint grows the file. */
+  #growth(): number {
+    return Math.max(0, this.#count("page_count") * this.#pageSize - sizeOf(this.filePath));
+  }
+
+  #measure(): void {
+    const space = measureSpace(this.filePath);
+    this.#free = this.#usable(space);
+    this.#low = space.available < LOW_SPACE_BYTES;
+    if (!this.#low) return this.#liftLimits(space);
+    const reserve = this.#fillReserve();
+    const free = this.#free;
+    const forLog = Math.min(free, LOW_SPACE_BYTES) + sizeOf(this.filePath + "-wal");
+    this.#logLimit = Math.max(SMALLEST_LOG_BYTES, forLog * LOG_SHARE);
+    // A power of two, so that the setting seldom changes.
+    this.#keepLog(Math.min(LOG_KEPT_BYTES, 2 ** Math.ceil(Math.log2(this.#logLimit))));
+    const pagesWith = (bytes: number) =>
+      Math.floor((sizeOf(this.filePath) + bytes / 2) / this.#pageSize);
+    this.#publishPages = pagesWith(free);
+    this.transactions.limitByDisk({
+      publish: this.#publishPages,
+      total: pagesWith(free + reserve),
+    });
+    const growth = this.#growth();
+    this.starved = growth > reserve / 2 && free < growth;
+    this.#transactionsLeft = TRANSACTIONS_PER_MEASURE;
+    this.#bytesLeft = Math.min(reserve, this.#logLimit) / 8;
+  }
+
+  #liftLimits({ available }: FreeSpace): void {
+    this.#logLimit = this.#publishPages = Infinity;
+    this.starved = false;
+    this.#keepLog(LOG_KEPT_BYTES);
+    this.transactions.limitByDisk(undefined);
+    // A disk that hovers around the mark must not have the reserve written again and again.
+    if (available >= 2 * LOW_SPACE_BYTES && available < Infinity) this.#reserve.remove();
+  }
+
+  #keepLog(bytes: number): void {
+    if (bytes !== this.#logKept) pragma(this.database, `journal_size_limit=${bytes}`);
+    this.#logKept = bytes;
+  }
+
+  /** Grows the reserve towards its size with at most half of the free space. Returns what it holds. */
+  #fillReserve(): number {
+    const held = this.#reserve.bytes;
+    const share = (this.#free + held) * RESERVE_SHARE;
+    const wanted = Math.min(LARGEST_RESERVE_BYTES, Math.max(SMALLEST_RESERVE_BYTES, share));
+    const more = Math.min(wanted - held, this.#free / 2);
+    if (more < EXHAUSTED_BYTES || this.#free < SMALLEST_RESERVE_BYTES) return held;
+    try {
+      this.#reserve.grow(more);
+    } catch (error) {
+      if (!this.#saidNoReserve) {
+        this.say("cannot set disk space aside for storage", fieldsOf(error));
+      }
+      this.#saidNoReserve = true;
+    }
+    const { bytes } = this.#reserve;
+    this.#free = Math.max(0, this.#free - (bytes - held));
+    return bytes;
+  }
+
+  // ---------------------------------------------------------------------------------- checkpoints
+
+  #checkpointIsDue(): boolean {
+    if (!this.#low || !this.#logUsed) return false;
+    const frames = Number(pragma(this.database, "wal_checkpoint(NOOP)").log);
+    return frames * this.#pageSize >= this.#logLimit || this.#growth() > this.#reserve.bytes / 2;
+  }
+
+  #logIsOversized(): boolean {
+    return sizeOf(this.filePath + "-wal") > 2 * this.#logKept;
+  }
+
+  /** Copies the log into the file and restarts it. Returns false if a reader kept it from restarting. */
+  #checkpoint(): boolean {
+    const began = performance.now();
+    // A restarted log keeps its blocks, which no other program can then take.
+    const mode = this.#logIsOversized() ? "TRUNCATE" : "RESTART";
+    const waits = began >= this.#waitAgainAt;
+    pragma(this.database, `busy_timeout=${waits ? READER_WAIT_MS : 0}`);
+    try {
+      for (;;) {
+        const { busy, log } = this.withReserve(() =>
+          pragma(this.database, `wal_checkpoint(${mode})`)
+        );
+        if (busy === 0) break;
+        // SQLite does not wait for another connection's checkpoint, and answers with no size of the log.
+        if (log !== -1 || !waits || performance.now() - began > BUSY_TIMEOUT_MS) {
+          if (waits) this.#waitAgainAt = performance.now() + NO_WAIT_MS;
+          return false;
+        }
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, CHECKPOINT_POLL_MS);
+      }
+    } finally {
+      pragma(this.database, `busy_timeout=${BUSY_TIMEOUT_MS}`);
+    }
+    this.#waitAgainAt = -Infinity;
+    this.#logUsed = false;
+    return true;
+  }
+}
+
+function fieldsOf(error: unknown): { readonly error: string } {
+  return { error: errorText(error) };
+}
