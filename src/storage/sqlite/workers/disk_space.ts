@@ -136,9 +136,23 @@ export class DiskSpace {
         return true;
       }
       if (this.#publishPages > pages && this.#free > free || starved && !this.starved) return true;
-      return noSpace && mayUseReserve && this.#reserve.bytes > this.#growth() &&
-        this.#reserve.release();
+      if (!noSpace) return false;
+      // Publishes can reuse free pages only through a log of some size, and a stop leaves none.
+      const logIsShort = sizeOf(this.filePath + "-wal") < SMALLEST_LOG_BYTES;
+      const kept = mayUseReserve ? 0 : logIsShort ? SMALLEST_RESERVE_BYTES : Infinity;
+      return this.#reserve.bytes > kept + this.#growth() && this.#reserve.release();
     }) ?? false;
+  }
+
+  /** Runs `close`. On a full disk the reserve then takes the space of the log, for the next start. */
+  closing<T>(close: () => T): T {
+    const wasFull = this.#low && this.#free < SMALLEST_RESERVE_BYTES;
+    const closed = close();
+    if (wasFull) {
+      const freed = this.#usable(measureSpace(this.filePath));
+      this.#growReserve(Math.min(freed, SMALLEST_LOG_BYTES + OPENING_BYTES));
+    }
+    return closed;
   }
 
   /** Runs a checkpoint, and gives it as much of the reserve as it turns out to need. */
@@ -230,17 +244,21 @@ export class DiskSpace {
     const wanted = Math.min(LARGEST_RESERVE_BYTES, Math.max(SMALLEST_RESERVE_BYTES, share));
     const more = Math.min(wanted - held, this.#free / 2);
     if (more < EXHAUSTED_BYTES || this.#free < SMALLEST_RESERVE_BYTES) return held;
+    this.#growReserve(more);
+    const { bytes } = this.#reserve;
+    this.#free = Math.max(0, this.#free - (bytes - held));
+    return bytes;
+  }
+
+  #growReserve(bytes: number): void {
     try {
-      this.#reserve.grow(more);
+      this.#reserve.grow(bytes);
     } catch (error) {
       if (!this.#saidNoReserve) {
         this.say("cannot set disk space aside for storage", fieldsOf(error));
       }
       this.#saidNoReserve = true;
     }
-    const { bytes } = this.#reserve;
-    this.#free = Math.max(0, this.#free - (bytes - held));
-    return bytes;
   }
 
   // ---------------------------------------------------------------------------------- checkpoints

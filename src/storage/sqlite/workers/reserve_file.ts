@@ -24,7 +24,9 @@ export class ReserveFile {
     using file = Deno.openSync(this.#path, { create: true, append: true, mode: 0o600 });
     const piece = new Uint8Array(PIECE_BYTES);
     // Zeros would take no space on a file system that compresses.
-    for (let left = bytes; left > 0;) left -= file.writeSync(crypto.getRandomValues(piece));
+    for (let left = Math.floor(bytes); left > 0;) {
+      left -= file.writeSync(crypto.getRandomValues(piece).subarray(0, left));
+    }
   }
 
   /** Gives an eighth back to the file system, or `least` bytes if that is more. False if it is empty. */

@@ -120,7 +120,7 @@ export class Writer {
         this.#filePath = request.filePath;
         return this.#attempt(() => this.#open(request));
       case "close":
-        return this.#attempt(() => this.#close());
+        return this.#attempt(() => this.#disk.closing(() => this.#close()));
       default:
         throw new Error(`unknown request ${JSON.stringify(request)}`);
     }

@@ -1,0 +1,61 @@
+/** A small tmpfs in a mount namespace of its own, which outlives the brokers that run on it. */
+import assert from "node:assert/strict";
+import { executable } from "./broker_process.ts";
+
+export class SmallDisk implements AsyncDisposable {
+  #filling: ReturnType<typeof setInterval> | undefined;
+
+  /** @param path where the broker sees the disk */
+  private constructor(readonly path: string, private readonly holder: Deno.ChildProcess) {}
+
+  static async mount(size: string): Promise<SmallDisk> {
+    const path = Deno.makeTempDirSync({ prefix: "saguin-disk-" });
+    const script = `mount -t tmpfs -o size=${size} tmpfs "$0" && echo mounted && exec cat`;
+    const holder = new Deno.Command("unshare", {
+      args: ["--map-root-user", "--mount", "sh", "-c", script, path],
+      stdin: "piped",
+      stdout: "piped",
+    }).spawn();
+    const output = holder.stdout.getReader();
+    assert.equal((await output.read()).done, false, "the disk was not mounted");
+    await output.cancel();
+    return new SmallDisk(path, holder);
+  }
+
+  /** The command line of a program that sees the disk. */
+  command(program = executable()): string[] {
+    return ["nsenter", "-t", `${this.holder.pid}`, "-U", "-m", "--preserve-credentials", program];
+  }
+
+  #outside(name: string): string {
+    return `/proc/${this.holder.pid}/root${this.path}/${name}`;
+  }
+
+  sizeOf(name: string): number {
+    return Deno.statSync(this.#outside(name)).size;
+  }
+
+  /** Takes all free space, and from then on whatever becomes free, as another program's log would. */
+  fill(): void {
+    const take = () => {
+      using file = Deno.openSync(this.#outside("other.log"), { create: true, append: true });
+      assert.throws(() => {
+        for (const piece = new Uint8Array(64 * 1024);;) file.writeSync(piece);
+      }, /No space left/);
+    };
+    take();
+    this.#filling = setInterval(take, 100);
+  }
+
+  empty(): void {
+    clearInterval(this.#filling);
+    Deno.removeSync(this.#outside("other.log"));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    clearInterval(this.#filling);
+    await this.holder.stdin.close();
+    await this.holder.status;
+    Deno.removeSync(this.path);
+  }
+}
