@@ -1,4 +1,4 @@
-import { type AppendStore, type BelowFloor, StorageFailure } from "../../storage/contract.ts";
+import { type AppendStore, StorageFailure } from "../../storage/contract.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 import { matchesAny } from "../../storage/index/selector.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
@@ -43,7 +43,7 @@ export class AppendCursor {
     private readonly channel: ReadChannel,
     start: Offset,
     private readonly filters: () => readonly string[] | undefined,
-    private readonly passed?: (position: Offset, floor: Offset) => void,
+    private readonly passed: (position: Offset, floor: Offset) => void,
   ) {
     this.#at = start;
   }
@@ -93,7 +93,7 @@ export class AppendCursor {
     const position = this.#at;
     if (floor <= position) return;
     this.#at = floor;
-    this.passed?.(position, floor);
+    this.passed(position, floor);
   }
 
   /**
@@ -102,7 +102,7 @@ export class AppendCursor {
    *
    * @throws StorageFailure; the next call tries again
    */
-  async fetch(records = READ_RECORDS): Promise<BelowFloor | undefined> {
+  async fetch(records = READ_RECORDS): Promise<void> {
     const { store, end } = this.channel;
     const [from, era, filters] = [this.#at, this.#era, this.filters()];
     const read =
@@ -110,8 +110,7 @@ export class AppendCursor {
         ? store.readFrom(from, records, READ_BYTES)
         : store.readMatching(from, filters, records, READ_BYTES));
     if (this.#at !== from || this.#era !== era) return;
-    if (read.belowFloor && this.passed === undefined) return read;
-    if (read.belowFloor) return void this.stepToFloor(read.floor);
+    if (read.belowFloor) return this.stepToFloor(read.floor);
     this.#batch = read.records;
     this.#batchAt = 0;
     this.#batchEnd = "next" in read ? read.next as Offset : from;

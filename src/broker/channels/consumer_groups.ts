@@ -3,7 +3,7 @@ import { ageOf, toMilliseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
 import { beyondEnd } from "../../storage/beyond.ts";
-import { groupOfReader } from "../../storage/readers.ts";
+import { groupOfReader, groupReader } from "../../storage/readers.ts";
 import type { Context } from "../context.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
@@ -12,7 +12,8 @@ import { sharedInner, type Shares } from "../share/shares.ts";
 import type { Standing } from "./acknowledged.ts";
 import type { AppendChannel } from "./append.ts";
 import type { Channel } from "./channel.ts";
-import { GroupReader, saveGroup } from "./group_reader.ts";
+import { GroupReader } from "./group_reader.ts";
+import { saveTo } from "./stored_position.ts";
 
 /** Groups without a member that keep their positions: clients choose the names, and may make up any. */
 const MOST_EMPTY_GROUPS = 1_000;
@@ -55,7 +56,7 @@ export class ConsumerGroups {
       if (channel.kind !== "append") continue;
       if (this.#of(name).some((reader) => reader.channel === channel)) continue;
       const standing = { offset: fromNow ? channel.store.next() : channel.groupStart };
-      await saveGroup(name, channel, standing, "answering", this.context);
+      await saveTo(channel.store, groupReader(name), this.context.clock)(standing, "answering");
       this.#add(name, channel, standing);
     }
   }
@@ -78,7 +79,9 @@ export class ConsumerGroups {
   async flush(session: Session): Promise<void> {
     if (this.#readers.size === 0) return;
     const readers = [...session.subscriptions.keys()].flatMap((filter) => this.#of(filter));
-    await Promise.all(readers.map((reader) => this.context.drain.write(reader, "departed")));
+    await Promise.all(
+      readers.map((reader) => this.context.drain.write(reader.position, "departed")),
+    );
   }
 
   // ---------------------------------------------------------------------------------- forgetting
@@ -88,7 +91,7 @@ export class ConsumerGroups {
     this.#empty.get(name)?.cancel();
     this.#empty.delete(name);
     if (readers.length === 0 || readers[0].group.size > 0) return;
-    for (const reader of readers) reader.seen();
+    for (const reader of readers) reader.position.seen();
     this.#expireIn(name, this.context.limits.maxSessionExpiryMs);
     if (this.#empty.size <= MOST_EMPTY_GROUPS) return;
     const [oldest] = this.#empty.keys();
@@ -175,8 +178,8 @@ export class ConsumerGroups {
   async stop(): Promise<void> {
     for (const timer of this.#empty.values()) timer.cancel();
     await Promise.all([...this.readers()].map(async (reader) => {
-      if (reader.group.size > 0) reader.seen();
-      await this.context.drain.write(reader, "departed");
+      if (reader.group.size > 0) reader.position.seen();
+      await this.context.drain.write(reader.position, "departed");
       reader.close();
     }));
   }

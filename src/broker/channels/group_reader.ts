@@ -1,22 +1,20 @@
 import type { ShareConfiguration } from "../../config/configuration.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
-import { Serial } from "../../platform/serial.ts";
-import type { Urgency } from "../../storage/contract.ts";
 import { groupReader } from "../../storage/readers.ts";
 import { type Offset, type QoS, recordSize, type StoredRecord } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import type { Flushable } from "../drain.ts";
 import type { Delivery } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 import { type Feed, lagSeconds, type ShareGroup } from "../share/group.ts";
 import type { Member } from "../share/member.ts";
-import { Acknowledged, sameStanding, type Standing } from "./acknowledged.ts";
+import { Acknowledged, type Standing } from "./acknowledged.ts";
 import type { AppendChannel } from "./append.ts";
 import { AppendCursor } from "./append_cursor.ts";
 import { GroupExpiry } from "./group_expiry.ts";
 import { Lanes, type OpenRecord } from "./group_lanes.ts";
+import { saveTo, StoredPosition } from "./stored_position.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { logAndWait } from "../../platform/retry.ts";
 
@@ -58,7 +56,8 @@ export interface Lag {
  *                            '-- its link is lost, or its session ends
  * ```
  */
-export class GroupReader implements Feed, WindowSource, Flushable {
+export class GroupReader implements Feed, WindowSource {
+  readonly position: StoredPosition;
   readonly #cursor: AppendCursor;
   /** In ascending order. */
   readonly #open = new TurnoverMap<Offset, OpenRecord>();
@@ -75,10 +74,6 @@ export class GroupReader implements Feed, WindowSource, Flushable {
   /** The time of the record that the cursor showed last. */
   #stamp: Nanoseconds = 0n;
   #heldAt: Offset = 0;
-  /** Undefined when the next flush has to write, whether it has moved or not. */
-  #saved: Standing | undefined;
-  #unwritten = 0;
-  readonly #writes = new Serial();
   readonly #unwatch: () => void;
   readonly #expiry: GroupExpiry;
 
@@ -90,12 +85,22 @@ export class GroupReader implements Feed, WindowSource, Flushable {
     private readonly context: Context,
   ) {
     const filters = [group.filter];
-    this.#cursor = new AppendCursor(channel, stored.offset, () => filters);
+    this.#cursor = new AppendCursor(
+      channel,
+      stored.offset,
+      () => filters,
+      (position, floor) => this.#passed(position, floor),
+    );
     this.#acknowledged = new Acknowledged(stored);
-    this.#saved = stored;
+    this.position = new StoredPosition({
+      label: `${group.name} on ${channel.name}`,
+      stored,
+      current: () => this.#acknowledged.standing(this.#open.keys(), this.#next),
+      save: saveTo(channel.store, groupReader(group.name), context.clock),
+    }, context.drain);
     this.#expiry = new GroupExpiry(options, context, () => group.pumpSoon());
     this.#unwatch = channel.watch(filters, (record) => this.#recorded(record), (floor) => {
-      if ((this.#saved?.offset ?? 0) < floor) this.#touch();
+      if (this.position.stored.offset < floor) this.position.touch();
     });
     group.addFeed(this);
   }
@@ -153,33 +158,30 @@ export class GroupReader implements Feed, WindowSource, Flushable {
   }
 
   async #fetch(): Promise<void> {
-    const { channel, context: { log } } = this;
-    const from = this.#cursor.at;
-    const names = { channel: channel.name, group: this.group.name };
     this.#fetching = true;
     try {
-      const passed = await this.#cursor.fetch(AHEAD_RECORDS / 2);
-      if (passed !== undefined && this.#cursor.at === from) {
-        const { floor } = passed;
-        channel.passed(groupReader(this.group.name), "group", from, floor);
-        log.warn("retention removed records a group had not been sent", {
-          ...names,
-          lost: floor - from,
-          floor,
-        });
-        this.#cursor.moveTo(floor);
-      }
-      this.#touch();
+      await this.#cursor.fetch(AHEAD_RECORDS / 2);
+      this.position.touch();
     } catch (error) {
       if (this.#state === "closed") return;
       await logAndWait(
         "cannot read a channel for a group",
-        { ...names, error: errorText(error) },
+        { channel: this.channel.name, group: this.group.name, error: errorText(error) },
         this.context,
       );
     }
     this.#fetching = false;
     this.group.pumpSoon();
+  }
+
+  #passed(position: Offset, floor: Offset): void {
+    this.channel.passed(groupReader(this.group.name), "group", position, floor);
+    this.context.log.warn("retention removed records a group had not been sent", {
+      channel: this.channel.name,
+      group: this.group.name,
+      lost: floor - position,
+      floor,
+    });
   }
 
   /** With nobody connected it lets go of its records, and knows only the time of the oldest. */
@@ -331,8 +333,11 @@ export class GroupReader implements Feed, WindowSource, Flushable {
   #done(offset: Offset): void {
     this.#open.delete(offset);
     this.#acknowledged.note(offset);
-    this.#touch();
-    if (this.#unwritten === UNWRITTEN_RECORDS) void this.context.drain.write(this, "connected");
+    const { position } = this;
+    position.touch();
+    if (position.unwritten === UNWRITTEN_RECORDS) {
+      void this.context.drain.write(position, "connected");
+    }
   }
 
   #giveBack(entry: WindowEntry): void {
@@ -361,52 +366,12 @@ export class GroupReader implements Feed, WindowSource, Flushable {
 
   // ------------------------------------------------------------------------------------ the position
 
-  get label(): string {
-    return `${this.group.name} on ${this.channel.name}`;
-  }
-
-  get dirty(): boolean {
-    return this.#unwritten > 0;
-  }
-
-  #touch(): void {
-    if (this.#unwritten++ === 0) this.context.drain.add(this);
-  }
-
-  /** The position is written with the present time, though it may not have moved. */
-  seen(): void {
-    this.#saved = undefined;
-    this.#touch();
-  }
-
-  flush(urgency: Urgency): Promise<void> {
-    return this.#writes.run(async () => {
-      this.#unwritten = 0;
-      if (this.#state === "closed") return;
-      const standing = this.#acknowledged.standing(this.#open.keys(), this.#next);
-      if (this.#saved !== undefined && sameStanding(standing, this.#saved)) return;
-      try {
-        await this.#save(standing, urgency);
-      } catch (error) {
-        this.#touch();
-        throw error;
-      }
-    });
-  }
-
-  async #save(standing: Standing, urgency: Urgency): Promise<void> {
-    await saveGroup(this.group.name, this.channel, standing, urgency, this.context);
-    this.#saved = standing;
-  }
-
   /**
    * Stores the new position, then moves. `moved` runs before anything is delivered from there.
    * @throws StorageFailure; the group is then where it was
    */
   seek(offset: Offset, moved: () => void): Promise<void> {
-    return this.#writes.run(async () => {
-      if (this.#state === "closed") return;
-      await this.#save({ offset }, "answering");
+    return this.position.seek(offset, () => {
       moved();
       this.#heldAt = 0;
       this.#begin({ offset });
@@ -416,7 +381,7 @@ export class GroupReader implements Feed, WindowSource, Flushable {
 
   /** Removes the stored position. @throws StorageFailure; the group then reads on */
   forget(): Promise<void> {
-    return this.#writes.run(async () => {
+    return this.position.forget(async () => {
       await this.channel.store.dropPosition(groupReader(this.group.name), "departed");
       this.close();
     });
@@ -428,18 +393,6 @@ export class GroupReader implements Feed, WindowSource, Flushable {
     this.#unwatch();
     this.#expiry.close();
     this.group.removeFeed(this);
-    this.context.drain.remove(this);
+    this.position.close();
   }
-}
-
-/** Writes where the group `name` stands in a channel. @throws StorageFailure */
-export function saveGroup(
-  name: string,
-  { store }: AppendChannel,
-  standing: Standing,
-  urgency: Urgency,
-  { clock }: Context,
-): Promise<void> {
-  const position = { ...standing, reader: groupReader(name), expiry: 0, lastSeen: clock.wall() };
-  return store.savePosition(position, urgency);
 }
