@@ -108,7 +108,12 @@ export class Broker {
       providerOf: (store) => homes.get(store.channel)!,
     }, new Relays(configuration));
     this.budgets = new PublishBudgets(context.clock, context.timers);
-    this.#wills = new Wills(context, this.publisher, access);
+    this.#wills = new Wills(
+      context,
+      this.publisher,
+      access,
+      (clientId) => this.sessions.get(clientId)?.link !== undefined,
+    );
     this.exactlyOnce = new ExactlyOnce(
       context,
       this.publisher,
@@ -208,7 +213,7 @@ export class Broker {
     }
   }
 
-  async #restore(willGraceMs: number): Promise<void> {
+  async #restore(willGraceMs: number | undefined): Promise<void> {
     await settleClaims(this.context, this.routes, this.#retained);
     const restoration = new Restoration(
       this.context,
@@ -223,7 +228,10 @@ export class Broker {
     await restoration.settle();
     const now = this.context.clock.wall();
     const held = (clientId: string) => this.sessions.get(clientId) !== undefined;
-    for (const provider of this.#providers.values()) await provider.sweepPositions(held, now);
+    const maxExpiry = this.sessions.grantedExpiry(Infinity);
+    for (const provider of this.#providers.values()) {
+      await provider.sweepPositions(held, now, maxExpiry);
+    }
     await this.#sweeps.start();
     restoration.awaitReturns(willGraceMs);
   }

@@ -272,7 +272,7 @@ export interface ShareConfiguration {
 export interface SessionConfiguration {
   readonly storage: string;
   readonly ackCommitIntervalMs: number;
-  readonly willGraceMs: number;
+  readonly willGraceMs: number | undefined;
 }
 
 // ------------------------------------------------------------------------------------------ limits

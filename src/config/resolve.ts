@@ -67,7 +67,7 @@ export function resolve(settings: Settings, file: string): Configuration {
     },
     session: {
       storage: text(session, "storage"),
-      willGraceMs: number(session, "will_grace"),
+      willGraceMs: session.number("will_grace"),
       ackCommitIntervalMs: number(session, "ack_commit_interval"),
     },
     limits: resolveLimits(broker.block("limits")),

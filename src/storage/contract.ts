@@ -461,8 +461,15 @@ export interface Provider {
   readonly accepting: boolean;
   /** Runs once when `accepting` turns true again. */
   onceAccepting(resume: () => void): void;
-  /** Drops the positions of ended sessions: those `held` denies and whose expiry passed. */
-  sweepPositions(held: (clientId: string) => boolean, now: Nanoseconds): Promise<number>;
+  /**
+   * Drops the positions of ended sessions: those `held` denies and whose expiry passed.
+   * An expiry counts as `maxExpiry` seconds at most.
+   */
+  sweepPositions(
+    held: (clientId: string) => boolean,
+    now: Nanoseconds,
+    maxExpiry?: number,
+  ): Promise<number>;
   /**
    * The holds found at the start, whether or not their channel is configured; those `keep` refuses, and
    * those of channels not configured, are deleted and counted abandoned.

@@ -15,13 +15,16 @@ const SESSION_PREFIX = sessionReader("");
  * Whether a stored position belongs to a session that is over, so that it is dropped: no session is
  * held under its client id, and its expiry passed, counted from when the session was last seen. An expiry
  * of 0 ended with its connection. A bridge states none and is never swept.
+ * @param maxExpiry the longest expiry in seconds that applies now, which may be lower than the stored one
  */
 export function readerEnded(
   position: Position,
   held: (clientId: string) => boolean,
   now: Nanoseconds,
+  maxExpiry: number,
 ): boolean {
-  const { reader, expiry, lastSeen } = position;
+  const { reader, lastSeen } = position;
+  const expiry = Math.min(position.expiry, maxExpiry);
   if (!reader.startsWith(SESSION_PREFIX)) return false;
   if (held(reader.slice(SESSION_PREFIX.length))) return false;
   return expiry === 0 || lastSeen + BigInt(expiry) * 1000n * NANOSECONDS_PER_MS < now;

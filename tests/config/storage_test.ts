@@ -66,7 +66,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
     retained: { storage: "disk", retentionPeriodMs: undefined },
     qos2: { maxInflightPerClient: 1024, expiresAfterMs: 300_000 },
     share: { expiresAfterMs: undefined, deliverExpired: false },
-    session: { storage: "disk", ackCommitIntervalMs: 200, willGraceMs: 5_000 },
+    session: { storage: "disk", ackCommitIntervalMs: 200, willGraceMs: undefined },
     amqp: undefined,
     bridges: [],
     ingest: undefined,
@@ -154,7 +154,7 @@ Deno.test("02b 3.4 stores take their own provider and their own figures", () => 
   assert.deepEqual(configuration.session, {
     storage: "ram",
     ackCommitIntervalMs: 10,
-    willGraceMs: 5_000,
+    willGraceMs: undefined,
   });
   assert.equal(configuration.logLevel, "debug");
   assert.equal(configuration.pidFile, "/run/saguin.pid");

@@ -11,8 +11,8 @@ export function sessionRecord(session: Session): SessionRecord {
     awaySince: session.lifetime.awaySince,
     subscriptions: [...session.subscriptions.values()],
     login: session.lifetime.login,
-    will: session.will.armed,
-    willDue: session.will.due,
+    will: session.will.unpublished?.will ?? session.will.armed,
+    willDue: session.will.unpublished?.due ?? session.will.due,
     window: storedWindow(session, session.outbox.window.receiveMaximum),
   };
 }

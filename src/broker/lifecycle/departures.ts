@@ -75,7 +75,13 @@ export class Departures {
     if (delay > 0) this.waitWill(session, Math.min(delay, session.lifetime.expiry) * 1_000);
     // The Will is published before the record forgets it, so that a crash cannot lose it.
     else await wills.publish(session, "immediate");
-    await this.#storeDeparture(session);
+    await this.#storeAfterWill(session);
+  }
+
+  /** Stores the departure now, and once more when a Will that has to be retried is published. */
+  #storeAfterWill(session: Session): Promise<void> {
+    void this.parts.wills.retries.done(session.clientId)?.then(() => this.#storeDeparture(session));
+    return this.#storeDeparture(session);
   }
 
   #sayShortenedDelay({ clientId: client, will: { armed: will } }: Session): void {
@@ -106,7 +112,7 @@ export class Departures {
   async fireWill(session: Session, cause: WillCause): Promise<void> {
     if (session.link !== undefined || session.ended) return;
     await this.parts.wills.publish(session, cause);
-    await this.#storeDeparture(session);
+    await this.#storeAfterWill(session);
   }
 
   /** Takes a discarded Will out of the record, so that no restart publishes it. */
@@ -196,6 +202,7 @@ export class Departures {
    */
   async stop(): Promise<void> {
     this.#stopping = true;
+    this.parts.wills.retries.stop();
     const writes = [...this.#unwritten].filter(({ ended }) => !ended);
     this.#unwritten.clear();
     for (const session of [...this.registry.values()]) {

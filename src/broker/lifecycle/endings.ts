@@ -1,4 +1,9 @@
-import { isAtBound, sessionReader, type SessionStore } from "../../storage/contract.ts";
+import {
+  isAtBound,
+  sessionReader,
+  type SessionStore,
+  StorageFailure,
+} from "../../storage/contract.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../counters.ts";
@@ -47,7 +52,10 @@ export class Endings {
     if (session.lifetime.stored) writes.push(() => this.#endRecord(retired));
     else this.#finishGroups(retired, []);
     if (session.lifetime.willStored) {
-      writes.push(() => retired.will.then(() => this.store.end(session.clientId, "departed")));
+      writes.push(async () => {
+        await this.#willPublished(retired);
+        await this.store.end(session.clientId, "departed");
+      });
     }
     return this.remains.leave(session.clientId, writes);
   }
@@ -108,6 +116,16 @@ export class Endings {
     return { groups, inMemory };
   }
 
+  /**
+   * The Will is published before the record goes, so that a crash cannot lose it.
+   * @throws StorageFailure while the Will is being retried, which makes the deletion be retried too
+   */
+  async #willPublished({ session, will }: Retired): Promise<void> {
+    await will;
+    if (!this.parts.wills.retries.pinsRecord(session.clientId)) return;
+    throw new StorageFailure("failed", "the session's Will has not been published yet");
+  }
+
   #remainsOf(session: Session, channels: readonly AppendChannel[]): (() => Promise<void>)[] {
     const reader = sessionReader(session.clientId);
     const writes = channels.map(({ store }) => async () => {
@@ -120,10 +138,9 @@ export class Endings {
 
   /** The record, the window, the cursors of groups it was the last of, what it gives back. */
   async #endRecord(retired: Retired): Promise<void> {
-    const { session, will, groups, handed } = retired;
+    const { session, groups, handed } = retired;
     const { shares } = this.parts;
-    // The Will is published before the record goes, so that a crash cannot lose it.
-    await will;
+    await this.#willPublished(retired);
     const release = await shares.lock(groups);
     try {
       const end = shares.lastOf(session, groups);

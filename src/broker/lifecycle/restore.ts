@@ -17,6 +17,10 @@ import { beyondEnd } from "../../storage/beyond.ts";
 import { type HandedByGroup, restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
 
+/** The default wait for a client after a restart follows its Keep Alive, within these bounds. */
+const MIN_WILL_GRACE_MS = 5_000;
+const MAX_WILL_GRACE_MS = 60_000;
+
 const READ_RECORDS = 512;
 const READ_BYTES = 4 * 1024 * 1024;
 
@@ -90,7 +94,8 @@ export class Restoration {
     const { record } = image;
     const session = this.sessions.registry.make(record.clientId, "");
     this.#identify(session, record);
-    session.lifetime.expiry = record.expiry;
+    // The limit may have been lowered since the session was stored.
+    session.lifetime.expiry = this.sessions.grantedExpiry(record.expiry);
     session.lifetime.awaySince = record.awaySince;
     this.parts.wills.arm(session, record.will, record.willDue);
     session.outbox.window.receiveMaximum = record.window;
@@ -240,13 +245,12 @@ export class Restoration {
    * Clients that were connected when the last run ended have a while to return; then their Wills are
    * published. Called last, so that a slow start does not use that while up.
    */
-  awaitReturns(graceMs: number): void {
+  awaitReturns(graceMs: number | undefined): void {
     const { departures } = this.sessions;
     for (const { session } of this.#sessions.values()) {
       const { armed, cutByRestart } = session.will;
       if (armed === undefined || !cutByRestart) continue;
-      const silenceMs = 1_500 * (session.lifetime.login?.keepAlive || Infinity);
-      const waitMs = Math.min(graceMs, silenceMs);
+      const waitMs = willGraceMs(graceMs, session.lifetime.login?.keepAlive ?? 0);
       if (session.durable) departures.waitWill(session, Math.max(waitMs, armed.delay * 1_000));
       else departures.armExpiry(session, waitMs);
     }
@@ -275,6 +279,17 @@ export class Restoration {
     await this.store.end(NO_SESSION, "departed", { end, returned: [] });
     shares.ended(end);
   }
+}
+
+/**
+ * Returns how long a restarted broker waits for a client before it publishes its Will.
+ * @param configuredMs `will_grace`, or undefined if it is not written
+ * @param keepAlive the client's Keep Alive in seconds; 0 if it has none or a release did not store it
+ */
+function willGraceMs(configuredMs: number | undefined, keepAlive: number): number {
+  const silenceMs = 1_500 * (keepAlive || Infinity);
+  if (configuredMs !== undefined) return Math.min(configuredMs, silenceMs);
+  return Math.min(Math.max(silenceMs, MIN_WILL_GRACE_MS), MAX_WILL_GRACE_MS);
 }
 
 /** True when the session is owed the record beyond its wire. */

@@ -73,7 +73,7 @@ export class Sessions {
       this.registry,
       parts,
       this.endings,
-      (requested) => this.#grantedExpiry(requested),
+      (requested) => this.grantedExpiry(requested),
     );
   }
 
@@ -103,7 +103,7 @@ export class Sessions {
   /** Serves CONNECTs of one client id in turn. The lock is held until the claim is settled. */
   async claim(request: ConnectRequest): Promise<Claim | PassedOver | Refusal> {
     const { clientId } = request;
-    const expiry = this.#grantedExpiry(request.expiry);
+    const expiry = this.grantedExpiry(request.expiry);
     if (request.level === 5 && expiry < request.expiry) {
       this.context.counters.sessionExpiryShortened++;
     }
@@ -174,6 +174,8 @@ export class Sessions {
     }
     const right = rightTo(held, request.user, this.parts.access);
     if (right === "none") return ANOTHER_USERS;
+    const retriedWill = this.parts.wills.retries.reconnecting(clientId);
+    if (retriedWill !== undefined) await retriedWill;
     // What an ended session of this id left goes first, or nothing is begun.
     if (!await this.endings.remains.settle(clientId)) return REMAINS;
     await held?.will.firing;
@@ -187,7 +189,8 @@ export class Sessions {
     return this.#begin(request, expiry, held, undefined, settle);
   }
 
-  #grantedExpiry(requested: number): number {
+  /** Applies `limits.max_session_expiry` to an expiry in seconds. */
+  grantedExpiry(requested: number): number {
     const cap = Math.floor(this.context.limits.maxSessionExpiryMs / 1_000);
     return Math.min(requested, cap, NEVER_SECONDS);
   }

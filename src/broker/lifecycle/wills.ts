@@ -2,12 +2,22 @@ import type { AccessControl } from "../../auth/acl/access.ts";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
 import type { StoredWill } from "../../storage/contract.ts";
+import { willCharge } from "../../storage/memory/session_charge.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../counters.ts";
 import { deniedWill } from "../subscribing/denials.ts";
 import type { Publisher } from "../publishing/publish.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import type { Session } from "../session/session.ts";
+import { WillRetries } from "./will_retries.ts";
+
+/** An estimate of the objects that hold a Will while it is retried. */
+const RETRY_ENTRY_BYTES = 1_024;
+
+const CLIENT_IS_BACK: Refusal = {
+  code: Reason.UnspecifiedError,
+  reason: "its client connected again before the storage was back",
+};
 
 /**
  * Publishes Wills through the ordinary pipeline and says when one failed.
@@ -21,12 +31,16 @@ import type { Session } from "../session/session.ts";
 export class Wills {
   /** Sessions whose Will waits out its delay. */
   waiting = 0;
+  readonly retries: WillRetries;
 
   constructor(
     private readonly context: Context,
     private readonly publisher: Publisher,
     private readonly access: AccessControl,
-  ) {}
+    private readonly connected: (clientId: string) => boolean,
+  ) {
+    this.retries = new WillRetries(context.timers);
+  }
 
   /**
    * Why a CONNECT with this Will is refused; undefined when it may be armed. `rules`: what an ACL
@@ -48,6 +62,7 @@ export class Wills {
     session.will.armed = will;
     session.will.due = due;
     session.will.cutByRestart = false;
+    session.will.unpublished = undefined;
   }
 
   /** The client was connected when the last run ended. */
@@ -75,57 +90,89 @@ export class Wills {
   }
 
   /**
-   * Publishes the session's Will, if it has one, and forgets it. Resolves once it is stored or
-   * refused; `session.will.firing` is the same promise meanwhile.
+   * Publishes the session's Will, if it has one, and disarms it. Resolves after the first attempt;
+   * `session.will.firing` is the same promise meanwhile. A Will that has to be retried stays in the
+   * session's record as `session.will.unpublished`.
    */
   publish(session: Session, cause: WillCause): Promise<void> {
-    const { armed: will } = session.will;
-    this.#stopWaiting(session);
-    session.will.armed = undefined;
-    session.will.due = 0n;
-    if (will === undefined) return session.will.firing ?? Promise.resolve();
-    const firing = this.fire(session.clientId, will, cause, session.lifetime.login?.listener)
-      .finally(() => {
-        if (session.will.firing === firing) session.will.firing = undefined;
-      });
-    session.will.firing = firing;
+    const { clientId, will: state } = session;
+    const { armed: will } = state;
+    this.discard(session);
+    if (will === undefined) return state.firing ?? Promise.resolve();
+    const firing = this.fire(clientId, will, cause, session.lifetime.login?.listener).then(() => {
+      if (state.firing === firing) state.firing = undefined;
+      const retried = this.retries.done(clientId);
+      if (retried === undefined || session.link !== undefined) return;
+      state.unpublished = { will, due: this.context.clock.wall() };
+      void retried.then(() => state.unpublished = undefined);
+    });
+    state.firing = firing;
     return firing;
   }
 
-  /** Publishes a Will that no session holds, if its client may publish there still. */
-  fire(
+  /**
+   * Publishes a Will that no session holds, if its client may still publish there. Resolves after the
+   * first attempt. If storage is away, the Will is retried until it is stored or its client is back.
+   */
+  async fire(
     clientId: string,
     will: StoredWill,
     cause: WillCause,
     listener: string | undefined,
   ): Promise<void> {
+    // Connected subscribers get a QoS 0 Will even if it cannot be stored, and must not get it twice.
+    let passedOn = false;
+    const attempt = async () => {
+      const refusal = await this.#attempt(clientId, will, cause, listener, passedOn);
+      passedOn ||= refusal?.passedOn === true;
+      return refusal;
+    };
+    const refusal = await attempt();
+    if (refusal === undefined) return;
+    const route = this.publisher.destinations.routes.route(will.topic);
+    const queued = refusal.storageAway === true && this.retries.add({
+      clientId,
+      destination: route.kind === "channel" ? route.channel.name : `$${will.qos} ${will.retain}`,
+      bytes: willCharge(will) + RETRY_ENTRY_BYTES,
+      attempt: async () => {
+        // A late "offline" would overwrite the "online" that the client has published since.
+        const again = this.connected(clientId) ? CLIENT_IS_BACK : await attempt();
+        if (again?.storageAway === true) return false;
+        if (again !== undefined) this.#logDropped(clientId, will, again);
+        return true;
+      },
+    });
+    if (!queued) return this.#logDropped(clientId, will, refusal);
+    this.context.log.warn("a Will waits for its storage; it is tried again every second", {
+      client: clientId,
+      topic: will.topic,
+      reason: refusal.reason,
+    });
+  }
+
+  #attempt(
+    clientId: string,
+    will: StoredWill,
+    cause: WillCause,
+    listener: string | undefined,
+    retrying: boolean,
+  ): Promise<Refusal | undefined> {
     const { access } = this;
     const rules = access.acl === undefined
       ? undefined
       : access.rules(will.user, clientId, listener);
     return new Promise((resolve) => {
-      this.publisher.publish(
-        request(will),
-        clientId,
-        {
-          user: will.user,
-          promised: true,
-          answered: (_token, refusal) => {
-            if (refusal === undefined) this.context.counters.willsPublished.add(cause);
-            else {
-              this.context.log.warn("a Will could not be published", {
-                client: clientId,
-                topic: will.topic,
-                reason: refusal.reason,
-              });
-            }
-            resolve();
-          },
-        },
-        0,
-        rules,
-      );
+      const answered = (_token: number, refusal: Refusal | undefined) => {
+        if (refusal === undefined) this.context.counters.willsPublished.add(cause);
+        resolve(refusal);
+      };
+      const callback = { user: will.user, promised: true, retrying, answered } as const;
+      this.publisher.publish(request(will), clientId, callback, 0, rules);
     });
+  }
+
+  #logDropped(client: string, { topic }: StoredWill, { reason }: Refusal): void {
+    this.context.log.warn("a Will could not be published", { client, topic, reason });
   }
 
   /**

@@ -9,6 +9,8 @@ export class SessionWill {
   due: Nanoseconds = 0n;
   /** Its connection ended with the last run of the broker: a client that returns has not failed. */
   cutByRestart = false;
+  /** It fell due at `due`, but storage has not taken it yet. The stored record keeps it until then. */
+  unpublished: { readonly will: StoredWill; readonly due: Nanoseconds } | undefined;
   timer: Timer | undefined;
   /** Its publication, while that is under way. */
   firing: Promise<void> | undefined;

@@ -263,9 +263,9 @@ export const STORAGE_KEYS: readonly Key[] = [
   {
     path: "broker.session.will_grace",
     kind: seconds(),
-    default: "5s",
+    default: { says: "1.5 times the client's Keep Alive, from 5s to 60s" },
     doc:
-      "Longest that a restarted broker waits for a client before it publishes a Will without a delay.",
+      "The longest time that a restarted broker waits for a client before it publishes a Will that has no delay.",
   },
   {
     path: "broker.session.ack_commit_interval",

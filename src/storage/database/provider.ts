@@ -193,9 +193,13 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
 
   // --------------------------------------------------------------------------------- at the start
 
-  async sweepPositions(held: (clientId: string) => boolean, now: Nanoseconds): Promise<number> {
+  async sweepPositions(
+    held: (clientId: string) => boolean,
+    now: Nanoseconds,
+    maxExpiry = Infinity,
+  ): Promise<number> {
     await pullBackPositions(this.opened(), this.log);
-    return await sweepPositions(this.opened(), held, now);
+    return await sweepPositions(this.opened(), held, now, maxExpiry);
   }
 
   recoverHolds(

@@ -22,6 +22,7 @@ export async function sweepPositions(
   { reads, writes, stores }: Swept,
   held: (clientId: string) => boolean,
   now: Nanoseconds,
+  maxExpiry: number,
 ): Promise<number> {
   let dropped = 0;
   let after: readonly [string, string] = ["", ""];
@@ -32,7 +33,7 @@ export async function sweepPositions(
     after = [last.channel, last.reader];
     // The cursors on the log live and go with their session.
     const ended = page.filter((row) =>
-      row.channel !== BROADCAST_LOG && readerEnded(row, held, now)
+      row.channel !== BROADCAST_LOG && readerEnded(row, held, now, maxExpiry)
     );
     for (let at = 0; at < ended.length; at += ROWS_PER_DROP) {
       const rows = ended.slice(at, at + ROWS_PER_DROP);

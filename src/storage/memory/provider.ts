@@ -258,10 +258,14 @@ export class MemoryProvider implements Provider {
     return true;
   }
 
-  sweepPositions(held: (clientId: string) => boolean, now: Nanoseconds): Promise<number> {
+  sweepPositions(
+    held: (clientId: string) => boolean,
+    now: Nanoseconds,
+    maxExpiry = Infinity,
+  ): Promise<number> {
     let dropped = 0;
     for (const store of this.#appends.values()) {
-      dropped += store.sweepPositions((position) => readerEnded(position, held, now));
+      dropped += store.sweepPositions((position) => readerEnded(position, held, now, maxExpiry));
     }
     return Promise.resolve(dropped);
   }

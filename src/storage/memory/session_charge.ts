@@ -26,7 +26,7 @@ export function filterCharge(filter: string): number {
     utf8Length(filter);
 }
 
-function willCharge(will: StoredWill): number {
+export function willCharge(will: StoredWill): number {
   const { contentType, responseTopic, correlationData } = will.properties;
   let bytes = utf8Length(will.topic) + will.payload.byteLength;
   bytes += utf8Length(contentType ?? "") + utf8Length(responseTopic ?? "");

@@ -327,6 +327,7 @@ overBoth(
 
 overBoth("D19.12 D19.13 D19.14 D19.16 D22.9 Wills over a restart", {
   channels: CHANNELS,
+  broker: "session: {will_grace: 5s}",
 }, async (house) => {
   const arm = async (clientId: string, expiry: number, willDelay: number) => {
     const { client } = await durable(house, clientId, {
@@ -462,6 +463,7 @@ overBoth(
 
 overBoth("D19.15 after a restart only the Will of a client that stays away is published, once", {
   snapshots: true,
+  broker: "session: {will_grace: 5s}",
 }, async (house) => {
   const arm = (clientId: string) =>
     house.client({ clientId, level: 4, keepAlive: 2, will: { topic: "t", payload: clientId } });
