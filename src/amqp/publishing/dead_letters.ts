@@ -47,10 +47,13 @@ interface Letter {
  */
 export class DeadLetters {
   readonly #lines = new Map<AmqpQueue, Line>();
+  #stopped = false;
 
   constructor(private readonly host: DeadLetterHost) {}
 
   add(queue: AmqpQueue, entry: QueueEntry, reason: DeathReason): void {
+    // MQTT publishes still overflow queues during a stop. Those messages die again at the next start.
+    if (this.#stopped) return;
     let line = this.#lines.get(queue);
     if (line === undefined) {
       this.#lines.set(queue, line = new Line(queue, this.host, () => this.#lines.delete(queue)));
@@ -71,7 +74,8 @@ export class DeadLetters {
 
   /** Ends the moves under way. What has expired and was not moved expires again at the next start. */
   async stop(): Promise<void> {
-    for (const line of this.#lines.values()) await line.stop();
+    this.#stopped = true;
+    await Promise.all(this.#lines.values().map((line) => line.stop()));
   }
 }
 

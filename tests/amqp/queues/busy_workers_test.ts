@@ -7,7 +7,7 @@ import { WireClient } from "../../support/wire.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 import { AmqpClient } from "../support/client.ts";
 import { AmqpHouse } from "../support/house.ts";
-import { withQueues } from "../support/shortcuts.ts";
+import { deadTo, holds, storedMessages, withQueues } from "../support/shortcuts.ts";
 
 const JOBS = "jobs: {type: queue, filter: work}";
 
@@ -41,6 +41,26 @@ Deno.test("A77 queue.declare and a stop wait for earlier acknowledgements, and n
   } finally {
     for (const go of held) go();
   }
+});
+
+Deno.test("A77 a message that dies during a stop keeps its row, and is a dead letter after the start", async () => {
+  await using house = await AmqpHouse.open();
+  using client = await withQueues(house, {
+    dead: {},
+    short: { "x-max-length": 1, ...deadTo("dead") },
+  });
+  await client.call(amqp.queueBind(1, "short", "amq.topic", "#"), "bind-ok");
+  await house.amqp.stop();
+  // MQTT clients are served until AMQP has stopped.
+  using device = await house.house.client();
+  for (const packetId of [1, 2, 3]) {
+    await device.publish({ topic: "a", payload: `${packetId}`, qos: 1, packetId });
+    await device.expectPuback(packetId);
+  }
+  await house.amqp.host.everythingSettled();
+  assert.deepEqual(storedMessages(house), ["short:1", "short:2", "short:3"]);
+  await house.restart();
+  await holds(house, "dead", 2);
 });
 
 Deno.test("A77 no job is handed out after SIGTERM, while the stop waits for an AMQP client", async () => {
