@@ -33,7 +33,7 @@ import {
 } from "../sqlite/workers/schema.ts";
 import { storedSessions } from "../sqlite/workers/session_reads.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
-import { upgradedTables } from "./upgraded_tables.ts";
+import { COUNTER_TABLES, SESSION_TABLES, upgradedTables } from "./upgraded_tables.ts";
 import { readBeyond } from "../beyond.ts";
 
 const SQLITE_NOTADB = 26;
@@ -72,7 +72,7 @@ export class DatabaseExport implements StorageExport {
   readonly files: readonly ChannelsFile[];
   readonly names: readonly string[];
   readonly #channels = new Map<string, SourceChannel>();
-  /** The counters, positions and sessions in today's schema: the file itself, unless it is older. */
+  /** The counters and positions in today's schema: the file itself, unless it is older. */
   readonly #current: DatabaseSync;
 
   private constructor(
@@ -81,7 +81,7 @@ export class DatabaseExport implements StorageExport {
   ) {
     const empty = this.#count("sqlite_schema") === 0;
     const older = !empty && schemaVersion(database) < SCHEMA_VERSION;
-    this.#current = older ? upgradedTables(database) : database;
+    this.#current = older ? upgradedTables(database, COUNTER_TABLES) : database;
     if (!empty) this.#readCounters();
     const stores = [...this.#channels.values()].map(({ name, kind }) => ({ channel: name, kind }));
     this.files = channelsFiles(stores).filter(({ stores }) =>
@@ -122,7 +122,18 @@ export class DatabaseExport implements StorageExport {
     const { stores } = this.files.find(({ file }) => file === name)!;
     const channels = stores.map(({ channel }) => this.#image(this.#channels.get(channel)!));
     if (name !== LOG_FILE) return { channels, sessions: [], groups: [] };
-    return { channels: channels.map(withoutSessionCursors), ...storedSessions(this.#current) };
+    return { channels: channels.map(withoutSessionCursors), ...this.#sessions() };
+  }
+
+  /** Sessions are upgraded apart from the counters, so that a damaged one does not stop the channels. */
+  #sessions(): Pick<StorageImage, "sessions" | "groups"> {
+    if (this.#current === this.database) return storedSessions(this.database);
+    const upgraded = upgradedTables(this.database, SESSION_TABLES);
+    try {
+      return storedSessions(upgraded);
+    } finally {
+      upgraded.close();
+    }
   }
 
   #readCounters(): void {

@@ -4,20 +4,24 @@ import { arraysOf } from "../sqlite/workers/connection.ts";
 import { schemaVersion, tableNames, upgradeSchema } from "../sqlite/workers/schema.ts";
 import { atomically } from "../sqlite/workers/upgrade.ts";
 
-/** These tables grow with the messages, so their rows are left in the file. */
-const LARGE_TABLES = [
-  "records",
-  "latest_values",
-  "queue_items",
-  "held_publishes",
-  "saguin_segments",
+/** The tables that say where each channel and each reader stands. */
+export const COUNTER_TABLES = ["channels", "positions"];
+
+/** The tables that sessions and groups are read from. The sessions' cursors are positions. */
+export const SESSION_TABLES = [
+  ...COUNTER_TABLES,
+  "sessions",
+  "saguin_subscriptions",
+  "session_inflight",
+  "share_groups",
+  "share_returned",
 ];
 
 /**
- * Copies the small tables of `file` into a database in memory and runs the upgrade steps there, as a
- * start would run them on the file. A broker holds as much in memory. The caller closes the result.
+ * Copies the rows of `tables` into a database in memory and runs the upgrade steps there, as a start
+ * would run them on the file. The other tables are empty. The caller closes the result.
  */
-export function upgradedTables(file: DatabaseSync): DatabaseSync {
+export function upgradedTables(file: DatabaseSync, tables: readonly string[]): DatabaseSync {
   const version = schemaVersion(file);
   const definitions = file.prepare(
     "SELECT sql FROM sqlite_schema WHERE tbl_name = ? AND " +
@@ -28,7 +32,7 @@ export function upgradedTables(file: DatabaseSync): DatabaseSync {
     atomically(copy, () => {
       for (const table of tableNames(version)) {
         for (const { sql } of definitions.all(table)) copy.prepare(sql as string).run();
-        if (!LARGE_TABLES.includes(table)) copyRows(file, copy, table);
+        if (tables.includes(table)) copyRows(file, copy, table);
       }
       upgradeSchema(copy, version, undefined);
     });
