@@ -71,6 +71,27 @@ Deno.test("S160 a migration lists what it moved on standard output and ends with
     });
   }));
 
+Deno.test("S160 a migration of sessions alone lists them and ends with 0", () =>
+  inDirectory(async (path) => {
+    const state = drawState(new Dice(1), 1);
+    const log = state.channels.find(({ name }) => name === "$saguin/broadcast")!;
+    await writeSnapshots(`${path}/from`, { ...state, channels: [{ ...log, records: [] }] });
+    for (
+      const [flag, from, into] of [["snapshots-to-sqlite", "from", "a.db"], [
+        "sqlite-to-snapshots",
+        "a.db",
+        "back",
+      ]] as const
+    ) {
+      assert.deepEqual(await run(flag, `${path}/${from}`, `${path}/${into}`), {
+        code: 0,
+        stdout: "saguin.sessions: 1 session, 1 shared group, 0 waiting messages\n" +
+          `moved 0 files of channels into ${path}/${into}\n`,
+        stderr: "",
+      });
+    }
+  }));
+
 Deno.test("S162 S165 S166 what is refused, fails or is not there ends with 1 and one sentence each", () =>
   inDirectory(async (path) => {
     await Deno.mkdir(`${path}/empty`);

@@ -56,6 +56,36 @@ for (const version of RELEASED_SCHEMAS) {
   }
 }
 
+for (const kind of KINDS) {
+  Deno.test(`F9 S160 a migration carries everything that the first release left (${kind})`, async () => {
+    const { directory, database } = unpacked(kind);
+    const place = temporaryPlace();
+    if (kind !== "snapshots") await succeeds("--sqlite-to-snapshots", database, place.directory);
+    else await succeeds("--snapshots-to-sqlite", directory, place.database);
+    Deno.removeSync(directory, { recursive: true });
+    // Snapshots have no AMQP queues and no ingest tables, so neither is looked for.
+    const contents = new Contents("snapshots");
+    const configuration =
+      new Contents(kind === "snapshots" ? "stopped" : "snapshots").configuration;
+    await using broker = await BrokerProcess.start(configuration, place);
+    await contents.find(broker);
+  });
+}
+
+Deno.test("F9 S166 a damaged session of an old file does not keep its channels from being moved", async () => {
+  const { directory, database } = unpacked("stopped");
+  query(database, "UPDATE sessions SET subscriptions = '[' WHERE client = 'reader'");
+  const { code, stdout, stderr } = await runToEnd([
+    "--sqlite-to-snapshots",
+    database,
+    `${directory}/moved`,
+  ]);
+  assert.equal(code, 1);
+  assert.match(stderr, /saguin\.broadcast is not written: malformed JSON/);
+  assert.match(stdout, /^log\.snapshot: log \(append\) 2101 records/m);
+  Deno.removeSync(directory, { recursive: true });
+});
+
 Deno.test("F7 an upgrade that is killed at each of its steps leaves a file that opens", async () => {
   const place = unpacked("killed");
   const versions = new Set<unknown>();
