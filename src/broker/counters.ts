@@ -68,6 +68,8 @@ export class Counters {
   deliveriesDropped = 0;
   /** Deliveries given up before they were sent because their Message Expiry Interval was over. */
   deliveriesExpired = 0;
+  /** Deliveries owed to sessions and groups whose message a full provider removed from the broadcast log. */
+  deliveriesEvicted = 0;
   /** By `refusalName`. */
   readonly publishRefused = new LabelledCounter<string>();
   readonly subscriptionsRefused = new LabelledCounter<ReasonCode>();

@@ -186,6 +186,7 @@ function copyCounters(counters: Counters) {
     delivered: counters.delivered,
     deliveriesDropped: counters.deliveriesDropped,
     deliveriesExpired: counters.deliveriesExpired,
+    deliveriesEvicted: counters.deliveriesEvicted,
     connectionsRefused: new Map(counters.connectionsRefused.entries()),
     publishRefused: new Map(counters.publishRefused.entries()),
 

@@ -229,6 +229,8 @@ export interface AppendStore extends RecordStore {
   trim(before: Nanoseconds, maxBytes: number | undefined): Promise<Removed>;
   /** Removes these offsets, wherever they stand; the floor becomes the lowest kept. */
   removeMany(offsets: readonly Offset[]): Promise<Removed>;
+  /** For the broadcast log: `listener` is told which records a full provider has removed for room. */
+  onEviction(listener: (offsets: readonly Offset[]) => void): void;
   /** Empties these records in one transaction, as `erased.ts` says. The floor stays. */
   erase(offsets: readonly Offset[]): Promise<void>;
   /** Lowest stored position of a reader, which `GROUP_START` is not; 0 when there is none. */

@@ -38,6 +38,7 @@ export const CATALOGUE: readonly Metric[] = [
   ["saguin_broadcast_unmatched_total", "counter"],
   ["saguin_deliveries_dropped_total", "counter"],
   ["saguin_deliveries_expired_total", "counter"],
+  ["saguin_deliveries_evicted_total", "counter"],
   ["saguin_shares_held_total", "counter"],
   ["saguin_shares_drained_total", "counter"],
   ["saguin_shares_dropped_total", "counter", "cause"],

@@ -39,6 +39,7 @@ export class BroadcastLog implements Flushable {
     readonly context: Context,
   ) {
     this.#reported = new Watermark(store.next());
+    store.onEviction((offsets) => this.#evicted(offsets));
   }
 
   /**
@@ -67,9 +68,25 @@ export class BroadcastLog implements Flushable {
   /** A message found no room, and the log nothing to give: it is kept for nobody. */
   noRoom(debts: readonly Debt[]): void {
     for (const debt of debts) debt.lost();
+    this.#warnOfNoRoom(1, debts.length);
+  }
+
+  /**
+   * Counts at once what a full provider has removed. A session or a group notices only when it gets to
+   * the message, and never if the broker restarts before that.
+   */
+  #evicted(offsets: readonly Offset[]): void {
+    const owed = offsets.flatMap((offset) => this.#owers.get(offset) ?? []);
+    if (owed.length === 0) return;
+    const deliveries = owed.reduce((sum, owers) => sum + owers);
+    this.context.counters.deliveriesEvicted += deliveries;
+    this.#warnOfNoRoom(owed.length, deliveries);
+  }
+
+  #warnOfNoRoom(messages: number, deliveries: number): void {
     const said = this.#noRoom;
-    said.messages++;
-    said.deliveries += debts.length;
+    said.messages += messages;
+    said.deliveries += deliveries;
     const now = this.context.clock.monotonic();
     if (now - said.saidAt < NO_ROOM_SAID_MS) return;
     said.saidAt = now;

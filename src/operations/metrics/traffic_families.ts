@@ -85,6 +85,12 @@ export const TRAFFIC_FAMILIES: readonly Family<Scrape>[] = [
     ({ survey }) => survey.counters.deliveriesExpired,
   ),
   single(
+    "saguin_deliveries_evicted_total",
+    "counter",
+    "Deliveries whose stored broadcast was removed to make room at a provider's max_bytes.",
+    ({ survey }) => survey.counters.deliveriesEvicted,
+  ),
+  single(
     "saguin_shares_held_total",
     "counter",
     "Deliveries placed on shared groups' lists.",

@@ -1,6 +1,6 @@
 import type { StoreKind } from "../contract.ts";
 import type { Offset } from "../record.ts";
-import { COUNTERS, type Counters } from "./messages.ts";
+import { COUNTERS, type Counters, type Eviction } from "./messages.ts";
 
 /**
  * What the event loop knows of one store: fields that neither wait nor fail, set from what is stored
@@ -15,6 +15,8 @@ export class ChannelState {
   maxBytes: number | undefined;
   /** Bytes of records in groups that are formed and not answered yet. */
   formingBytes = 0;
+  /** Only the broadcast log has this listener. */
+  evicted: ((offsets: readonly Offset[]) => void) | undefined;
 
   constructor(readonly index: number, readonly channel: string, readonly kind: StoreKind) {}
 
@@ -22,6 +24,11 @@ export class ChannelState {
   hasRoomFor(size: number): boolean {
     return this.maxBytes === undefined || this.bytes + this.formingBytes + size <= this.maxBytes;
   }
+}
+
+/** Tells the broadcast log which of its messages made room for the writes of an answer. */
+export function reportEviction(states: readonly ChannelState[], { evicted }: Eviction): void {
+  if (evicted !== undefined) { for (const state of states) state.evicted?.(evicted); }
 }
 
 /** Takes over the counters of an answer. */

@@ -329,7 +329,13 @@ export interface Sizes {
   readonly logFrames: number;
 }
 
-export interface PublishAnswer {
+/** What an answer says of the room that its transactions took from the broadcast log. */
+export interface Eviction {
+  /** The offsets of the messages that were removed. It is absent when none were. */
+  readonly evicted?: readonly Offset[];
+}
+
+export interface PublishAnswer extends Eviction {
   /** Offset of each row, 0 where it took none. Absent after a failure. */
   readonly offsets?: Float64Array;
   readonly counters: Counters;
@@ -341,7 +347,7 @@ export interface PublishAnswer {
 
 export type Outcome = { readonly value: unknown } | { readonly failure: Failure };
 
-export interface WriteAnswer {
+export interface WriteAnswer extends Eviction {
   /** Of the first writes; the rest gave way and did not run. */
   readonly outcomes: readonly Outcome[];
   readonly counters: Counters;

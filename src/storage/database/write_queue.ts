@@ -1,7 +1,7 @@
 import type { PublishCommit } from "../../config/configuration.ts";
 import type { Timers } from "../../platform/timers.ts";
 import { type ClosedBy, type PublishEntry, StorageFailure, type Urgency } from "../contract.ts";
-import { applyCounters, type ChannelState } from "./channel_state.ts";
+import { applyCounters, type ChannelState, reportEviction } from "./channel_state.ts";
 import { CommitInterval } from "./commit_interval.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import type {
@@ -343,6 +343,7 @@ export class WriteQueue {
       }
       const { failure, counters, sizes } = answer;
       applyCounters(this.options.states, counters);
+      reportEviction(this.options.states, answer);
       if (failure === undefined) {
         this.#committed(sizes, group.length);
         intervalCommitted?.();
@@ -399,6 +400,7 @@ export class WriteQueue {
       }
       const { outcomes, counters, sizes } = answer;
       applyCounters(this.options.states, counters);
+      reportEviction(this.options.states, answer);
       if (outcomes.some((outcome) => "value" in outcome)) this.#committed(sizes, 0);
       const failed = outcomes.find((outcome) => "failure" in outcome && !outcome.failure.decided);
       if (failed !== undefined) this.options.failed((failed as { failure: Failure }).failure);

@@ -48,6 +48,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   readonly #isLog = this.channel === BROADCAST_LOG;
   /** The first offset of this run. */
   #firstNew: Offset = 0;
+  #evicted: ((offsets: readonly Offset[]) => void) | undefined;
 
   bytes(): number {
     return this.#bytes;
@@ -249,6 +250,16 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     }
     if (removed > 0) this.#gone(freed);
     return { removed, freed };
+  }
+
+  onEviction(listener: (offsets: readonly Offset[]) => void): void {
+    this.#evicted = listener;
+  }
+
+  /** Removes records to make room for another write. */
+  evict(offsets: readonly Offset[]): void {
+    this.take(offsets);
+    this.#evicted?.(offsets);
   }
 
   /**

@@ -254,7 +254,7 @@ export class MemoryProvider implements Provider {
     const log = this.#appends.get(BROADCAST_LOG);
     const offsets = log?.oldest(bytes, (offset) => this.#sessions.isOnWire(offset));
     if (log === undefined || offsets === undefined) return false;
-    log.take(offsets);
+    log.evict(offsets);
     return true;
   }
 

@@ -79,8 +79,8 @@ export class Mailbox {
   }
 
   /** For the writer. False: the answer has to go as a message. */
-  reply({ offsets, failures, counters, sizes }: PublishAnswer): boolean {
-    if (offsets === undefined || failures !== undefined) return false;
+  reply({ offsets, failures, counters, sizes, evicted }: PublishAnswer): boolean {
+    if (offsets === undefined || failures !== undefined || evicted !== undefined) return false;
     const numbers = this.#numbers;
     const fits = 2 + offsets.length + counters.length <= numbers.length;
     if (!fits || Atomics.load(this.#head, REPLY) !== OPEN) return false;

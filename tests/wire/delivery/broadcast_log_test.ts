@@ -76,6 +76,11 @@ overBoth(
     for (let i = 1; i <= 60; i++) await published(writer, `t/${i}`, payload);
     // The log yields to everything else: a retained value finds room too.
     await published(writer, "other", payload, { retain: true });
+    // The loss shows before the session returns, which may be after a restart.
+    const evicted = house.counters.deliveriesEvicted;
+    const warning =
+      "the session store is full: broadcasts are not kept for sessions and shared groups";
+    assert.equal(house.lines(warning).length, 1);
     const { client } = await durable(house, "a");
     const topics: number[] = [];
     while (topics[topics.length - 1] !== 60) {
@@ -86,6 +91,7 @@ overBoth(
     assert.ok(rest.length < 59, `all ${rest.length} fit`);
     assert.deepEqual(rest, [...rest].sort((a, b) => a - b));
     assert.equal(house.counters.sessionDeliveriesDropped.get("storage_full"), 60 - rest.length);
+    assert.ok(evicted >= 2 * (60 - rest.length) && evicted < 2 * 60, `${evicted} were counted`);
     await connected.puback(onWire.packetId);
     const next = await taken(connected);
     assert.ok(Number(next.topic.slice(2)) > 1);

@@ -27,6 +27,10 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
 
   readonly #matching = new MatchingReads((reads) => this.#readTogether(reads));
 
+  onEviction(listener: (offsets: readonly Offset[]) => void): void {
+    this.state.evicted = listener;
+  }
+
   async readFrom(offset: Offset, max: number, maxBytes: number): Promise<RecordPage | BelowFloor> {
     const { state } = this;
     // Refused from what is committed: a consumer at the end costs no read.

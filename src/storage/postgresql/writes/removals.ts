@@ -96,14 +96,22 @@ export function trim(log: ChannelState, before: bigint, maxBytes: number | undef
   };
 }
 
-/** The broadcast log gives up its oldest messages for another write, sparing those on a session's wire. */
+/**
+ * The broadcast log gives up its oldest messages for another write, sparing those on a session's wire.
+ * Answers their offsets.
+ */
 export function makeRoom(log: ChannelState, bytes: number): Plan {
   const spare = oldest(
     `"offset" NOT IN (SELECT "offset" FROM session_inflight WHERE ${IN_BROADCAST_LOG})`,
   );
-  return removal(
-    log,
-    `ctid = ANY(ARRAY(SELECT place FROM ${spare} WHERE earlier < $2))`,
-    bytes,
-  );
+  const condition = `ctid = ANY(ARRAY(SELECT place FROM ${spare} WHERE earlier < $2))`;
+  const { statements, stores } = removal(log, condition, bytes);
+  return {
+    statements: [
+      [`SELECT "offset" FROM records WHERE ${condition}`, log.channel, bytes],
+      ...statements,
+    ],
+    stores,
+    value: ([rows]) => rows.flat(),
+  };
 }

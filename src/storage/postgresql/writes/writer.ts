@@ -1,4 +1,4 @@
-import { BROADCAST_LOG, type Removed } from "../../contract.ts";
+import { BROADCAST_LOG } from "../../contract.ts";
 import type { ChannelState } from "../../database/channel_state.ts";
 import {
   type Failure,
@@ -10,6 +10,7 @@ import {
 } from "../../database/messages.ts";
 import type { Pack } from "../../database/packing.ts";
 import { mayUseReserve } from "../../database/reserve.ts";
+import type { Offset } from "../../record.ts";
 import { sqlState } from "../connection.ts";
 import { failureOf, isFaultOfRow } from "../failures.ts";
 import type { Segments } from "../reads/segments.ts";
@@ -49,6 +50,8 @@ export interface WriterParts {
 export class Writer {
   /** Of the transactions of the running group, in their order. */
   #counters: number[] = [];
+  /** What the running group has removed from the broadcast log for room. */
+  #evicted: Offset[] | undefined;
 
   /** @param used bytes that count against `max_bytes`, as of the last transaction */
   constructor(private readonly parts: WriterParts, public used: number) {}
@@ -74,8 +77,9 @@ export class Writer {
       }
     };
     await attempt(entries, pack.buffer.byteLength);
-    if (failures.size < entries.length) return { offsets, failures, counters };
-    return { failure: failures.get(0), failures, counters };
+    const evicted = this.#takeEvicted();
+    if (failures.size < entries.length) return { offsets, failures, counters, evicted };
+    return { failure: failures.get(0), failures, counters, evicted };
   }
 
   async #publish(
@@ -107,7 +111,8 @@ export class Writer {
     for (const write of writes) {
       if (write.op === "restampRecords") this.parts.segments.restamp(write.store);
     }
-    return { outcomes: await this.#together(writes, true), counters };
+    const outcomes = await this.#together(writes, true);
+    return { outcomes, counters, evicted: this.#takeEvicted() };
   }
 
   async #together(writes: readonly Write[], mayMakeRoom: boolean): Promise<Outcome[]> {
@@ -152,7 +157,16 @@ export class Writer {
     if (log === undefined || log.floor === log.next) return false;
     // Where this fails, the write that needed the room answers with its own error.
     const [outcome] = await Promise.allSettled([this.#run([makeRoom(log, bytes)], true)]);
-    return outcome.status === "fulfilled" && (outcome.value[0] as Removed).removed > 0;
+    const offsets = outcome.status === "fulfilled" ? outcome.value[0] as Offset[] : [];
+    if (offsets.length === 0) return false;
+    this.#evicted = offsets.concat(this.#evicted ?? []);
+    return true;
+  }
+
+  #takeEvicted(): Offset[] | undefined {
+    const evicted = this.#evicted;
+    this.#evicted = undefined;
+    return evicted;
   }
 
   /** What does not grow passes however full the provider is. */

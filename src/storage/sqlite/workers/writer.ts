@@ -95,6 +95,8 @@ export class Writer {
   #logRoom!: LogRoom;
   #disk!: DiskSpace;
   #pageSize = 0;
+  /** What the running request has removed from the broadcast log for room. */
+  #evicted: number[] = [];
   #untilLook = 0;
 
   /** `now`: milliseconds of a clock that never goes back. */
@@ -107,9 +109,9 @@ export class Writer {
   handle(request: WriterRequest): PublishAnswer | WriteAnswer | Answer {
     switch (request.ask) {
       case "publish":
-        return this.#publish(request);
+        return this.#withEvicted(this.#publish(request));
       case "write":
-        return this.#write(request);
+        return this.#withEvicted(this.#write(request));
       case "read":
         return this.#attempt(() => this.#read(request.read));
       case "resetLog":
@@ -124,6 +126,10 @@ export class Writer {
       default:
         throw new Error(`unknown request ${JSON.stringify(request)}`);
     }
+  }
+
+  #withEvicted<T extends PublishAnswer | WriteAnswer>(answer: T): T {
+    return this.#evicted.length === 0 ? answer : { ...answer, evicted: this.#evicted.splice(0) };
   }
 
   #read(read: Read): unknown {
@@ -264,6 +270,7 @@ export class Writer {
       this.#transactions.begin();
       this.#writes.removeRecords(log, offsets);
       this.#commit(touched);
+      this.#evicted = this.#evicted.concat(offsets);
       return true;
     } catch (error) {
       // Where this fails for good, the write that needed the room answers with its own error.
