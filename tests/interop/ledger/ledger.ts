@@ -3,6 +3,9 @@
  * arrival at once, and lists what is still owed. It knows no protocol and does no waiting.
  */
 
+/** It counts for sessions and groups together what they have not noticed as dropped yet. */
+export const EVICTIONS = "saguin_deliveries_evicted_total";
+
 export type Qos = 0 | 1 | 2;
 
 /** A first topic level, and how the broker keeps what is published below it. */
@@ -223,9 +226,14 @@ export class Ledger {
         }
       }
     }
+    let evictions = this.counted.get(EVICTIONS) ?? 0;
     for (const [metric, messages] of dropped) {
       const counted = this.counted.get(metric) ?? 0;
-      if (messages.length <= counted) continue;
+      const beyond = Math.max(0, messages.length - counted);
+      if (beyond <= evictions) {
+        evictions -= beyond;
+        continue;
+      }
       this.fail(
         `${messages.length} deliveries are missing and ${metric} has ${counted}`,
         messages[0],

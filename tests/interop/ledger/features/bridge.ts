@@ -4,6 +4,7 @@ import { openDatabase } from "../../../support/database.ts";
 import { Cable } from "../../postgresql/support/cable.ts";
 import { MqttPublisher } from "../clients/mqtt_publisher.ts";
 import { MqttReader } from "../clients/mqtt_reader.ts";
+import type { Area } from "../ledger.ts";
 import type { Feature } from "../plan.ts";
 import type { Run } from "../run.ts";
 
@@ -18,6 +19,11 @@ async function awaitSubscription(run: Run, peer: BrokerProcess): Promise<void> {
   await run.until("the bridge to subscribe at its peer", () => subscription.get() !== undefined);
 }
 
+/** A bridge cannot keep broadcasts in the memory provider that the fault `snapshots` moves to. */
+function outboundAreas(run: Run): Area[] {
+  return run.has("snapshots") ? run.areasOf("append") : run.areasOf("broadcast", "append");
+}
+
 export const bridge: Feature = {
   name: "bridge",
   async configure(run) {
@@ -25,7 +31,7 @@ export const bridge: Feature = {
     const peer = run.cleanup.use(await BrokerProcess.start((at) => configurationText(at, parts)));
     const cable = run.cleanup.use(new Cable(peer));
     peers.set(run, peer);
-    const out = run.areasOf("broadcast", "append").map(({ name, kind }) => ({
+    const out = outboundAreas(run).map(({ name, kind }) => ({
       direction: "out",
       filter: `${name}/#`,
       topic: `up/${name}/$#`,
@@ -47,7 +53,7 @@ export const bridge: Feature = {
   async start(run) {
     const peer = peers.get(run)!;
     const { port } = peer;
-    const areas = run.areasOf("broadcast", "append");
+    const areas = outboundAreas(run);
     const destination = run.ledger.destination({
       name: "the peer",
       takes: ({ stream }) => areas.includes(stream.area) && !stream.bridged,
