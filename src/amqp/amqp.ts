@@ -6,7 +6,6 @@ import type { AccessControl } from "../auth/acl/access.ts";
 import type { PublishBudgets } from "../auth/publish_rates.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import { FromMqtt } from "./crossing/from_mqtt.ts";
-import { ResponseTopics } from "./crossing/response_topics.ts";
 import { ToMqtt } from "./crossing/to_mqtt.ts";
 import { applyRights } from "./revocation.ts";
 import type { Access } from "./connection/login.ts";
@@ -52,13 +51,12 @@ export class Amqp {
         refusals: new Refusals(context),
       },
     );
-    const responses = new ResponseTopics();
     for (const channel of channels) {
       if (channel.kind !== "queue") continue;
-      host.jobQueues.set(channel.name, new JobQueue(channel, host, responses));
+      host.jobQueues.set(channel.name, new JobQueue(channel, host));
     }
-    this.publishing = new Publishing(host, new ToMqtt(host, responses, publisher, limits));
-    if (configuration.crossing) publisher.copying.push(new FromMqtt(host, responses, publisher));
+    this.publishing = new Publishing(host, new ToMqtt(host, publisher, limits));
+    if (configuration.crossing) publisher.copying.push(new FromMqtt(host, publisher));
     access.onReplaced(() => applyRights(host));
   }
 

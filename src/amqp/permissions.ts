@@ -151,6 +151,29 @@ export class Permissions {
       : undefined;
   }
 
+  /**
+   * Whether a queue that is named like a Response Topic may take what is sent under that name. It may not if
+   * its user merely chose the name, which no rule spells out, and may not read the topic.
+   */
+  mayShadow(
+    queue: { readonly name: string; readonly declaredBy: string | null },
+    topic: string,
+  ): boolean {
+    const rules = this.rulesOf(queue.declaredBy);
+    return rules === undefined || isServerNamed(queue.name) ||
+      this.access.acl!.amqp.claims(queue.name) ||
+      rules.mayRead(topic, this.routes.holder(topic)?.name);
+  }
+
+  /**
+   * Whether a dead-letter or alternate exchange passes to the next user who declares its source again: the
+   * first is gone from the ACL file, or may no longer write there.
+   */
+  isAbandoned(declaredBy: string | null, exchange: string | undefined, key?: string): boolean {
+    return exchange !== undefined &&
+      (this.rulesOf(declaredBy)?.listed === false || !this.passesOn(declaredBy, exchange, key));
+  }
+
   toConsume(user: string | null, name: string): Refusal | undefined {
     if (!this.objects.jobQueues.has(name)) return this.to(user, "read", "queue", name);
     if (this.rulesOf(user)?.mayConsume(name) ?? true) return undefined;

@@ -11,6 +11,7 @@ import type { Provider } from "../storage/contract.ts";
 import { Alarm } from "./alarm.ts";
 import type { TuneOffer } from "./connection/tuning.ts";
 import type { Refusal } from "./reply.ts";
+import { ResponseTopics } from "./crossing/response_topics.ts";
 import { AmqpCounters } from "./counters.ts";
 import {
   type Binding,
@@ -96,6 +97,7 @@ export class VirtualHost implements QueueHost {
   readonly alarm: Alarm;
   readonly refusals: Refusals;
   readonly counters = new AmqpCounters();
+  readonly responseTopics = new ResponseTopics();
   readonly connections = new Set<OpenConnection>();
   readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, AmqpQueue>();

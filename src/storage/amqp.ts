@@ -102,7 +102,10 @@ export type AmqpChange =
   | { readonly change: "declare-exchange"; readonly exchange: StoredExchange }
   /** The bindings from it and to it go with it. */
   | { readonly change: "delete-exchange"; readonly name: string }
-  /** A row of that name with another number is left over from a delete that failed, and goes. */
+  /**
+   * A row of that name with another number is left over from a delete that failed, and goes. One with the
+   * same number takes the new `declaredBy`.
+   */
   | { readonly change: "declare-queue"; readonly queue: Omit<StoredAmqpQueue, "dropped"> }
   /** Its bindings and what is left of its messages go with it. */
   | { readonly change: "delete-queue"; readonly id: number }

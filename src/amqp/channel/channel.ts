@@ -46,7 +46,7 @@ export class Channel implements DeliveryLink, OpenChannel {
   readonly #publishes: Publishes;
 
   constructor(readonly number: number, readonly link: ChannelLink) {
-    this.deliveries = new Deliveries(this, link.maxUnacked);
+    this.deliveries = new Deliveries(this, link.maxUnacked, link.host.responseTopics);
     this.#content = new IncomingContent(link.maxMessageBytes, link.partial);
     this.#steps = new Steps((error) => link.internalError(error));
     this.#publishes = new Publishes(this, this.#steps);

@@ -1,3 +1,4 @@
+import type { ResponseTopics } from "../crossing/response_topics.ts";
 import type { AmqpMessage } from "../message.ts";
 import { keepsBlindKeys } from "../publishing/death.ts";
 import type { QueueItem, Source, Taker } from "../queues/source.ts";
@@ -95,7 +96,11 @@ export class Deliveries {
   #sharedLimit = 0;
   #ended = false;
 
-  constructor(private readonly link: DeliveryLink, private readonly maxUnacked: number) {}
+  constructor(
+    private readonly link: DeliveryLink,
+    private readonly maxUnacked: number,
+    private readonly responseTopics: ResponseTopics,
+  ) {}
 
   get user(): string {
     return this.link.user;
@@ -195,6 +200,7 @@ export class Deliveries {
       consumer.unacked++;
       this.#consumed++;
     }
+    this.responseTopics.delivered(this.link.user, item.message!);
     this.link.deliver(consumer.tag, tag, item.redelivered, asDelivered(item));
     if (consumer.noAck) this.#settleUnasked(item);
   }
@@ -218,6 +224,7 @@ export class Deliveries {
   got(item: QueueItem, noAck: boolean, written: (deliveryTag: number) => void): void {
     const tag = ++this.#tag;
     if (!noAck) this.#unacked.set(tag, { item, consumer: undefined, promised: false });
+    this.responseTopics.delivered(this.link.user, item.message!);
     written(tag);
     if (noAck) this.#settleUnasked(item);
   }

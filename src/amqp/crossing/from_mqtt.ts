@@ -19,7 +19,6 @@ import { NO_BYTES } from "../wire/reader.ts";
 import { takenOutsideAmqp } from "./destinations.ts";
 import { keyOf } from "./names.ts";
 import { amqpProperties } from "./properties.ts";
-import type { ResponseTopics } from "./response_topics.ts";
 
 const PERSISTENT_MODE = Uint8Array.of(PERSISTENT);
 
@@ -32,7 +31,6 @@ export class FromMqtt implements Copying {
 
   constructor(
     private readonly host: VirtualHost,
-    private readonly responses: ResponseTopics,
     private readonly publisher: Publisher,
   ) {
     this.#topics = host.exchanges.get(CROSSING_EXCHANGE)!;
@@ -120,7 +118,12 @@ export class FromMqtt implements Copying {
     }
     // With no copy to store, this only counts the missed ones.
     if (!publication.routed) return void publication.enqueue();
-    if (properties.reply_to !== undefined) this.responses.remember(responseTopic!);
+    if (properties.reply_to !== undefined) {
+      const channel = this.publisher.destinations.routes.holder(responseTopic!)?.name;
+      const reads = rights?.rules.mayRead(responseTopic!, channel) ?? true;
+      const requester = { name: rights?.user ?? published.clientId, reads };
+      host.responseTopics.remember(responseTopic!, requester, properties.correlation_id);
+    }
     return new Crossed(publication, this.#order.enter(topic));
   }
 

@@ -12,25 +12,26 @@ import type { VirtualHost } from "../virtual_host.ts";
 import { takenOutsideAmqp } from "./destinations.ts";
 import { isTopic, topicOf } from "./names.ts";
 import { mqttProperties } from "./properties.ts";
-import type { ResponseTopics } from "./response_topics.ts";
+import { Replies } from "./replies.ts";
 
 /**
  * What AMQP publishes into MQTT: publishes to `amq.topic`, and through the default exchange jobs for a
  * `queue` channel and answers to MQTT requests. The AMQP copies go along and share the outcome.
  */
 export class ToMqtt implements Elsewhere {
+  readonly #replies: Replies;
   readonly #leftOut = () => void this.host.counters.propertiesLeftOut++;
 
   constructor(
     private readonly host: VirtualHost,
-    private readonly responses: ResponseTopics,
     private readonly publisher: Publisher,
     private readonly limits: Limits,
-  ) {}
+  ) {
+    this.#replies = new Replies(host, publisher);
+  }
 
-  takes(key: string): boolean {
-    return this.host.jobQueues.has(key) ||
-      this.responses.topicOf(key) !== undefined && this.host.addressed(key) === undefined;
+  takes(publish: Accepted): boolean {
+    return publish.message.exchange === DEFAULT_EXCHANGE && this.#topic(publish) !== undefined;
   }
 
   objection(publish: Accepted): Refusal | undefined {
@@ -40,8 +41,9 @@ export class ToMqtt implements Elsewhere {
       if (keys.some((key, i) => i > 0 && jobQueues.has(key))) {
         return refuse(Reply.NotImplemented, "CC and BCC cannot name a queue channel");
       }
-      if (!this.takes(keys[0])) return undefined;
-      return this.#jobRefusal(keys[0]) ?? this.#topicRefusal(this.#topic(message)!, publish);
+      const topic = this.#topic(publish);
+      if (topic === undefined) return undefined;
+      return this.#jobRefusal(keys[0]) ?? this.#topicRefusal(topic, publish);
     }
     if (!settings.crossing) return permissions.to(user, "write", "exchange", CROSSING_EXCHANGE);
     if (permissions.rulesOf(user) === undefined && !this.#tooLarge(message)) return undefined;
@@ -91,8 +93,11 @@ export class ToMqtt implements Elsewhere {
   claim(publication: Publication, user: string | null): void {
     const { host, publisher } = this;
     const { message, notes } = publication;
-    const topic = this.#topic(message);
-    if (topic === undefined) return;
+    const topic = this.#topic({ message, user });
+    if (topic === undefined) {
+      if (message.exchange === DEFAULT_EXCHANGE) this.#replies.sentToQueue({ message, user });
+      return;
+    }
     const cause = this.#tooLarge(message) ? "too_large" : this.#skipCause(topic);
     if (cause !== undefined) return host.counters.skippedToMqtt.add(cause);
     const request = {
@@ -108,18 +113,19 @@ export class ToMqtt implements Elsewhere {
     publication.handOver = () => publisher.publish(request, "", publication, 0, rules, publication);
   }
 
-  hasDestination({ message, handOver }: Publication): boolean {
+  hasDestination({ message, handOver }: Publication, user: string | null): boolean {
     return handOver !== undefined &&
-      takenOutsideAmqp(this.publisher, this.#topic(message)!, "amqp");
+      takenOutsideAmqp(this.publisher, this.#topic({ message, user })!, "amqp");
   }
 
   /** Undefined for a message that stays within AMQP. */
-  #topic({ exchange, routingKey }: AmqpMessage): string | undefined {
+  #topic(publish: Pick<Accepted, "message" | "user">): string | undefined {
+    const { exchange, routingKey } = publish.message;
     if (exchange === CROSSING_EXCHANGE && this.host.settings.crossing) return topicOf(routingKey);
-    if (exchange !== DEFAULT_EXCHANGE || !this.takes(routingKey)) return undefined;
+    if (exchange !== DEFAULT_EXCHANGE) return undefined;
     return this.host.jobQueues.has(routingKey)
       ? this.publisher.destinations.routes.placement(routingKey)!.filters[0]
-      : this.responses.topicOf(routingKey);
+      : this.#replies.topicOf(publish);
   }
 
   #isTaken(topic: string): boolean {

@@ -52,7 +52,7 @@ export function declareExchange(
         ["auto_delete", autoDelete, found.autoDelete],
         ["internal", internal, found.internal],
         comparedArgument(ALTERNATE, args, found.args),
-      ]);
+      ]) ?? await takeOver(host, found, user);
     }
     const options = { type, autoDelete, internal, declaredBy: user };
     const exchange = { ...options, name, args: encodeTable(args) };
@@ -64,6 +64,18 @@ export function declareExchange(
     host.exchanges.set(name, new Exchange(name, { ...options, durable, args }));
     return undefined;
   });
+}
+
+/** An alternate exchange is written by the rights of a user. Whoever declares an abandoned one becomes that. */
+async function takeOver(host: VirtualHost, found: Exchange, user: string | null) {
+  const { name, type, durable, autoDelete, internal, args, declaredBy, alternate } = found;
+  if (declaredBy === user || !host.permissions.isAbandoned(declaredBy, alternate)) return undefined;
+  const exchange = { name, type, autoDelete, internal, args: encodeTable(args), declaredBy: user };
+  const failure = await store(
+    durable ? [() => host.store.change({ change: "declare-exchange", exchange })] : [],
+  );
+  if (failure === undefined) found.declaredBy = user;
+  return failure;
 }
 
 function alternateRefusal(host: VirtualHost, name: string, args: FieldTable, user: string | null) {

@@ -54,7 +54,7 @@ export function declareQueue(
       : argumentRefusal(host, name, request) ?? denied(host, name, request.arguments, asker) ??
         (host.source(name) === undefined
           ? await create(host, name, request, asker)
-          : difference(host, name, request, asker));
+          : difference(host, name, request, asker) ?? await takeOver(host, name, asker));
     if (refusal !== undefined) return refusal;
     host.queues.get(name)?.used();
     return host.source(name) ?? notFound("queue", name, host.name);
@@ -115,6 +115,22 @@ async function create(host: VirtualHost, name: string, request: Declare, asker: 
   if (failure !== undefined) return failure;
   host.addQueue(name, { ...queue, durable, args, owner: exclusive ? asker : undefined });
   return undefined;
+}
+
+/** Dead letters go by the rights of their queue's user. Whoever declares an abandoned queue becomes that. */
+async function takeOver(host: VirtualHost, name: string, { user }: Asker) {
+  const found = host.queues.get(name);
+  if (found === undefined || found.declaredBy === user) return undefined;
+  const { id, autoDelete, args, declaredBy, policy } = found;
+  if (!host.permissions.isAbandoned(declaredBy, policy.deadLetterExchange, policy.deadLetterKey)) {
+    return undefined;
+  }
+  const queue = { id, name, autoDelete, args: encodeTable(args), declaredBy: user };
+  const failure = await store(
+    found.stored ? [() => host.store.change({ change: "declare-queue", queue })] : [],
+  );
+  if (failure === undefined) found.declaredBy = user;
+  return failure;
 }
 
 function difference(host: VirtualHost, name: string, request: Declare, asker: Asker) {

@@ -52,7 +52,7 @@ export class Exchange implements ExchangeOptions {
   readonly autoDelete: boolean;
   readonly internal: boolean;
   readonly args: FieldTable;
-  readonly declaredBy: string | null;
+  declaredBy: string | null;
   /** Where a message goes that no binding takes. */
   readonly alternate: string | undefined;
   deleted = false;

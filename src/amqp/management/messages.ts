@@ -7,6 +7,7 @@ import type { Publishing } from "../publishing/publishing.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import type { QueueItem } from "../queues/source.ts";
 import { isRefusal, type Refusal, Reply } from "../reply.ts";
+import type { VirtualHost } from "../virtual_host.ts";
 import { composeMessage, notesOf } from "../wire/properties.ts";
 import { wholeText } from "../wire/text.ts";
 import {
@@ -45,7 +46,11 @@ export function takesMessages({ ackmode }: Json): boolean {
 }
 
 /** The first messages of a queue. Looking changes nothing, not even `redelivered`. */
-export async function getMessages(queue: AmqpQueue, body: Json): Promise<Json[]> {
+export async function getMessages(
+  host: VirtualHost,
+  queue: AmqpQueue,
+  body: Json,
+): Promise<Json[]> {
   const mode = wordFrom(body.ackmode, "ackmode", [...LOOKING, ...TAKING]);
   const count = countFrom(body.count ?? 1, "count", MOST_MESSAGES);
   const encoding = wordFrom(body.encoding, "encoding", ["auto", "base64"]);
@@ -55,6 +60,7 @@ export async function getMessages(queue: AmqpQueue, body: Json): Promise<Json[]>
   let bytes = 0;
   for await (const item of LOOKING.includes(mode) ? queue.peek(count) : taken(queue, count)) {
     const message = asDelivered(item);
+    host.responseTopics.delivered(OPERATOR.user, message);
     if (mode === "ack_requeue_false") queue.acknowledged(item);
     if (mode === "reject_requeue_false") queue.discarded(item);
     const payload = bodyOf(message).subarray(0, truncate);

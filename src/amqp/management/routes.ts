@@ -161,7 +161,7 @@ function queueRoutes(host: VirtualHost, views: Views): Handlers {
     },
     [GET_MESSAGES]: async ({ names: { name }, body }) => {
       const queue = granted(sourceFor(host, name, OPERATOR));
-      if (queue instanceof AmqpQueue) return { json: await getMessages(queue, body) };
+      if (queue instanceof AmqpQueue) return { json: await getMessages(host, queue, body) };
       throw new ApiError(400, channelQueue(name, "read here; see /v1/operations/queues").detail);
     },
   };

@@ -36,12 +36,12 @@ export interface Accepted {
 export interface Elsewhere {
   /** Why a publish to `amq.topic` or to the default exchange may not go there. */
   objection(publish: Accepted): Refusal | undefined;
-  /** Whether this key of the default exchange leads out of AMQP. */
-  takes(key: string): boolean;
+  /** Whether the routing key of a publish to the default exchange leads out of AMQP, and to no queue. */
+  takes(publish: Accepted): boolean;
   /** Sets `handOver` of a publication that goes there. */
   claim(publication: Publication, user: string | null): void;
   /** Whether anything outside AMQP takes a publication that was claimed. */
-  hasDestination(publication: Publication): boolean;
+  hasDestination(publication: Publication, user: string | null): boolean;
 }
 
 /** The way of a message into the virtual host: accepted, given places, stored. */
@@ -73,16 +73,12 @@ export class Publishing {
 
   #addressRefusal(publish: Accepted): Refusal | undefined {
     const { host, elsewhere } = this;
-    const { message: { exchange: name }, keys, user } = publish;
+    const { message: { exchange: name }, user } = publish;
     if (name === CROSSING_EXCHANGE) return elsewhere.objection(publish);
     if (name === DEFAULT_EXCHANGE) {
-      for (const key of keys) {
-        const refusal = elsewhere.takes(key)
-          ? elsewhere.objection(publish)
-          : host.permissions.toSendTo(user, key);
-        if (refusal !== undefined) return refusal;
-      }
-      return undefined;
+      let refusal = elsewhere.objection(publish);
+      for (const key of this.#queueKeys(publish)) refusal ??= host.permissions.toSendTo(user, key);
+      return refusal;
     }
     const exchange = host.exchanges.get(name);
     if (exchange === undefined) return notFound("exchange", name, host.name);
@@ -91,15 +87,22 @@ export class Publishing {
     return refuse(Reply.AccessRefused, `cannot publish to internal ${place}`);
   }
 
+  /** The keys of a publish that are routed within AMQP. */
+  #queueKeys(publish: Accepted): readonly string[] {
+    return this.elsewhere.takes(publish) ? publish.keys.slice(1) : publish.keys;
+  }
+
   /** Routes a publish and takes its places; `enqueue` or `withdraw` of the publication has to follow. */
-  place({ message, notes, keys, user }: Accepted): Publication {
+  place(publish: Accepted): Publication {
+    const { message, notes, user } = publish;
+    const keys = this.#queueKeys(publish);
     const { host, elsewhere } = this;
     const publication = new Publication(message, notes, host);
     const guard = host.permissions.guard(user, message);
     const queues = route(host, message, keys, guard);
     for (const queue of queues) publication.offer(queue);
     elsewhere.claim(publication, user);
-    if (publication.full && (publication.entered || elsewhere.hasDestination(publication))) {
+    if (publication.full && (publication.entered || elsewhere.hasDestination(publication, user))) {
       publication.skipFull((queue) => isReadersBoundedQueue(host, { message, keys, guard }, queue));
     }
     // The right to an alternate exchange is asked of each message, so no list shows that it is lost.

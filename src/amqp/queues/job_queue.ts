@@ -120,9 +120,9 @@ export class JobQueue implements Source {
     private readonly host: {
       schedule(queue: { pump(): void }): void;
       readonly counters: AmqpCounters;
+      readonly responseTopics: ResponseTopics;
       readonly settings: { readonly requeueCountsAttempt: boolean };
     },
-    private readonly responses: ResponseTopics,
   ) {
     this.shared = refuse(
       Reply.AccessRefused,
@@ -260,7 +260,9 @@ export class JobQueue implements Source {
       properties.message_id = encodeText(messageId);
     }
     if (properties.reply_to !== undefined) {
-      this.responses.remember(message.properties.responseTopic!);
+      const { responseTopic } = message.properties;
+      const requester = { name: message.clientId, reads: undefined };
+      this.host.responseTopics.remember(responseTopic!, requester, properties.correlation_id);
     }
     const address = utf8Length(topic) <= LONGEST_SHORT_STRING
       ? { exchange: "amq.topic", routingKey: keyOf(topic) }

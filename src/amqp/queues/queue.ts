@@ -63,7 +63,7 @@ export class AmqpQueue implements Source, QueueOptions {
   readonly autoDelete: boolean;
   readonly args: FieldTable;
   readonly owner: object | undefined;
-  readonly declaredBy: string | null;
+  declaredBy: string | null;
   readonly policy: QueuePolicy;
   readonly contents: Contents;
   deleted = false;

@@ -93,6 +93,11 @@ export function notesOf({ content, propertyBytes }: AmqpMessage): PropertyNotes 
   return readProperties(readerOf(content, 0, propertyBytes));
 }
 
+export function hasProperty({ content }: AmqpMessage, name: PropertyName): boolean {
+  const i = PROPERTY_NAMES.indexOf(name);
+  return (content[i >> 3] & 0x80 >> (i & 7)) !== 0;
+}
+
 /** The values are views of the message. */
 export function propertiesOf({ content, propertyBytes }: AmqpMessage): Properties {
   const reader = readerOf(content, 0, propertyBytes);

@@ -12,6 +12,7 @@ export type AmqpGrant = (verb: AmqpVerb, name: string, own: boolean) => boolean;
 /**
  * A user with `amqp:` rules has what they name. A user without any has what it declares itself, under
  * names that nobody's rule claims. A file without any such rule grants every name to everybody.
+ * `implicit_amqp_rights: refuse` turns the last two off.
  */
 export class AmqpRules {
   readonly #silent: boolean;
@@ -21,7 +22,8 @@ export class AmqpRules {
   constructor(private readonly document: AclDocument) {
     // Many users may have one large role, which is looked through once.
     const byRole = new Map(document.roles.values().map((role) => [role, rulesOf([role])]));
-    this.#silent = byRole.values().every((rules) => rules.length === 0);
+    this.#silent = document.implicitAmqpRights &&
+      byRole.values().every((rules) => rules.length === 0);
     const names = document.entries.flatMap(({ roles, pattern }) =>
       roles.flatMap((role) => byRole.get(role)!).map((rule) => amqpNames(rule, pattern.text))
     );
@@ -49,12 +51,17 @@ export class AmqpRules {
       entry.roles.some(connects);
   }
 
+  /** Whether some user has a rule other than `*` that covers `name`. */
+  claims(name: string): boolean {
+    return this.#claimed.some((names) => names.matches(name));
+  }
+
   grant(entry: UserEntry | undefined, user: string): AmqpGrant {
     if (this.#silent) return () => true;
     if (entry === undefined) return () => false;
     const rules = rulesOf(entry.roles);
-    if (rules.length === 0) {
-      return (_verb, name, own) => own && !this.#claimed.some((names) => names.matches(name));
+    if (rules.length === 0 && this.document.implicitAmqpRights) {
+      return (_verb, name, own) => own && !this.claims(name);
     }
     const granted = rules.filter((rule) => !amqpRuleWithheld(rule, user))
       .map((rule) => ({ verbs: rule.verbs, names: new Pattern(amqpNames(rule, user)) }));

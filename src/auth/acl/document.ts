@@ -105,6 +105,8 @@ export interface AclDocument extends Assignments {
   readonly listeners: ReadonlyMap<string, Assignments>;
   /** `wide_filters: narrow`. */
   readonly narrows: boolean;
+  /** False with `implicit_amqp_rights: refuse`, where the absence of a rule grants nothing. */
+  readonly implicitAmqpRights: boolean;
   /** Client ids whose session one user may take over from another. */
   readonly sharedClientIds: readonly Pattern[];
 }

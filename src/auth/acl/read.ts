@@ -37,7 +37,14 @@ const LIMIT_KEYS = {
 const COMPARED_ROLES = 200;
 
 const ASSIGNMENT_KEYS = ["users", "anonymous"];
-const KEYS = ["roles", ...ASSIGNMENT_KEYS, "listeners", "wide_filters", "shared_client_ids"];
+const KEYS = [
+  "roles",
+  ...ASSIGNMENT_KEYS,
+  "listeners",
+  "wide_filters",
+  "implicit_amqp_rights",
+  "shared_client_ids",
+];
 
 const NOBODY: Assignments = { entries: [], anonymous: undefined };
 
@@ -111,6 +118,7 @@ class AclReader {
       ...yield* this.#readAssignments(fields, ""),
       listeners: yield* this.#readListeners(fields.get("listeners")),
       narrows: this.#readWideFilters(fields.get("wide_filters")),
+      implicitAmqpRights: this.#readImplicitRights(fields.get("implicit_amqp_rights")),
       sharedClientIds: this.#readSharedIds(fields.get("shared_client_ids")),
     };
   }
@@ -149,6 +157,15 @@ class AclReader {
       this.findings.add(word.place, "wide_filters", says, word.text);
     }
     return word?.text === "narrow";
+  }
+
+  #readImplicitRights(entry: Entry | undefined): boolean {
+    const word = entry && textOf(entry.value, entry.key, "grant or refuse", this.findings);
+    if (word !== undefined && word.text !== "grant" && word.text !== "refuse") {
+      const says = "is not one of its two values; write grant or refuse";
+      this.findings.add(word.place, "implicit_amqp_rights", says, word.text);
+    }
+    return word?.text !== "refuse";
   }
 
   #readSharedIds(entry: Entry | undefined): readonly Pattern[] {

@@ -3,8 +3,7 @@
  * one filter held against another by trying every topic. The tests hold the compiled rules against this.
  */
 import type { Channel } from "../../../src/config/configuration.ts";
-import { compareExactness } from "../../../src/topics/filter.ts";
-import { everySequence, plainMatches } from "../../topics/oracle.ts";
+import { everySequence, plainExactness, plainMatches } from "../../topics/oracle.ts";
 
 export interface WrittenRule {
   readonly channel?: string;
@@ -107,7 +106,7 @@ export class Oracle {
           inside ||= type === "queue" ? this.#any(name, user, clientId) : granted;
         }
         const moreExact = this.channels.flatMap((channel) => channel.filters)
-          .filter((other) => compareExactness(other, claimed) < 0);
+          .filter((other) => plainExactness(other, claimed) < 0);
         const holdsSome = [...part].some((topic) =>
           !moreExact.some((other) => plainMatches(other, topic))
         );

@@ -103,7 +103,8 @@ export function planAmqp(write: AmqpWrite, hasRoom: (bytes: number) => Statement
       return plan(
         [deleteQueue("name = $1 AND id <> $2"), name, id],
         [
-          "INSERT INTO amqp_queue VALUES ($1, $2, $3, $4, 0, $5) ON CONFLICT (name) DO NOTHING",
+          `INSERT INTO amqp_queue VALUES ($1, $2, $3, $4, 0, $5)
+           ON CONFLICT (name) DO UPDATE SET declared_by = excluded.declared_by`,
           id,
           name,
           +autoDelete,

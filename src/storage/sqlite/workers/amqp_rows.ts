@@ -32,7 +32,7 @@ const SQL = {
     "DELETE FROM saguin_amqp_exchange_bind WHERE exchange = ?1 OR destination = ?1",
   deleteStaleQueue: "DELETE FROM amqp_queue WHERE name = ? AND id <> ?",
   insertQueue: `INSERT INTO amqp_queue (id, name, auto_delete, args, declared_by)
-    VALUES (?, ?, ?, ?, ?) ON CONFLICT(name) DO NOTHING`,
+    VALUES (?, ?, ?, ?, ?) ON CONFLICT(name) DO UPDATE SET declared_by = excluded.declared_by`,
   deleteQueue: "DELETE FROM amqp_queue WHERE id = ?",
   bindQueue: `INSERT OR REPLACE INTO amqp_bind (exchange, queue_id, rkey, args, bound_by)
     SELECT ?1, ?2, ?3, ?4, ?5 WHERE EXISTS (SELECT 1 FROM amqp_queue WHERE id = ?2)`,
