@@ -1,6 +1,7 @@
 /**
  * Another program fills the file system. No bound of the configuration is reached, so nothing may be
- * dropped. Live QoS 0 traffic has to go on, and stored sessions have to connect and drain.
+ * dropped. Live QoS 0 traffic has to go on, and stored sessions have to connect and drain, also
+ * after a restart on the full disk.
  */
 import { Silence } from "../../../support/wire.ts";
 import { MqttReader, SESSION_DROPS } from "../clients/mqtt_reader.ts";
@@ -62,6 +63,11 @@ export const fullDisk: Fault = {
     await fillWithBallast(run);
     await run.traffic(60);
     await run.traffic(40, 3_000);
+    const end = run.random.pick(["kill", "stop", undefined, undefined] as const);
+    if (end !== undefined) {
+      await run[end]();
+      await run.start();
+    }
     await expectLiveTraffic(run);
     await expectSessionsToDrain(run);
     await run.traffic(30);
