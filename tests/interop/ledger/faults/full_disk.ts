@@ -28,7 +28,9 @@ async function expectLiveTraffic(run: Run): Promise<void> {
 async function expectSessionsToDrain(run: Run): Promise<void> {
   const readers = run.consumers.filter((consumer) => consumer instanceof MqttReader)
     .filter(({ reading }) => reading.destination.terms.dropMetric === SESSION_DROPS)
-    .filter(() => run.random.chance(0.5));
+    .filter(() => run.random.chance(0.5))
+    // Each step of QoS 2 has to be stored, and a broker cannot hold room back on a server's disk.
+    .filter(({ reading }) => reading.qos < 2 || run.store.kind !== "postgresql");
   run.ledger.step(`${readers.map(({ name }) => name).join(", ")} connect anew and drain`);
   for (const reader of readers) {
     reader.cut();
