@@ -323,7 +323,7 @@ export class Hearing {
     this.#sent.delete(client);
   }
 
-  /** The broker died or stopped: deliveries of channels are new packets from here on. */
+  /** The broker died or stopped. The model follows no open exchange of a channel past this point. */
   stopped(): void {
     for (const kept of this.#halfDone.values()) {
       for (const [packetId, { kind }] of kept) if (kind !== "cast") kept.delete(packetId);

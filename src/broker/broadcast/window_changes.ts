@@ -2,7 +2,7 @@ import type { InFlight } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { RowOrigin } from "../session/channel_rows.ts";
 import type { WindowEntry } from "../session/window.ts";
-import type { HandingGroup } from "./log_window.ts";
+import type { HandingGroup } from "./handing.ts";
 
 /** A PUBREC whose row waits to be stored. */
 export interface Receipt {

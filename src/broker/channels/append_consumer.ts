@@ -12,7 +12,8 @@ import { AppendCursor, type ReadChannel } from "./append_cursor.ts";
 import { logAndRetry } from "../../platform/retry.ts";
 import { Acknowledged, type Standing } from "./acknowledged.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
-import type { ChannelRows, RowOrigin } from "../session/channel_rows.ts";
+import type { RowOrigin } from "../session/channel_rows.ts";
+import { OpenDeliveries } from "./open_deliveries.ts";
 import { saveTo, StoredPosition } from "./stored_position.ts";
 
 /** What a consumer needs of its channel. */
@@ -30,23 +31,16 @@ interface ConsumedChannel extends ReadChannel {
  * that its filters do not match. What it stepped over that way is stored with its next acknowledgement,
  * when its connection ends, or in its turn (`PositionRounds`): one that was killed before reads
  * the same records again and steps over them again.
- *
- * For a durable session, a QoS 2 delivery gets an in-flight row before it is sent, and so does every older
- * delivery that is still open. A restart relies on this: below the highest row, what has no row is done.
- * A reader that gets nothing at QoS 2 has no rows.
  */
 export class AppendConsumer implements Source {
   readonly neverSkips = true;
   /** Where it stands while it does not follow. */
   readonly #cursor: AppendCursor;
   #following = false;
-  #era = 0;
   #reading = false;
   #closed = false;
   #paused = false;
-  /** What is on the wire in this era, in offset order. */
-  #oldest: WindowEntry | undefined;
-  #newest: WindowEntry | undefined;
+  readonly #open = new OpenDeliveries(this);
   /** The filters that the cursor reads by, and which version of the session's they are. */
   #filters: readonly string[] | undefined;
   #filterVersion = -1;
@@ -54,11 +48,6 @@ export class AppendConsumer implements Source {
   #acknowledged = new Acknowledged();
   /** The record that the client may not read, and is held at; said once. */
   #heldAt: Offset = 0;
-  /** Undefined until the first delivery gets a row. */
-  #rows: ChannelRows | undefined;
-  #origin: RowOrigin | undefined;
-  /** Some deliveries of an earlier connection wait until the client may read them. */
-  #withholding = false;
   /** The number of seeks whose replies wait for the rows to be rewritten. */
   #seeking = 0;
 
@@ -85,9 +74,7 @@ export class AppendConsumer implements Source {
     this.#position = new StoredPosition({
       label: `${clientId} on ${channel.name}`,
       stored,
-      current: () =>
-        // The rows of QoS 2 deliveries go once this is stored, so it must leave out no acknowledgement.
-        this.#acknowledged.standing(this.#onWire(), this.#next, this.#rows && Infinity),
+      current: () => this.#standing(),
       // A session that was resumed with an expiry of 0 may still have a write waiting.
       save: (standing, urgency) => session.durable ? save(standing, urgency) : Promise.resolve(),
       writable: () => !lifetime.frozen,
@@ -107,33 +94,23 @@ export class AppendConsumer implements Source {
 
   /** At the start, in ascending order: `entry` has a row and is in the session's window again. */
   restoreOpen(entry: WindowEntry): void {
-    this.#useRows().restore(entry, this.origin);
-    this.#sent(entry);
+    this.#open.restore(entry);
     this.#next = entry.offset + 1;
   }
 
   /** At the start, in order with `restoreOpen`: the record at `offset` has a row and is not sent again. */
   restoreDone(offset: Offset): void {
-    this.#useRows();
     this.#acknowledged.note(offset);
     this.#stepTo(offset + 1);
   }
 
   get origin(): RowOrigin {
-    return this.#origin ??= {
-      channel: this.channel.name,
-      group: "",
-      flush: (urgency) => this.flush(urgency),
-    };
-  }
-
-  #useRows(): ChannelRows {
-    return this.#rows ??= logReaders.of(this.session)!.window.channelRows;
+    return this.#open;
   }
 
   /** Lowest offset not acknowledged. */
   get position(): Offset {
-    return this.#oldest?.offset ?? this.#next;
+    return this.#open.oldest ?? this.#next;
   }
 
   /** Lowest offset not handed over. */
@@ -225,7 +202,10 @@ export class AppendConsumer implements Source {
   }
 
   pump(): void {
-    if (this.#withholding) this.#sendWithheld();
+    const denied = this.#open.sendWithheld();
+    if (denied !== undefined) {
+      return void this.#stopAt({ offset: denied.offset, message: denied.delivery.message });
+    }
     if (this.#paused) return;
     for (let sent = 0; sent < QUANTUM; sent++) {
       if (this.#closed || this.#reading || !this.session.outbox.canSend()) break;
@@ -265,13 +245,13 @@ export class AppendConsumer implements Source {
   detached(): void {
     this.#cursor.drop();
     this.#standStill();
-    this.#withholding = false;
+    this.#open.detached();
     if (this.position !== this.#position.stored.offset) this.touch();
   }
 
   /** Hands `record` over, or steps over it. False: no room, it stays next. */
   #hand(record: StoredRecord, bytes: number): boolean {
-    if (this.#withholding || this.#seeking > 0) return this.#park();
+    if (this.#open.withholding || this.#seeking > 0) return this.#park();
     const grant = this.session.grant(record.message);
     const open = this.#acknowledged.skip(record.offset);
     if (grant === undefined || open > record.offset) {
@@ -280,8 +260,7 @@ export class AppendConsumer implements Source {
     }
     if (!this.session.mayRead(record.message.topic, this.channel.name)) return this.#stopAt(record);
     const qos = Math.min(grant.qos, record.message.qos) as 0 | 1 | 2;
-    // Nothing overtakes a delivery that waits for its row.
-    if (qos === 0 && this.#newest?.state === "storing") return this.#park();
+    if (qos === 0 && this.#open.storing) return this.#park();
     if (qos === 0 ? !this.session.outbox.resent() : !this.session.outbox.fits(bytes)) return false;
     const delivery = this.channel.delivery(record, grant, qos, this.session.outbox.level);
     if (qos === 0) {
@@ -291,9 +270,7 @@ export class AppendConsumer implements Source {
       this.#acknowledged.note(record.offset);
       this.#stepTo(record.offset + 1);
     } else {
-      const entry = this.#send(record.offset, delivery, bytes);
-      if (entry === undefined) return this.#tooLarge(record);
-      this.#sent(entry);
+      if (!this.#open.send(record.offset, delivery, bytes)) return this.#tooLarge(record);
       this.#next = record.offset + 1;
     }
     this.context.counters.delivered++;
@@ -303,40 +280,6 @@ export class AppendConsumer implements Source {
   #park(): false {
     this.session.outbox.park(this);
     return false;
-  }
-
-  /** Sends at QoS 1 or 2. Returns undefined if the record is larger than the client takes. */
-  #send(offset: Offset, delivery: Delivery, bytes: number): WindowEntry | undefined {
-    const { outbox } = this.session;
-    const needsRow = delivery.qos === 2 && logReaders.of(this.session)?.window.kept === true;
-    if (!needsRow && this.#newest?.state !== "storing") {
-      return outbox.send(this, offset, this.#era, delivery, bytes);
-    }
-    const rows = this.#useRows();
-    // Releases that stored no rows took the identifier from the offset, and a client may still hold it.
-    const packetId = needsRow ? outbox.window.idOf(offset) : undefined;
-    const entry = rows.send(this, this.origin, offset, delivery, bytes, packetId);
-    if (entry === undefined) return undefined;
-    entry.era = this.#era;
-    if (!needsRow) return entry;
-    for (let open = this.#newest; open && !rows.has(open.packetId); open = open.older) {
-      rows.add(open, this.origin);
-    }
-    return entry;
-  }
-
-  /** Sends withheld deliveries again, up to the first that the client still may not read. */
-  #sendWithheld(): void {
-    for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) {
-      if (entry.state !== "withheld") continue;
-      if (!this.#mayRead(entry)) return;
-      this.session.outbox.sendWithheld(entry);
-    }
-    this.#withholding = false;
-  }
-
-  #mayRead({ delivery }: WindowEntry): boolean {
-    return this.session.mayRead(delivery.message.topic, this.channel.name);
   }
 
   /** Never moved past what it may not read: it goes on here once that is granted. */
@@ -416,91 +359,41 @@ export class AppendConsumer implements Source {
   // ------------------------------------------------------------------------------ acknowledgements
 
   acknowledged(entry: WindowEntry): void {
-    this.#rows?.remove(entry);
-    if (entry.era !== this.#era) return;
-    const { older, newer } = entry;
-    // What was given back for a second sending is not among them any more.
-    if (older === undefined && this.#oldest !== entry) return;
-    if (older === undefined) this.#oldest = newer;
-    else older.newer = newer;
-    if (newer === undefined) this.#newest = older;
-    else newer.older = older;
-    entry.older = undefined;
-    entry.newer = undefined;
+    if (!this.#open.finish(entry)) return;
     this.#acknowledged.note(entry.offset);
     this.touch();
   }
 
-  #sent(entry: WindowEntry): void {
-    entry.older = this.#newest;
-    if (this.#newest === undefined) this.#oldest = entry;
-    else this.#newest.newer = entry;
-    this.#newest = entry;
-  }
-
-  /** Nothing from `offset` on is on the wire any more, as far as the position goes. */
-  #forget(offset: Offset): void {
-    while (this.#newest !== undefined && this.#newest.offset >= offset) {
-      const entry: WindowEntry = this.#newest;
-      this.#newest = entry.older;
-      entry.older = undefined;
-      entry.newer = undefined;
-    }
-    if (this.#newest === undefined) this.#oldest = undefined;
-    else this.#newest.newer = undefined;
-  }
-
   received(entry: WindowEntry, proceed: () => void): void {
-    if (this.#rows === undefined) proceed();
-    else this.#rows.received(entry, proceed);
+    this.#open.received(entry, proceed);
   }
 
   resend(entry: WindowEntry): boolean {
-    if (entry.era !== this.#era || entry.offset >= this.#next) {
-      // The client may hold a QoS 2 identifier until it gets PUBREL.
-      if (entry.qos === 2 && entry.state === "sent") entry.state = "released";
-      return entry.qos === 2;
+    const decision = this.#open.resend(entry);
+    if (decision === "reread") {
+      this.#next = entry.offset;
+      this.#cursor.drop();
     }
-    if (entry.state !== "sent" || (!this.#withholding && this.#mayRead(entry))) return true;
-    if (this.#rows?.has(entry.packetId) !== true) {
-      this.#stepBack(entry.offset);
-      return false;
-    }
-    // Reading from here again would repeat QoS 2 records that the client has.
-    this.session.outbox.window.withhold(entry);
-    return this.#withholding = true;
+    return decision === "keep";
   }
 
-  /** From `offset` on everything is delivered anew, once the record there may be read. */
-  #stepBack(offset: Offset): void {
-    this.#next = offset;
-    this.#forget(offset);
-    this.#cursor.drop();
-  }
-
-  /** Moves the reader to `offset`; what is on the wire belongs to a closed era now. */
+  /** Moves the reader to `offset`. Acknowledgements of earlier deliveries do not move it any more. */
   seek(offset: Offset): void {
-    this.#era++;
     this.#acknowledged = new Acknowledged();
-    this.session.outbox.dropUnsent(this);
-    for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) {
-      this.#rows?.disown(entry);
-    }
-    this.#forget(0);
-    this.#withholding = false;
+    this.#open.disown();
     this.#cursor.drop();
     this.#stepTo(offset);
     this.session.outbox.wake(this);
   }
 
   /**
-   * As `seek`, with the position stored first. `moved` runs
-   * before anything is delivered from its new place. Rejects with the reader where it was.
+   * As `seek`, with the position stored first. `moved` runs before anything is delivered from the new
+   * place. Rejects with the reader where it was.
    */
   async seekStored(offset: Offset, moved: () => void): Promise<void> {
     let hasRows = false;
     await this.#position.seek(offset, () => {
-      hasRows = this.#rows !== undefined;
+      hasRows = this.#open.usesRows;
       if (hasRows) this.#seeking++;
       else moved();
       this.seek(offset);
@@ -521,14 +414,16 @@ export class AppendConsumer implements Source {
     return this.#position.flush(urgency);
   }
 
-  *#onWire(): Iterable<Offset> {
-    for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) yield entry.offset;
+  #standing(): Standing {
+    // The rows of QoS 2 deliveries go once this is stored, so it must then leave out no acknowledgement.
+    const most = this.#open.usesRows ? Infinity : undefined;
+    return this.#acknowledged.standing(this.#open.offsets(), this.#next, most);
   }
 
   close(): void {
     this.#closed = true;
     this.#position.close();
     this.#cursor.drop();
-    this.#forget(0);
+    this.#open.forget(0);
   }
 }

@@ -10,7 +10,7 @@ import {
 } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
-import type { ClientLink, Delivery } from "../session/link.ts";
+import type { ClientLink } from "../session/link.ts";
 import { Reason } from "../reason.ts";
 import type { Grant, Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
@@ -27,8 +27,7 @@ import { TopicsOnWire } from "./topics_on_wire.ts";
 import { ValuesAhead } from "./values_ahead.ts";
 import { WaitingValues } from "./waiting_values.ts";
 import { QUANTUM, type Source } from "../session/outbox.ts";
-import { logReaders } from "../broadcast/log_reader.ts";
-import type { ChannelRows } from "../session/channel_rows.ts";
+import { ValueSender } from "./value_sender.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 
 /** Part of `limits.session_queue_bytes` that changes of one channel may wait in; the store has the rest. */
@@ -94,10 +93,7 @@ export class LatestView implements Source {
   /** A read failed and is not yet to be tried again. */
   #readFailed = false;
   #closed = false;
-  /** Undefined until a durable session is sent a value at QoS 2. */
-  #rows: ChannelRows | undefined;
-  /** The newest delivery that had to wait for a row to be stored. */
-  #lastStored: WindowEntry | undefined;
+  readonly #sender: ValueSender;
 
   constructor(
     private readonly channel: ViewedChannel,
@@ -107,6 +103,7 @@ export class LatestView implements Source {
     private readonly sentBeforeStart?: Set<Offset>,
   ) {
     this.#waiting = new WaitingValues(session.outbox.queueBytes * WAITING_SHARE);
+    this.#sender = new ValueSender(this, session, channel.name);
     this.#resuming = session.link === undefined;
   }
 
@@ -344,8 +341,7 @@ export class LatestView implements Source {
       return "let go";
     }
     const bytes = recordSize(message);
-    if (qos === 0 && this.#lastStored?.state === "storing") {
-      // A newer value must not overtake one that waits for its row.
+    if (qos === 0 && this.#sender.storing) {
       session.outbox.park(this);
       return "blocked";
     }
@@ -353,7 +349,7 @@ export class LatestView implements Source {
     const delivery = this.#delivery(record, grant, qos, retained);
     const sent = qos === 0
       ? session.outbox.sendUnacknowledged(delivery)
-      : this.#send(order, delivery, bytes) !== undefined;
+      : this.#sender.send(order, delivery, bytes);
     if (!sent) {
       this.#tooLarge(record);
       return "let go";
@@ -361,25 +357,6 @@ export class LatestView implements Source {
     if (qos !== 0) this.#onWire.enter(message.topic, order);
     this.context.counters.delivered++;
     return "sent";
-  }
-
-  /** Sends at QoS 1 or 2. Returns undefined if the value is larger than the client takes. */
-  #send(order: number, delivery: Delivery, bytes: number): WindowEntry | undefined {
-    const { session, channel } = this;
-    const needsRow = delivery.qos === 2 && logReaders.of(session)?.window.kept === true;
-    if (!needsRow && this.#lastStored?.state !== "storing") {
-      return session.outbox.send(this, order, 0, delivery, bytes);
-    }
-    this.#rows ??= logReaders.of(session)!.window.channelRows;
-    const entry = this.#rows.send(
-      this,
-      { channel: channel.name, group: "" },
-      order,
-      delivery,
-      bytes,
-    );
-    this.#lastStored = entry ?? this.#lastStored;
-    return entry;
   }
 
   #refuse(offset: Offset, qos: 0 | 1 | 2): void {
@@ -433,13 +410,11 @@ export class LatestView implements Source {
 
   acknowledged(entry: WindowEntry): void {
     this.#onWire.leave(entry.delivery.message.topic);
-    this.#rows?.remove(entry);
-    if (this.#lastStored === entry) this.#lastStored = undefined;
+    this.#sender.acknowledged(entry);
   }
 
   received(entry: WindowEntry, proceed: () => void): void {
-    if (this.#rows === undefined) proceed();
-    else this.#rows.received(entry, proceed);
+    this.#sender.received(entry, proceed);
   }
 
   /**

@@ -1,5 +1,6 @@
 import { type Offset, recordSize } from "../../storage/record.ts";
-import type { HandingGroup, LogWindow } from "../broadcast/log_window.ts";
+import type { HandingGroup } from "../broadcast/handing.ts";
+import type { LogWindow } from "../broadcast/log_window.ts";
 
 /** What a member's ending session had of a group and gives back, to be stored with the ending. */
 export interface Returning {

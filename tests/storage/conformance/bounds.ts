@@ -154,7 +154,9 @@ export function boundsScript(subject: Subject): void {
     for (let i = 0; i < 20; i++) {
       await submit(provider, [appended(log, message("t", KILOBYTE))]);
     }
-    const put = [{ packetId: 1, offset: 2, qos: 1 as const, state: "sent" as const, group: "" }];
+    const row = { packetId: 1, offset: 2, qos: 1 as const, state: "sent" as const, group: "" };
+    // The second row refers to a channel, so it spares nothing in the log.
+    const put = [row, { ...row, packetId: 2, offset: 3, channel: "events" }];
     await provider.sessions().change({ clientId: "c1", put, drop: [] }, "connected");
     while (
       await submit(provider, [appended(provider.append("events"), message("t", KILOBYTE))]) !==

@@ -127,6 +127,22 @@ export function sessionsScript(subject: Subject): void {
     ]);
   });
 
+  Deno.test(`${name}: S97 in-flight rows of channels come back, whatever the broadcast log holds`, async () => {
+    await using opened = await subject.open();
+    await fillLog(opened.provider);
+    const store = opened.provider.sessions();
+    const put = [
+      sent(1, 0, { qos: 2, state: "received", channel: "events" }),
+      sent(2, 3, { channel: "elsewhere" }),
+      sent(3, 7),
+      sent(4, 7, { qos: 2, channel: "events" }),
+      sent(5, 900, { qos: 2, channel: "events", group: GROUP }),
+    ];
+    await store.begin(session("a"), 5, "answering");
+    await store.change({ clientId: "a", put, drop: [] }, "connected");
+    assert.deepEqual((await sessionsOf(store))[0].inFlight, put);
+  });
+
   Deno.test(`${name}: S137 a write for a session that is not held is refused, its neighbours go on`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);

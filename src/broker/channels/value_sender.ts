@@ -1,0 +1,51 @@
+import { logReaders } from "../broadcast/log_reader.ts";
+import type { ChannelRows } from "../session/channel_rows.ts";
+import type { Delivery } from "../session/link.ts";
+import type { Session } from "../session/session.ts";
+import type { WindowEntry, WindowSource } from "../session/window.ts";
+
+/**
+ * Sends the values of one latest channel to one session at QoS 1 and 2, in order. For a durable session,
+ * a QoS 2 delivery gets an in-flight row first.
+ */
+export class ValueSender {
+  /** Undefined until the first delivery gets a row. */
+  #rows: ChannelRows | undefined;
+  /** The newest delivery that had to wait for a row to be stored. */
+  #delayed: WindowEntry | undefined;
+
+  constructor(
+    private readonly view: WindowSource,
+    private readonly session: Session,
+    private readonly channel: string,
+  ) {}
+
+  /** A delivery waits for its row to be stored, and no newer value may overtake it. */
+  get storing(): boolean {
+    return this.#delayed?.state === "storing";
+  }
+
+  /** Returns false if the value is larger than the client takes. */
+  send(order: number, delivery: Delivery, bytes: number): boolean {
+    const { view, session, channel } = this;
+    const needsRow = delivery.qos === 2 && logReaders.of(session)?.window.kept === true;
+    if (!needsRow && !this.storing) {
+      return session.outbox.send(view, order, 0, delivery, bytes) !== undefined;
+    }
+    this.#rows ??= logReaders.of(session)!.window.channelRows;
+    const entry = this.#rows.send(view, { channel, group: "" }, order, delivery, bytes);
+    if (entry !== undefined) this.#delayed = entry;
+    return entry !== undefined;
+  }
+
+  /** PUBREC arrived. Calls `proceed` once PUBREL may leave. */
+  received(entry: WindowEntry, proceed: () => void): void {
+    if (this.#rows === undefined) proceed();
+    else this.#rows.received(entry, proceed);
+  }
+
+  acknowledged(entry: WindowEntry): void {
+    this.#rows?.remove(entry);
+    if (this.#delayed === entry) this.#delayed = undefined;
+  }
+}
