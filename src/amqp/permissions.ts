@@ -220,8 +220,7 @@ export class Permissions {
   hears({ boundBy }: Binding, topic: string): boolean {
     const rules = this.#login(boundBy)?.subscriber;
     if (rules === undefined) return true;
-    const route = this.routes.route(topic);
-    if (route.kind !== "channel") return rules.mayRead(topic, undefined);
-    return rules.mayRead(topic, route.channel.name) || rules.mayConsume(route.channel.name);
+    const channel = this.routes.holder(topic)?.name;
+    return rules.mayRead(topic, channel) || channel !== undefined && rules.mayConsume(channel);
   }
 }

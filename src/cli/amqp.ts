@@ -39,7 +39,7 @@ export class AmqpService {
   ) {
     const { access, checker } = identities;
     const { doors } = configuration;
-    const mayConnect = (user: string) => access.rules(user, "").mayConnectAmqp;
+    const mayConnect = (user: string) => access.rules(user, undefined).mayConnectAmqp;
     this.#logins = doors.map((door) => new DoorLogins(this.#accessAt(door), checker, mayConnect));
     this.#doors = doors.map((door, i) => new AmqpDoor(door, this.#logins[i]));
   }

@@ -216,6 +216,7 @@ class Line {
     const fields = {
       queue: queue.name,
       exchange: message.exchange,
+      key: guard?.withheld?.[0].key,
       ...!permitted && { no_grant_for: guard?.withheld?.[0].user ?? queue.declaredBy! },
     };
     if (
