@@ -77,7 +77,9 @@ const READERS: Record<string, Reader> = {
     const client = await site.connect(user);
     const subscriptions = [filter, ...MARKERS].map((filter) => ({ filter, retainHandling: 2 }));
     await client.subscribe({ subscriptions });
-    if ((await client.expect("suback")).reasonCodes[0] >= 0x80) return void client.close();
+    const [code, ...ofMarkers] = (await client.expect("suback")).reasonCodes;
+    assert.deepEqual(ofMarkers, [0, 0, 0], "everybody may read the markers");
+    if (code >= 0x80) return void client.close();
     return async () => {
       using _ = client;
       const bodies: string[] = [];
@@ -161,10 +163,16 @@ const WRITERS: Record<string, Writer> = {
 };
 
 const user = fc.constantFrom(...USERS);
+/** Up to `most` grants on topics and two on names. There are fewer of those, and every route needs them. */
+const someGrants = (most: number) =>
+  fc.tuple(
+    fc.subarray(GRANTS.filter((rule) => !rule.amqp), { maxLength: most }),
+    fc.subarray(GRANTS.filter((rule) => rule.amqp), { maxLength: 2 }),
+  ).map((both) => both.flat());
 const rulesOfOne = fc.record({
-  lacking: fc.subarray(GRANTS, { maxLength: 4 }),
+  lacking: someGrants(4),
   denials: fc.subarray(DENIALS, { maxLength: 2 }),
-  removed: fc.subarray(GRANTS, { minLength: 1, maxLength: 3 }),
+  removed: someGrants(3),
 });
 const scenarios = fc.record({
   rules: fc.tuple(...USERS.map(() => rulesOfOne)),
