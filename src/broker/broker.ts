@@ -222,7 +222,7 @@ export class Broker {
       this.#parts,
     );
     await restoration.load();
-    await this.groups.restore(this.#parts.appendChannels);
+    await this.groups.restore(this.#parts.appendChannels, restoration.handedByGroups);
     await this.#restoreHolds();
     await this.withdrawals.review();
     await restoration.settle();

@@ -1,5 +1,5 @@
 import { TopicHolders } from "../topics/holder.ts";
-import { covers, intersects, isSystem, levels, topicFault } from "../topics/filter.ts";
+import { isSystem, levels, topicFault } from "../topics/filter.ts";
 import { utf8Length } from "../storage/record.ts";
 import type { Limits } from "../config/configuration.ts";
 import { Reason, type Refusal } from "./reason.ts";
@@ -84,15 +84,6 @@ export class Routes<Channel extends Destination = Destination> {
   insideQueue(filter: string): Channel | undefined {
     const channel = this.#holders.inside(filter)?.value.channel;
     return channel?.kind === "queue" ? channel : undefined;
-  }
-
-  /** Whether append channels hold every topic that a subscription to `filter` could be sent. */
-  onlyAppends(filter: string): boolean {
-    for (const { filter: claimed, value: { channel } } of this.#holders.claims) {
-      if (channel.kind === "latest" && intersects(claimed, filter)) return false;
-      if (covers(claimed, filter)) return channel.kind === "append";
-    }
-    return false;
   }
 
   /** Where a client's publish to `topic` goes. */

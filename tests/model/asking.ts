@@ -109,12 +109,11 @@ export class Asking {
     // A newer connection of the client speaks MQTT 5, and is under way; this one does not.
     if (shared && peer.level < 5) return;
     const packetId = this.packetId(client);
-    const granted = shared ? 1 : qos;
+    const granted = shared && !(qos === 2 && readsLog(filter)) ? 1 : qos;
     const asked = this.model.subscribing(client, filter, granted);
     peer.requests.set(packetId, { kind: "subscribe", asked, handling });
     const identifier = shared && peer.level === 5 ? SHARED_IDENTIFIER : undefined;
-    const wanted = shared && qos === 2 && readsLog(filter) ? 2 : granted;
-    peer.subscribe(packetId, [filter], wanted, handling, identifier);
+    peer.subscribe(packetId, [filter], granted, handling, identifier);
   }
 
   unsubscribe({ client, filter }: Of<"unsubscribe">): void {

@@ -19,6 +19,11 @@ export class Casting {
   /** A DISCONNECT or a takeover of the client is under way, and its outcome not heard yet. */
   parting: (client: string) => boolean = () => false;
 
+  /** Who was sent a record of an append channel at QoS 2, by record and group. */
+  readonly #handedOver = new Map<string, string>();
+  /** QoS 2 publishes that a group may have sent, unheard, to a session that has ended. */
+  readonly #mayBeDropped = new Set<string>();
+
   constructor(private readonly slackMs: number) {}
 
   /** A publish is stored: whom it is owed to. */
@@ -75,10 +80,26 @@ export class Casting {
 
   // ----------------------------------------------------------------------------------- groups
 
-  shared(facts: Facts, session: SessionFacts, filter: string, mark: string, now: number): void {
+  shared(
+    facts: Facts,
+    session: SessionFacts,
+    filter: string,
+    mark: string,
+    { qos, dup }: { qos: number; dup: boolean },
+    now: number,
+  ): void {
     const group = this.#group(facts, filter);
     const before = group.given.get(mark);
     const what = `${mark} of ${filter}`;
+    if (qos === 2 && readsLog(filter)) {
+      const owner = this.#handedOver.get(what);
+      if (owner !== undefined && (owner !== session.client || !dup)) {
+        throw new Broken("D9.28", `${what} is given to ${session.client} after ${owner} had it`);
+      }
+      this.#handedOver.set(what, session.client);
+    } else if (this.#handedOver.has(what)) {
+      throw new Broken("D9.28", `${what} went at QoS 2 and comes again at QoS ${qos}`);
+    }
     if (before !== undefined) {
       const { acked, client } = before;
       const free = before.free || (readsLog(filter) && this.parting(client));
@@ -119,6 +140,7 @@ export class Casting {
    * `unseen`: its session may have ended long ago, before others joined the group.
    */
   left(facts: Facts, client: string, filter: string | undefined, unseen = false): void {
+    if (filter === undefined) this.#sessionMayHaveEnded(facts);
     for (const group of facts.groups.values()) {
       if (filter !== undefined && group.filter !== filter) continue;
       for (const [mark, given] of group.given) {
@@ -132,7 +154,14 @@ export class Casting {
 
   /** Whether the session is there, nobody knows: nor whether what waits for it does. */
   doubted(facts: Facts, client: string): void {
+    this.#sessionMayHaveEnded(facts);
     for (const group of facts.groups.values()) this.#withoutMember(facts, group, client, true);
+  }
+
+  #sessionMayHaveEnded(facts: Facts): void {
+    for (const { mark, qos } of facts.publishes.values()) {
+      if (qos === 2) this.#mayBeDropped.add(mark);
+    }
   }
 
   /** What waits goes on waiting only where others that are there for certain have the filter. */
@@ -240,6 +269,9 @@ export class Casting {
       );
       if (readsLog(filter) && !hasMember) continue;
       for (const mark of owed) {
+        const withSession = this.#handedOver.has(`${mark} of ${filter}`) ||
+          this.#mayBeDropped.has(mark);
+        if (readsLog(filter) && withSession) continue;
         if (readsLog(filter) ? given.get(mark)?.acked !== undefined : given.has(mark)) continue;
         throw new Broken("18", `${filter} was owed ${mark} and nobody got it`);
       }

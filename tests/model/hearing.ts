@@ -117,9 +117,8 @@ export class Hearing {
         } else if (qos > 0) session.blank = true;
         break;
       case "shared":
-        if (qos === 2 && isAppend(channel)) throw new Broken("D9.28", `${mark} came at QoS 2`);
         if (shared !== undefined) {
-          model.casting.shared(model.facts, session, shared, mark, this.now());
+          model.casting.shared(model.facts, session, shared, mark, packet, this.now());
         }
         break;
       case "offer":

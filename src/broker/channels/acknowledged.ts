@@ -1,4 +1,4 @@
-import { type Beyond, MOST_STRETCHES } from "../../storage/beyond.ts";
+import { type Beyond, beyondField, MOST_STRETCHES } from "../../storage/beyond.ts";
 import type { Offset } from "../../storage/record.ts";
 
 /** Where a reader stands, as it is stored. */
@@ -11,21 +11,46 @@ export function sameStanding(a: Standing, b: Standing): boolean {
   return a.offset === b.offset && String(a.beyond ?? "") === String(b.beyond ?? "");
 }
 
+/** Returns `standing` with the records at `offsets` done as well. */
+export function withDone(standing: Standing, offsets: readonly Offset[]): Standing {
+  const done = [...doneStretches(standing), ...offsets.map((at): Stretch => [at, at + 1])]
+    .sort(([a], [b]) => a - b);
+  const beyond: number[] = [];
+  let { offset } = standing;
+  let end = offset;
+  for (const [from, to] of done) {
+    if (to <= end) continue;
+    if (from > end) beyond.push(from - end, to - from);
+    else if (beyond.length > 0) beyond[beyond.length - 1] += to - end;
+    else offset = to;
+    end = to;
+  }
+  return { offset, ...beyondField(beyond) };
+}
+
+/** The offsets from `from` up to, and without, `to`. */
+type Stretch = readonly [from: Offset, to: Offset];
+
+function doneStretches({ offset, beyond = [] }: Standing): Stretch[] {
+  const stretches: Stretch[] = [];
+  for (let i = 0; i < beyond.length; i += 2) {
+    const from = offset + beyond[i];
+    offset = from + beyond[i + 1];
+    stretches.push([from, offset]);
+  }
+  return stretches;
+}
+
 /** What a reader of an append channel has acknowledged out of order, in this run or in an earlier one. */
 export class Acknowledged {
   /** Stretches of an earlier run that the reader has not passed yet, the nearest last. */
-  readonly #ahead: (readonly [from: Offset, to: Offset])[] = [];
+  readonly #ahead: Stretch[];
   /** The offset after the highest one that is done. */
-  #end: Offset = 0;
+  #end: Offset;
 
-  constructor({ offset, beyond = [] }: Standing = { offset: 0 }) {
-    for (let i = 0; i < beyond.length; i += 2) {
-      const from = offset + beyond[i];
-      offset = from + beyond[i + 1];
-      this.#ahead.push([from, offset]);
-      this.#end = offset;
-    }
-    this.#ahead.reverse();
+  constructor(standing: Standing = { offset: 0 }) {
+    this.#ahead = doneStretches(standing).reverse();
+    this.#end = this.#ahead[0]?.[1] ?? 0;
   }
 
   /** The first offset from `offset` on that an earlier run left open. Asked in ascending order. */

@@ -12,6 +12,7 @@ import { sharedInner, type Shares } from "../share/shares.ts";
 import type { Standing } from "./acknowledged.ts";
 import type { AppendChannel } from "./append.ts";
 import type { Channel } from "./channel.ts";
+import type { HandedByGroup } from "./group_handovers.ts";
 import { GroupReader } from "./group_reader.ts";
 import { saveTo } from "./stored_position.ts";
 
@@ -149,7 +150,10 @@ export class ConsumerGroups {
    * position comes from a version that copied records into the broadcast log: what it was owed is there,
    * so it reads the channel from its end.
    */
-  async restore(channels: readonly AppendChannel[]): Promise<void> {
+  async restore(
+    channels: readonly AppendChannel[],
+    handed: readonly HandedByGroup[],
+  ): Promise<void> {
     const { clock, limits } = this.context;
     const ages = new Map<string, number>();
     for (const channel of channels) {
@@ -167,6 +171,11 @@ export class ConsumerGroups {
     }
     for (const { name, size } of [...this.shares.values()]) {
       if (size > 0) await this.open(name, true);
+    }
+    for (const [name, ofGroup] of Map.groupBy(handed, ({ group }) => group)) {
+      for (const reader of this.#of(name)) {
+        reader.restoreHandovers(ofGroup.filter(({ channel }) => channel === reader.channel.name));
+      }
     }
     for (const [name, ageMs] of [...ages].sort(([, a], [, b]) => b - a)) {
       if (this.shares.get(name)!.size > 0) continue;

@@ -3,17 +3,19 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import { groupReader } from "../../storage/readers.ts";
 import { type Offset, type QoS, recordSize, type StoredRecord } from "../../storage/record.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
 import type { Context } from "../context.ts";
 import type { Delivery } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 import { type Feed, lagSeconds, type ShareGroup } from "../share/group.ts";
 import type { Member } from "../share/member.ts";
-import { Acknowledged, type Standing } from "./acknowledged.ts";
+import { Acknowledged, type Standing, withDone } from "./acknowledged.ts";
 import type { AppendChannel } from "./append.ts";
 import { AppendCursor } from "./append_cursor.ts";
 import { GroupExpiry } from "./group_expiry.ts";
-import { Lanes, type OpenRecord } from "./group_lanes.ts";
+import { GroupHandovers, type HandedByGroup } from "./group_handovers.ts";
+import { type Lane, Lanes, type OpenRecord } from "./group_lanes.ts";
 import { saveTo, StoredPosition } from "./stored_position.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { logAndWait } from "../../platform/retry.ts";
@@ -47,8 +49,8 @@ export interface Lag {
 
 /**
  * One shared group's reading of one append channel: a stored position, and which member holds which
- * record now. Only the position outlives the broker; what was with a member is then handed out anew.
- * So records go at QoS 1 at most: an exchange of QoS 2 could not be finished with the member that began it.
+ * record now. Only the position outlives the broker; what a member had at QoS 1 is then handed out anew.
+ * A record that goes at QoS 2 is done once `GroupHandovers` has stored that it belongs to its member.
  *
  * ```
  * unread --cursor--> waiting in its lane --hand--> with a member --PUBACK--> done
@@ -76,6 +78,10 @@ export class GroupReader implements Feed, WindowSource {
   #heldAt: Offset = 0;
   readonly #unwatch: () => void;
   readonly #expiry: GroupExpiry;
+  /** Made for the first record that goes at QoS 2. */
+  #handovers: GroupHandovers | undefined;
+  /** The number of seeks that are not answered yet. Nothing is handed out meanwhile. */
+  #seeks = 0;
 
   constructor(
     readonly group: ShareGroup,
@@ -95,7 +101,7 @@ export class GroupReader implements Feed, WindowSource {
     this.position = new StoredPosition({
       label: `${group.name} on ${channel.name}`,
       stored,
-      current: () => this.#acknowledged.standing(this.#open.keys(), this.#next),
+      current: () => this.#standing(),
       save: saveTo(channel.store, groupReader(group.name), context.clock),
     }, context.drain);
     this.#expiry = new GroupExpiry(options, context, () => group.pumpSoon());
@@ -109,6 +115,12 @@ export class GroupReader implements Feed, WindowSource {
     return this.#state === "following"
       ? Math.max(this.channel.end, this.#cursor.at)
       : this.#cursor.at;
+  }
+
+  #standing(): Standing {
+    const open = Iterator.from(this.#open.keys())
+      .filter((offset) => !this.#handovers?.isReserved(offset));
+    return this.#acknowledged.standing(open, this.#next);
   }
 
   get #inFlight(): number {
@@ -211,6 +223,7 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   prepare(): boolean {
+    if (this.#seeks > 0) return false;
     this.#lanes.unblock();
     if (this.group.connected) return true;
     this.#rest();
@@ -247,9 +260,9 @@ export class GroupReader implements Feed, WindowSource {
       member.takes(this.#delivery(member, record));
     const member = members.choose(lane.slice, suits, ({ session, qos }) => {
       if (members.ordered && lane.out > 0 && lane.holder !== session) return false;
-      return Math.min(qos, message.qos) === 0
-        ? session.outbox.resent()
-        : session.outbox.fits(bytes);
+      const sentAt = Math.min(qos, message.qos);
+      if (sentAt < 2 && this.#handovers?.isStoring(session)) return false;
+      return sentAt === 0 ? session.outbox.resent() : session.outbox.fits(bytes);
     });
     if (member === undefined) return !members.all.some(suits) && this.#skipOrHold(record);
     const { outbox } = member.session;
@@ -260,16 +273,47 @@ export class GroupReader implements Feed, WindowSource {
       this.#done(offset);
       return true;
     }
-    outbox.send(this, offset, this.#era, delivery, bytes);
+    if (delivery.qos === 2) this.#useHandovers().send(member.session, open, delivery);
+    else outbox.send(this, offset, this.#era, delivery, bytes);
     lane.holder = member.session;
     lane.out++;
     return true;
   };
 
+  #useHandovers(): GroupHandovers {
+    return this.#handovers ??= new GroupHandovers({
+      channel: this.channel.name,
+      group: this.group.name,
+      position: this.position,
+      reserved: ({ record }) => this.#acknowledged.note(record.offset),
+      handedOver: ({ record }) => {
+        this.#done(record.offset);
+        if (this.waiting) this.group.pumpSoon();
+      },
+      returned: (open) => {
+        this.#lanes.add(open, true);
+        this.position.touch();
+        this.position.hurry();
+        this.group.pumpSoon();
+      },
+      leaves: (lane) => this.#leavesLane(lane),
+    }, this.context);
+  }
+
+  /** At the start: these records are with sessions, whatever the stored position says. */
+  restoreHandovers(handed: readonly HandedByGroup[]): void {
+    this.#begin(withDone(this.position.stored, handed.map(({ offset }) => offset)));
+    this.position.touch();
+    for (const { session, entry } of handed) {
+      if (entry !== undefined) this.#useHandovers().restore(session, entry);
+    }
+    this.group.pumpSoon();
+  }
+
   #delivery({ qos, subscription, identifiers, session }: Member, record: StoredRecord): Delivery {
     const { retainAsPublished } = subscription;
     const grant = { qos, retainAsPublished, identifiers, several: this.options.several };
-    const sentAt = Math.min(qos, record.message.qos, 1) as QoS;
+    const sentAt = Math.min(qos, record.message.qos) as QoS;
     return this.channel.delivery(record, grant, sentAt, session.outbox.level);
   }
 
@@ -320,10 +364,14 @@ export class GroupReader implements Feed, WindowSource {
   /** The record is with its member no more; undefined for one from before a seek. */
   #leaves({ offset, era }: WindowEntry): OpenRecord | undefined {
     const open = era === this.#era ? this.#open.get(offset) : undefined;
-    if (open === undefined || --open.lane.out > 0) return open;
-    open.lane.holder = undefined;
-    if (!open.lane.empty) this.group.pumpSoon();
+    if (open !== undefined) this.#leavesLane(open.lane);
     return open;
+  }
+
+  #leavesLane(lane: Lane): void {
+    if (--lane.out > 0) return;
+    lane.holder = undefined;
+    if (!lane.empty) this.group.pumpSoon();
   }
 
   acknowledged(entry: WindowEntry): void {
@@ -370,13 +418,26 @@ export class GroupReader implements Feed, WindowSource {
    * Stores the new position, then moves. `moved` runs before anything is delivered from there.
    * @throws StorageFailure; the group is then where it was
    */
-  seek(offset: Offset, moved: () => void): Promise<void> {
-    return this.position.seek(offset, () => {
-      moved();
+  async seek(offset: Offset, moved: () => void): Promise<void> {
+    let sessions: Set<Session> | undefined;
+    await this.position.seek(offset, () => {
+      this.#seeks++;
+      sessions = this.#handovers?.seek(offset) ?? new Set();
       this.#heldAt = 0;
       this.#begin({ offset });
-      this.group.pumpSoon();
     });
+    if (sessions === undefined) return;
+    if (this.#handovers !== undefined) await this.#storeRows(sessions);
+    this.#seeks--;
+    moved();
+    this.group.pumpSoon();
+  }
+
+  /** A row from before a seek would make a restart take its record for done. Members may have such rows too. */
+  async #storeRows(sessions: Set<Session>): Promise<void> {
+    for (const { session } of this.group.members.all) sessions.add(session);
+    const windows = [...sessions].flatMap((session) => logReaders.of(session)?.window ?? []);
+    await Promise.all(windows.map((window) => this.context.drain.write(window, "answering")));
   }
 
   /** Removes the stored position. @throws StorageFailure; the group then reads on */

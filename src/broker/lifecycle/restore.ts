@@ -3,6 +3,7 @@ import type { GroupImage, SessionImage, SessionStore } from "../../storage/contr
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import { matches } from "../../topics/filter.ts";
 import { inSlices } from "../../topics/partition.ts";
+import type { HandedByGroup } from "../channels/group_handovers.ts";
 import type { Context } from "../context.ts";
 import type { SessionDropCause } from "../counters.ts";
 import { channelLabels } from "../session/delivery.ts";
@@ -14,7 +15,7 @@ import type { Sessions } from "./sessions.ts";
 import type { ShareGroup } from "../share/group.ts";
 import { restoredEntry } from "../session/window.ts";
 import { beyondEnd } from "../../storage/beyond.ts";
-import { type HandedByGroup, restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
+import { restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
 
 /** The default wait for a client after a restart follows its Keep Alive, within these bounds. */

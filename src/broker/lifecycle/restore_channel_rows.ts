@@ -13,6 +13,7 @@ import {
 import { logReaders } from "../broadcast/log_reader.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import type { Channel } from "../channels/channel.ts";
+import type { HandedByGroup } from "../channels/group_handovers.ts";
 import { HandedRecords } from "../channels/handed_records.ts";
 import type { LatestChannel } from "../channels/latest.ts";
 import type { Context } from "../context.ts";
@@ -41,13 +42,6 @@ const NO_MESSAGE: Message = {
   groupCopy: false,
   onlyFor: "",
 };
-
-/** A record that a consumer group gave to a session before the start. The stored position may not say so. */
-export interface HandedByGroup {
-  readonly channel: string;
-  readonly group: string;
-  readonly offset: Offset;
-}
 
 export interface SessionRow extends InFlight {
   readonly session: Session;
@@ -78,8 +72,10 @@ export async function restoreChannelRows(
     for (const [session, own] of Map.groupBy(rows, (row) => row.session)) {
       await restoring.restore(session, own);
     }
-    for (const { group, offset } of rows) {
-      if (group !== "") handed.push({ channel: name, group, offset });
+    for (const row of rows) {
+      const { session, group, offset } = row;
+      const entry = restoring.entries.get(row);
+      if (group !== "") handed.push({ channel: name, group, offset, session, entry });
     }
   }
   // Rows of lost records are rewritten before new records can take their offsets.
@@ -123,6 +119,9 @@ async function readUnanswered(
 
 /** Restores the rows of one channel, session by session. */
 class ChannelRestoration {
+  /** The window entries of the rows that no reader of the session has taken. */
+  readonly entries = new Map<SessionRow, WindowEntry>();
+
   constructor(
     private readonly channel: AppendChannel | LatestChannel,
     private readonly messages: ReadonlyMap<Offset, Message>,
@@ -137,7 +136,9 @@ class ChannelRestoration {
     for (const row of rows) {
       if (channel.kind === "append" && row.group === "") continue;
       if (!this.#isGone(row)) {
-        adopt(row, this.#entry(row, handed));
+        const entry = this.#entry(row, handed);
+        this.entries.set(row, entry);
+        adopt(row, entry);
         continue;
       }
       abandon(row);

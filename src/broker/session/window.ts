@@ -39,7 +39,8 @@ export interface WindowEntry {
   onWire: boolean;
   /** The next time it is sent, it may have been sent before (MQTT-3.3.1-1). */
   dup: boolean;
-  readonly source: WindowSource;
+  /** It changes only at the start, when a consumer group takes over a restored entry. */
+  source: WindowSource;
   readonly offset: Offset;
   /** The source's era when it was sent; an acknowledgement from a closed one moves nothing. */
   era: number;

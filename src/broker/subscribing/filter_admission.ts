@@ -135,10 +135,7 @@ export class FilterAdmission {
     }
     const inner = this.#plain(session, { ...asked, filter: shared.filter }, undefined, true);
     if ("code" in inner) return inner;
-    if (partitions === undefined) {
-      // A group is sent the records of an append channel at QoS 1 at most.
-      return inner.qos === 2 && this.routes.onlyAppends(shared.filter) ? { qos: 1 } : inner;
-    }
+    if (partitions === undefined) return inner;
     return {
       code: Reason.ImplementationSpecificError,
       reason:

@@ -1,6 +1,6 @@
 /** Shared groups that read append channels. */
 import assert from "node:assert/strict";
-import { durable, left, publishedTwice, taken, takenAll } from "../../support/clients.ts";
+import { durable, left, taken, takenAll } from "../../support/clients.ts";
 import { type HouseParts, overBoth, property, rules, text } from "../../support/house.ts";
 import { gets, lagOf, member, sought, written } from "../../support/groups.ts";
 import { until } from "../../support/wait.ts";
@@ -70,35 +70,6 @@ rules("consumer groups", PARTS, {
       using again = (await durable(house, "first")).client;
       await gets(again);
     },
-
-  "D9.28 a group is granted QoS 1 at most where its filter lies in append channels": async (
-    house,
-  ) => {
-    using client = await house.client({ clientId: "granted" });
-    const filters = [
-      "$share/g/log/granted",
-      "$share/g/+/granted",
-      "$share/g/granted",
-      "log/granted",
-    ];
-    await client.subscribe({ subscriptions: filters.map((filter) => ({ filter, qos: 2 })) });
-    await client.expectSuback(1, [1, 2, 2, 2]);
-  },
-
-  "D9.28 a member with QoS 2 gets records at QoS 1, and gives them back with its link": async (
-    house,
-  ) => {
-    const filter = "$share/g/+/twice";
-    using holder = await member(house, "holder", filter, { qos: 2, expiry: 60 });
-    using writer = await house.client({ clientId: "twice" });
-    await publishedTwice(writer, "plain/twice", "broadcast");
-    assert.equal((await taken(holder, "plain/twice", "broadcast")).qos, 2);
-    await publishedTwice(writer, "log/twice", "open");
-    assert.equal((await holder.expectPublish("log/twice", "open")).qos, 1);
-    using other = await member(house, "other", filter, { qos: 2 });
-    holder.close();
-    await gets(other, "open");
-  },
 
   "D9.20 a record counts as done when it is sent at QoS 0, and waits for a member before": async (
     house,
