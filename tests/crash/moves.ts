@@ -21,6 +21,7 @@ exact: {type: append}
 alarms: {type: append, start: tail}
 work: {type: append}
 state: {type: latest}
+levels: {type: latest}
 jobs: {type: queue}`;
 
 const HOUR = 3_600;
@@ -56,6 +57,7 @@ const READERS: Readonly<Record<string, readonly [filter: string, qos: number]>> 
   unacknowledged: ["once/#", 1],
   "mid-exchange": ["twice/#", 2],
   "mid-exchange-in-channel": ["exact/#", 2],
+  "mid-exchange-in-latest": ["levels/#", 2],
   "out-of-order": ["events/#", 1],
   quiet: ["alarms/#", 1],
   member: ["$share/g/tasks/#", 1],
@@ -63,6 +65,10 @@ const READERS: Readonly<Record<string, readonly [filter: string, qos: number]>> 
   viewer: ["state/#", 1],
   mourner: ["wills/#", 1],
 };
+
+function rootOf(filter: string): string {
+  return filter.replace("$share/g/", "").slice(0, -"/#".length);
+}
 
 /** The topics of the QoS 2 publishes that wait for PUBREL. The packet id is the index plus one. */
 const HELD = ["news/held", "events/held", "state/held", "jobs/held"];
@@ -99,7 +105,9 @@ async function leaveWork(port: number): Promise<WireClient[]> {
       if (i % 2 === 1) await clients[reader].puback(packetId);
     }
   }
-  for (const [reader, root] of [["mid-exchange", "twice"], ["mid-exchange-in-channel", "exact"]]) {
+  for (const [reader, [filter, qos]] of Object.entries(READERS)) {
+    if (qos !== 2) continue;
+    const root = rootOf(filter);
     for (const state of ["received", "sent"]) {
       await writer.publish({ topic: `${root}/${state}`, payload: "before", qos: 2, packetId: 1 });
       await writer.expectPubrec(1);
@@ -175,8 +183,7 @@ async function finishWork(port: number): Promise<Record<string, string[]>> {
   await writer.expect("unsuback");
 
   for (const [clientId, [filter]] of Object.entries(READERS)) {
-    const root = filter.replace("$share/g/", "").slice(0, -"/#".length);
-    if (clientId !== "also-away") await published(writer, `${root}/zz`, END);
+    if (clientId !== "also-away") await published(writer, `${rootOf(filter)}/zz`, END);
     const { client, present } = await resume(port, clientId);
     assert.equal(present, true, `the session of ${clientId} is there`);
     seen[clientId] = await readToEnd(client);
@@ -208,6 +215,8 @@ const OWED: Readonly<Record<string, readonly string[]>> = {
   "also-away": ["news/1", "news/held"],
   unacknowledged: ["once/1"],
   "mid-exchange": ["PUBREL", "twice/sent"],
+  "mid-exchange-in-channel": ["PUBREL", "exact/sent"],
+  "mid-exchange-in-latest": ["PUBREL", "levels/sent"],
   "out-of-order": ["events/2", "events/4", "events/held"],
   quiet: ["alarms/2"],
   member: ["tasks/1"],
