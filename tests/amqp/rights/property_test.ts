@@ -202,6 +202,22 @@ const scenarios = fc.record({
 });
 type Scenario = typeof scenarios extends fc.Arbitrary<infer Drawn> ? Drawn : never;
 
+/** Chance seldom draws this: a user who has lost one right on names loses another, with every route in use. */
+const LOCKDOWNS = GRANTS.filter((rule) => rule.amqp).flatMap((lost, _, onNames) =>
+  onNames.filter((rule) => rule !== lost).map((removed): [Scenario] => [{
+    rules: USERS.map(() => ({ lacking: [lost], denials: [], removed: [removed] })),
+    keys: { wide_filters: "refuse", implicit_amqp_rights: "refuse" },
+    lockedDownLater: true,
+    readers: [],
+    writers: Object.keys(WRITERS).map((by) => ({
+      user: "root",
+      owner: "ann",
+      by,
+      topic: TOPICS[0],
+    })),
+  }])
+);
+
 function rulesOf({ rules, keys }: Scenario, reduced: boolean): Rules {
   const common = keys.implicit_amqp_rights === "grant"
     ? EVERYBODY
@@ -343,8 +359,8 @@ Deno.test("R19 removing a grant never allows more, and nobody receives what the 
     }),
     {
       seed: seeded("permissions").below(2 ** 31),
-      numRuns: 40 * CAMPAIGN,
-      includeErrorInReport: true,
+      examples: LOCKDOWNS,
+      numRuns: LOCKDOWNS.length + 30 * CAMPAIGN,
     },
   );
   assert.ok(
