@@ -1,7 +1,9 @@
 /** Which client certificates a door believes: asked at the handshake, and again after a reload. */
 import { Buffer } from "node:buffer";
-import { createHash, X509Certificate } from "node:crypto";
-import { expect, NotDer, SEQUENCE, type Value, valuesIn } from "./der.ts";
+import { createHash } from "node:crypto";
+import { type Certificate, readCertificate } from "../platform/tls/certificate.ts";
+import { expect, NotDer, SEQUENCE, type Value, valuesIn } from "../platform/tls/der.ts";
+import { verifyChain } from "../platform/tls/verifier.ts";
 
 const INTEGER = 0x02;
 const REVOCATION_LIST = /-----BEGIN X509 CRL-----([^-]+)-----END X509 CRL-----/g;
@@ -14,35 +16,46 @@ export interface CertificateProof {
   readonly serials: readonly string[];
 }
 
+export interface VerifiedCertificate {
+  readonly proof: CertificateProof;
+  /** Every certificate of the path is valid between these times, in milliseconds since 1970. */
+  readonly notBefore: number;
+  readonly notAfter: number;
+}
+
 export class ClientTrust {
-  /** By the digest of the key, so that an authority that is renewed stays the same one. */
-  readonly #authorities: ReadonlyMap<string, X509Certificate>;
+  /** Digests of the keys, so that an authority that is renewed stays the same one. */
+  readonly #keys: ReadonlySet<string>;
 
   constructor(
-    authorities: readonly X509Certificate[],
+    private readonly authorities: readonly Certificate[],
     private readonly revoked: ReadonlySet<string>,
   ) {
-    this.#authorities = new Map(authorities.map((one) => [fieldsOf(one.raw).key, one]));
+    this.#keys = new Set(authorities.map(({ der }) => fieldsOf(der).key));
   }
 
   /**
-   * The proof of a chain that the runtime has verified, the client's own certificate first. The runtime
-   * does not say by which authority, and a client may send any others along, so signatures are followed.
+   * Verifies a client's chain, which begins with its own certificate.
+   * @return for a refused chain, the end of a sentence that begins with "the certificate"
    */
-  proof([own, ...above]: readonly Uint8Array[]): CertificateProof {
-    const serials = [own, ...above].map((der) => fieldsOf(der).serial);
-    const all = { authorities: [...this.#authorities.keys()], serials };
-    if (this.#authorities.size === 1) return all;
-    let signed = new X509Certificate(own);
-    for (let next = 0;; next++) {
-      for (const [key, authority] of this.#authorities) {
-        if (signs(authority, signed)) return { authorities: [key], serials };
-      }
-      if (next === above.length) return all;
-      const issuer = new X509Certificate(above[next]);
-      if (!issuer.ca || !signs(issuer, signed)) return all;
-      signed = issuer;
-    }
+  verify(chain: readonly Uint8Array[], nowMs: number): VerifiedCertificate | string {
+    const { authorities } = this;
+    const { path, fault } = verifyChain(chain, {
+      authorities,
+      purpose: "client",
+      host: undefined,
+      nowMs,
+    });
+    if (path === undefined) return fault;
+    // The runtime does not check that a client holds the key of such a certificate.
+    if (path[0].version < 3) return "is not of X.509 version 3";
+    // A revoked certificate that the client sent counts even where a shorter path avoids it.
+    const serials = chain.filter(readCertificate).map((der) => fieldsOf(der).serial);
+    return {
+      proof: { authorities: [fieldsOf(path.at(-1)!.der).key], serials: [...new Set(serials)] },
+      notBefore: Math.max(...path.map(({ notBefore }) => notBefore)),
+      notAfter: Math.min(...path.map(({ notAfter }) => notAfter)),
+    };
   }
 
   /** Why the certificate is not believed any more; undefined while it is. */
@@ -50,18 +63,9 @@ export class ClientTrust {
     if (serials.some((serial) => this.revoked.has(serial))) {
       return "the certificate is revoked by crl_file";
     }
-    return authorities.every((key) => this.#authorities.has(key))
+    return authorities.every((key) => this.#keys.has(key))
       ? undefined
       : "the authority of the certificate is no longer in client_ca_file";
-  }
-}
-
-function signs(issuer: X509Certificate, certificate: X509Certificate): boolean {
-  try {
-    return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
-  } catch {
-    // The runtime cannot check every kind of signature here. The proof then leans on all authorities.
-    return false;
   }
 }
 

@@ -6,6 +6,7 @@ import type { ReadFile } from "../config/named_files.ts";
 import { unreadable } from "../config/walk.ts";
 import { readNamedFile } from "../platform/files.ts";
 import { errorText } from "../platform/log.ts";
+import { certificatesIn } from "../platform/tls/certificate.ts";
 import { ClientTrust, revokedBy } from "./client_trust.ts";
 
 /** Certificates that were read and found to belong together, ready to be put into force. */
@@ -79,9 +80,7 @@ export class TlsFiles {
       : this.#text("client_ca_file", tls.clientCaFile);
     const own = cert !== undefined && this.#certificates("cert_file", tls.certFile, cert)?.[0];
     const privateKey = key !== undefined && this.#key(tls.keyFile, key);
-    const authorities = ca === undefined
-      ? []
-      : this.#certificates("client_ca_file", tls.clientCaFile!, ca);
+    if (ca !== undefined) this.#certificates("client_ca_file", tls.clientCaFile!, ca);
     const revoked = tls.crlFile === undefined ? new Set<string>() : this.#revoked(tls.crlFile);
     if (own && privateKey && !isKeyOf(own, privateKey)) {
       this.#fault(
@@ -99,7 +98,7 @@ export class TlsFiles {
         ...ca === undefined ? {} : { ca: ca.match(CERTIFICATE)! },
       },
       expires: (own as X509Certificate).validToDate,
-      trust: new ClientTrust(authorities!, revoked!),
+      trust: new ClientTrust(certificatesIn(ca ?? ""), revoked!),
     };
     try {
       // A reload does the same when it can no longer turn back.

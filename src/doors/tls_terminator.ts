@@ -1,25 +1,23 @@
-import { createHash, X509Certificate } from "node:crypto";
+import { createHash } from "node:crypto";
 import { EventEmitter } from "node:events";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 import { Reason, type ReasonCode } from "../broker/reason.ts";
 import type { TlsConfiguration } from "../config/configuration.ts";
 import { errorText } from "../platform/log.ts";
+import { certificateName } from "../platform/tls/certificate_name.ts";
+import { peerChain } from "../platform/tls/verifier.ts";
 import type { ByteLink } from "./byte_link.ts";
-import { certificateName } from "./certificate_name.ts";
 import { LinkDuplex } from "./link_duplex.ts";
 import type { TlsMaterial } from "./tls_files.ts";
 import { handshakeTurns } from "./turns.ts";
 import { TlsLink } from "./tls_link.ts";
-import type { CertificateProof, ClientTrust } from "./client_trust.ts";
+import type { CertificateProof, ClientTrust, VerifiedCertificate } from "./client_trust.ts";
 
 /** Certificates that a door remembers to have verified; the longest unseen goes first. */
 const REMEMBERED_CERTIFICATES = 10_000;
 
 /** The runtime's own end of a handshake; a door's `connect_timeout` comes before it. */
 const HANDSHAKE_TIMEOUT_MS = 3_600_000;
-
-/** More certificates than the runtime follows from a client to its authority. */
-const LONGEST_CHAIN = 10;
 
 /** A handshake that was completed. */
 export interface Secured {
@@ -39,7 +37,8 @@ export interface NotSecured {
 }
 
 /**
- * TLS of one door. A client's certificate is verified by the runtime, against `client_ca_file` alone.
+ * TLS of one door. A client's certificate has to pass both the runtime and the shared verifier, against
+ * `client_ca_file` alone.
  *
  * Sessions need care: a ticket of any TLS server in this process is resumed by every other one, with the
  * certificate it was made with and no verification at all. So where certificates count, a resumed
@@ -49,7 +48,7 @@ export interface NotSecured {
 export class TlsTerminator {
   readonly #server: Server;
   /** Fingerprints verified under the authorities in force, in the order in which they were last seen. */
-  #verified = new Set<string>();
+  #verified = new Map<string, VerifiedCertificate>();
   trust: ClientTrust;
 
   constructor(private readonly tls: TlsConfiguration, material: TlsMaterial) {
@@ -67,7 +66,7 @@ export class TlsTerminator {
   /** Later handshakes use these; what is open stays as it is. */
   renew(material: TlsMaterial): void {
     this.#server.setSecureContext(material.context);
-    this.#verified = new Set();
+    this.#verified = new Map();
     this.trust = material.trust;
   }
 
@@ -112,7 +111,7 @@ export class TlsTerminator {
   #admit(
     socket: TLSSocket,
     below: LinkDuplex,
-    verified: Set<string>,
+    verified: Map<string, VerifiedCertificate>,
     trust: ClientTrust,
   ): Secured | NotSecured {
     const refuse = (refused: string): NotSecured => {
@@ -127,21 +126,16 @@ export class TlsTerminator {
       certificate,
     });
     if (this.tls.clientCaFile === undefined) return secured(undefined, false);
-    const chain = chainOf(socket);
+    const chain = peerChain(socket);
     const [der] = chain;
     if (der === undefined) {
       return this.tls.requireCertificate
         ? refuse("the client showed no certificate")
         : secured(undefined, false);
     }
-    const distrust = untrusted(socket, der, verified);
-    if (distrust !== undefined) return refuse(distrust);
-    let proof: CertificateProof;
-    try {
-      proof = trust.proof(chain);
-    } catch (error) {
-      return refuse(`the client sent a certificate that cannot be read: ${errorText(error)}`);
-    }
+    const found = verifyClient(socket, chain, trust, verified);
+    if (typeof found === "string") return refuse(found);
+    const { proof } = found;
     const withdrawn = this.trust.withdrawn(proof);
     return withdrawn === undefined
       ? { ...secured(certificateName(der), true), proof }
@@ -149,39 +143,37 @@ export class TlsTerminator {
   }
 }
 
-/** The client's certificate and those above it; empty when it showed none. */
-function chainOf(socket: TLSSocket): Uint8Array[] {
-  const chain: Uint8Array[] = [];
-  let link = socket.getPeerCertificate(true);
-  // An authority is its own issuer.
-  while (link?.raw !== undefined && !chain.includes(link.raw) && chain.length < LONGEST_CHAIN) {
-    chain.push(link.raw);
-    link = link.issuerCertificate;
+/**
+ * Verifies a client's certificate, or returns why it is refused. `verified` remembers the result, so that
+ * a client that comes again costs no second check of its signatures.
+ */
+function verifyClient(
+  socket: TLSSocket,
+  chain: readonly Uint8Array[],
+  trust: ClientTrust,
+  verified: Map<string, VerifiedCertificate>,
+): VerifiedCertificate | string {
+  if (!socket.authorized) return unverified(socket.authorizationError);
+  const now = Date.now();
+  const fingerprint = createHash("sha256").update(chain[0]).digest("base64");
+  const known = verified.get(fingerprint);
+  const isCurrent = known !== undefined && known.notBefore <= now && now <= known.notAfter;
+  if (socket.isSessionReused() && !isCurrent) {
+    return known === undefined
+      ? "the client resumed a session whose certificate this door has not verified"
+      : "the client resumed a session whose certificate has expired";
   }
-  return chain;
-}
-
-/** Why the certificate counts for nothing; undefined when it was verified, which `verified` remembers. */
-function untrusted(socket: TLSSocket, der: Uint8Array, verified: Set<string>): string | undefined {
-  if (!socket.authorized) {
-    return unverified(socket.authorizationError);
-  }
-  const fingerprint = createHash("sha256").update(der).digest("base64");
-  if (socket.isSessionReused()) {
-    if (!verified.has(fingerprint)) {
-      return "the client resumed a session whose certificate this door has not verified";
-    }
-    if (new X509Certificate(der).validToDate.getTime() <= Date.now()) {
-      return "the client resumed a session whose certificate has expired";
-    }
-  }
+  // A client whose intermediate was revoked may come again with another chain.
+  const holds = isCurrent && trust.withdrawn(known.proof) === undefined;
+  const found = holds ? known : trust.verify(chain, now);
+  if (typeof found === "string") return `the client's certificate was not verified: it ${found}`;
   verified.delete(fingerprint);
-  verified.add(fingerprint);
+  verified.set(fingerprint, found);
   if (verified.size > REMEMBERED_CERTIFICATES) {
-    const [oldest] = verified;
+    const [oldest] = verified.keys();
     verified.delete(oldest);
   }
-  return undefined;
+  return found;
 }
 
 function failure(error: unknown, socket: unknown): string {

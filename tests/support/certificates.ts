@@ -4,6 +4,8 @@
  */
 import { Buffer } from "node:buffer";
 import {
+  createPrivateKey,
+  createPublicKey,
   generateKeyPairSync,
   type KeyObject,
   randomBytes,
@@ -12,6 +14,9 @@ import {
 } from "node:crypto";
 
 export type Algorithm = "ecdsa" | "rsa";
+
+/** The last arc of the extended key usages for TLS. */
+const PURPOSES = { server: 1, client: 2, email: 4 };
 
 const DAY_MS = 86_400_000;
 
@@ -29,6 +34,21 @@ export interface Subject {
   readonly algorithm?: Algorithm;
   /** May sign others. */
   readonly authority?: boolean;
+  /** A version 1 certificate has no extensions. */
+  readonly version?: 1 | 3;
+  /** IPv4 addresses of the subjectAltName. */
+  readonly addresses?: readonly string[];
+  /** How many authorities may follow this one. */
+  readonly pathLength?: number;
+  /** The first byte of keyUsage: 0x80 is digitalSignature, 0x04 is keyCertSign. */
+  readonly keyUsage?: number;
+  readonly purpose?: keyof typeof PURPOSES;
+  /** Name constraints: the only DNS domain that this authority may certify, and one it may not. */
+  readonly permitted?: string;
+  readonly excluded?: string;
+  readonly unknownCriticalExtension?: boolean;
+  /** A renewal keeps the key. */
+  readonly sameKeyAs?: Certified;
 }
 
 /** A certificate and its key; the texts are PEM. */
@@ -44,6 +64,21 @@ export class Certified {
   /** One that nobody else vouches for. */
   static authority(commonName: string, algorithm: Algorithm = "ecdsa"): Certified {
     return make({ commonName, algorithm, authority: true }, undefined);
+  }
+
+  /** The same certificate with another key, as somebody has it who copied the certificate. */
+  withKeyOf({ key, privateKey }: Certified): Certified {
+    return new Certified(this.der, this.cert, key, this.name, privateKey);
+  }
+
+  static selfSigned(subject: Subject): Certified {
+    return make(subject, undefined);
+  }
+
+  /** The same key in a certificate file that also holds `others`. */
+  withChain(...others: readonly Certified[]): Certified {
+    const file = [this, ...others].map(({ cert }) => cert).join("");
+    return new Certified(this.der, file, this.key, this.name, this.privateKey);
   }
 
   /** A revocation list of an ECDSA authority, in PEM. */
@@ -75,7 +110,12 @@ function make(
   subject: Subject,
   issuer: { readonly name: Uint8Array; readonly privateKey: KeyObject } | undefined,
 ): Certified {
-  const { publicKey, privateKey } = subject.algorithm === "rsa"
+  const { publicKey, privateKey } = subject.sameKeyAs
+    ? {
+      publicKey: createPublicKey(subject.sameKeyAs.key),
+      privateKey: createPrivateKey(subject.sameKeyAs.key),
+    }
+    : subject.algorithm === "rsa"
     ? generateKeyPairSync("rsa", { modulusLength: 2048 })
     : generateKeyPairSync("ec", { namedCurve: "prime256v1" });
   const name = subject.subject ?? distinguishedName(subject.commonName);
@@ -85,7 +125,7 @@ function make(
     : sequence(identifier(1, 2, 840, 10045, 4, 3, 2));
   const now = Date.now();
   const tbs = sequence(
-    der(0xa0, der(0x02, Uint8Array.of(2))),
+    ...subject.version === 1 ? [] : [der(0xa0, der(0x02, Uint8Array.of(2)))],
     der(0x02, Uint8Array.of(0x40, ...randomBytes(8))),
     algorithm,
     issuer?.name ?? name,
@@ -95,7 +135,7 @@ function make(
     ),
     name,
     new Uint8Array(publicKey.export({ type: "spki", format: "der" })),
-    der(0xa3, sequence(...extensions(subject))),
+    ...subject.version === 1 ? [] : [der(0xa3, sequence(...extensions(subject)))],
   );
   const signature = new Uint8Array(sign("sha256", tbs, signingKey));
   const certificate = sequence(tbs, algorithm, der(0x03, Uint8Array.of(0), signature));
@@ -132,13 +172,27 @@ export function distinguishedName(
 function extensions(subject: Subject): Uint8Array[] {
   const found: Uint8Array[] = [];
   const critical = der(0x01, Uint8Array.of(0xff));
-  if (subject.authority === true) {
-    const basic = sequence(der(0x01, Uint8Array.of(0xff)));
-    found.push(sequence(identifier(2, 5, 29, 19), critical, der(0x04, basic)));
+  const add = (arc: number, value: Uint8Array) =>
+    found.push(sequence(identifier(2, 5, 29, arc), critical, der(0x04, value)));
+  const { authority, pathLength, keyUsage, purpose, permitted, excluded } = subject;
+  if (authority === true) {
+    const limit = pathLength === undefined ? [] : [der(0x02, Uint8Array.of(pathLength))];
+    add(19, sequence(der(0x01, Uint8Array.of(0xff)), ...limit));
   }
+  if (authority === false) add(19, sequence());
+  if (keyUsage !== undefined) add(15, der(0x03, Uint8Array.of(0, keyUsage)));
+  if (purpose !== undefined) {
+    add(37, sequence(identifier(1, 3, 6, 1, 5, 5, 7, 3, PURPOSES[purpose])));
+  }
+  if (permitted ?? excluded) {
+    const domain = der(0x82, new TextEncoder().encode(permitted ?? excluded));
+    add(30, sequence(der(permitted ? 0xa0 : 0xa1, sequence(domain))));
+  }
+  if (subject.unknownCriticalExtension) add(99, sequence());
   const names = [
     ...subject.otherNames ?? [],
     ...(subject.dns ?? []).map((name) => der(0x82, new TextEncoder().encode(name))),
+    ...(subject.addresses ?? []).map((text) => der(0x87, Uint8Array.from(text.split("."), Number))),
   ];
   if (names.length > 0) {
     found.push(sequence(identifier(2, 5, 29, 17), der(0x04, sequence(...names))));

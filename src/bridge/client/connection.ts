@@ -103,7 +103,8 @@ export class Connection {
       const secrets = readSecrets(bridge, readNamedFile, (file, says) => {
         throw new Error(`${file} ${says}`);
       });
-      this.#link = await dial(bridge.peer, secrets, this.#abort.signal, this.#failed);
+      const { log } = this.context;
+      this.#link = await dial(bridge.peer, secrets, this.#abort.signal, this.#failed, log);
       this.#suspicion = ownCertificateFault(secrets, toMilliseconds(this.context.clock.wall()));
       this.send(connectPacket(bridge, this.level, secrets.password));
       await this.#read(this.#link);

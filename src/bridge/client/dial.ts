@@ -6,6 +6,7 @@ import { ConnLink } from "../../doors/conn_link.ts";
 import { headEnd } from "../../doors/request_head.ts";
 import { acceptValue } from "../../mqtt/doors/upgrade.ts";
 import { WebSocketLink } from "../../mqtt/doors/web_socket_link.ts";
+import type { Log } from "../../platform/log.ts";
 import type { Secrets } from "./secrets.ts";
 
 const LONGEST_HEAD_BYTES = 16 * 1024;
@@ -16,9 +17,10 @@ export async function dial(
   secrets: Secrets,
   signal: AbortSignal,
   failed: (error: Error) => void,
+  log: Log,
 ): Promise<ByteLink> {
   const link = peer.encrypted
-    ? await (await import("./tls.ts")).connectTls(peer, secrets, signal, failed)
+    ? await (await import("./tls.ts")).openTlsLink(peer, secrets, signal, failed, log)
     : await connectTcp(peer, signal);
   if (signal.aborted) link.close();
   signal.addEventListener("abort", () => link.close());

@@ -1,8 +1,9 @@
 /** The one file that knows the client library. */
 import postgres from "postgres";
 import { type PostgresqlUrl, type ServerAddress, serverText } from "../../config/postgresql_url.ts";
-import { errorText } from "../../platform/log.ts";
+import { errorText, type Log } from "../../platform/log.ts";
 import { parameterText, type Rows, rowsOf, type Runner, type Statement } from "./statement.ts";
+import { tlsConnector } from "./tls.ts";
 
 export const OLDEST_SERVER = 14;
 const CONNECT_SECONDS = 3;
@@ -13,6 +14,7 @@ export interface Target {
   readonly url: PostgresqlUrl;
   readonly passwordFile: string | undefined;
   readonly schema: string;
+  readonly log?: Log;
 }
 
 export interface SessionOptions {
@@ -45,6 +47,7 @@ export function placeOf({ url, schema }: Target): string {
 /** One session of one server. It never connects again, since locks and settings end with a session. */
 export class Connection implements Runner {
   readonly #pool: postgres.Sql;
+  readonly #abort = new AbortController();
   #session!: postgres.ReservedSql;
   #lost: ConnectionLost | undefined;
   /** Counts the server's warnings. */
@@ -63,7 +66,8 @@ export class Connection implements Runner {
       user,
       database,
       password: () => password,
-      ssl: !server.host.startsWith("/") && tlsOf(parameters),
+      ssl: false,
+      socket: tlsConnector(server, parameters, this.#abort.signal, target.log),
       channel_binding: parameters.get("channel_binding"),
       connect_timeout: Number(parameters.get("connect_timeout") ?? CONNECT_SECONDS),
       connection: { application_name: parameters.get("application_name") ?? "saguin" },
@@ -146,7 +150,8 @@ export class Connection implements Runner {
 
   close(why = "the connection was closed"): Promise<void> {
     this.#lost ??= new ConnectionLost(`${serverText(this.server)}: ${why}`);
-    return this.#pool.end({ timeout: 0 });
+    // The library does not know a socket whose handshake is still under way.
+    return this.#pool.end({ timeout: 0 }).finally(() => this.#abort.abort());
   }
 }
 
@@ -208,20 +213,6 @@ export async function findServer(
 function passwordOf({ url, passwordFile }: Target): string {
   if (passwordFile === undefined) return url.password ?? "";
   return Deno.readTextFileSync(passwordFile).replace(/\r?\n$/, "");
-}
-
-/** `sslmode` as libpq means it. */
-function tlsOf(parameters: PostgresqlUrl["parameters"]): object | "prefer" | false {
-  const system = parameters.get("sslrootcert") === "system";
-  const mode = system ? "verify-full" : parameters.get("sslmode") ?? "prefer";
-  if (mode === "disable") return false;
-  const [ca, cert, key] = ["sslrootcert", "sslcert", "sslkey"].map((name) => {
-    const path = parameters.get(name);
-    return path?.startsWith("/") ? Deno.readTextFileSync(path) : undefined;
-  });
-  if (mode === "verify-full") return { ca, cert, key };
-  if (mode === "verify-ca" || ca) return { ca, cert, key, checkServerIdentity: () => undefined };
-  return mode === "require" || cert ? { cert, key, rejectUnauthorized: false } : "prefer";
 }
 
 function exactInteger(text: string): number | bigint {

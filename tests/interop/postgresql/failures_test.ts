@@ -227,4 +227,16 @@ Deno.test("Q11 TLS is verified as sslmode says, and the password comes from its 
     connects("localhost", `sslmode=verify-ca&sslrootcert=${theirs}`),
     /no server can be used.*cert/i,
   );
+  // PostgreSQL's manual makes such a certificate with OpenSSL before 3.2.
+  const old = authority.issue({ commonName: "localhost", version: 1, algorithm: "rsa" });
+  write("server.crt", old.cert);
+  write("server.key", old.key);
+  await server.set("ssl", "off");
+  await server.set("ssl", "on");
+  await connects("localhost", `sslmode=verify-full&sslrootcert=${ours}&channel_binding=require`);
+  const impostor = write("impostor", Certified.authority("ours").cert);
+  await assert.rejects(
+    connects("localhost", `sslmode=verify-full&sslrootcert=${impostor}`),
+    /no trusted authority has signed it/,
+  );
 });

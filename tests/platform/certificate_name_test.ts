@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { certificateName } from "../../src/doors/certificate_name.ts";
+import { certificateName } from "../../src/platform/tls/certificate_name.ts";
 import { Certified, der, distinguishedName, type Subject } from "../support/certificates.ts";
 import { seeded } from "../support/random.ts";
 

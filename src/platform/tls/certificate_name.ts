@@ -41,29 +41,42 @@ export function certificateName(der: Uint8Array): string | undefined {
   }
 }
 
+/** All Common Names of a certificate. The list is empty if they cannot be read. */
+export function commonNames(der: Uint8Array): string[] {
+  try {
+    return [...new Certificate(der).commonNames()];
+  } catch (error) {
+    if (error instanceof NotDer) return [];
+    throw error;
+  }
+}
+
 class Certificate {
   constructor(private readonly bytes: Uint8Array) {}
 
   name(): string | undefined {
-    const [certificate] = valuesIn(this.bytes, { tag: SEQUENCE, from: 0, to: this.bytes.length });
-    const [tbs] = valuesIn(this.bytes, expect(certificate, SEQUENCE));
-    const fields = valuesIn(this.bytes, expect(tbs, SEQUENCE));
-    // [version], serialNumber, signature, issuer, validity, subject, ...
-    const subject = fields[fields[0]?.tag === VERSION ? 5 : 4];
-    return this.#commonName(expect(subject, SEQUENCE)) ??
-      this.#dnsName(fields.find(({ tag }) => tag === EXTENSIONS));
+    const [first] = this.commonNames();
+    return first ?? this.#dnsName(this.#fields().find(({ tag }) => tag === EXTENSIONS));
   }
 
-  #commonName(subject: Value): string | undefined {
+  #fields(): Value[] {
+    const [certificate] = valuesIn(this.bytes, { tag: SEQUENCE, from: 0, to: this.bytes.length });
+    const [tbs] = valuesIn(this.bytes, expect(certificate, SEQUENCE));
+    return valuesIn(this.bytes, expect(tbs, SEQUENCE));
+  }
+
+  *commonNames(): Generator<string> {
+    const fields = this.#fields();
+    // [version], serialNumber, signature, issuer, validity, subject, ...
+    const subject = expect(fields[fields[0]?.tag === VERSION ? 5 : 4], SEQUENCE);
     for (const set of valuesIn(this.bytes, subject)) {
       for (const attribute of valuesIn(this.bytes, expect(set, SET))) {
         const [type, value] = valuesIn(this.bytes, expect(attribute, SEQUENCE));
         if (this.#identifier(type) !== COMMON_NAME) continue;
         const name = this.#text(value);
-        if (name !== "") return name;
+        if (name !== "") yield name;
       }
     }
-    return undefined;
   }
 
   #dnsName(extensions: Value | undefined): string | undefined {

@@ -1,0 +1,208 @@
+/**
+ * Reads the fields of an X.509 certificate that verification needs (RFC 5280). The runtime's
+ * X509Certificate shows neither the version nor most constraints, and throws on some valid names.
+ */
+import { Buffer } from "node:buffer";
+import { commonNames } from "./certificate_name.ts";
+import { expect, NotDer, SEQUENCE, type Value, valuesIn } from "./der.ts";
+
+const BOOLEAN = 0x01;
+const INTEGER = 0x02;
+const BIT_STRING = 0x03;
+const OCTET_STRING = 0x04;
+const OBJECT_IDENTIFIER = 0x06;
+const UTC_TIME = 0x17;
+const VERSION = 0xa0;
+const EXTENSIONS = 0xa3;
+const PERMITTED_SUBTREES = 0xa0;
+const EXCLUDED_SUBTREES = 0xa1;
+const DNS_NAME = 0x82;
+const DIRECTORY_NAME = 0xa4;
+const IP_ADDRESS = 0x87;
+const KEY_CERT_SIGN = 0x04;
+
+/** Object identifiers are written as the hexadecimal form of their DER content. */
+const EXTENSION = {
+  subjectKeyIdentifier: "551d0e",
+  keyUsage: "551d0f",
+  subjectAltName: "551d11",
+  basicConstraints: "551d13",
+  nameConstraints: "551d1e",
+  crlDistributionPoints: "551d1f",
+  certificatePolicies: "551d20",
+  authorityKeyIdentifier: "551d23",
+  extendedKeyUsage: "551d25",
+};
+const KNOWN_EXTENSIONS = Object.values(EXTENSION);
+
+const PEM = /-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----/g;
+
+/** The entries of a subjectAltName or of a name constraint. */
+export interface Names {
+  readonly dns: readonly string[];
+  /** In a name constraint each address is followed by its mask. */
+  readonly addresses: readonly Buffer[];
+  readonly hasDirectoryName: boolean;
+}
+
+export class Certificate {
+  readonly der: Buffer;
+  readonly version: number;
+  /** The issuer's signature covers these bytes. */
+  readonly signed: Buffer;
+  readonly signature: Buffer;
+  /** The object identifier of the signature algorithm, and the DER of its parameters. */
+  readonly algorithm: { readonly id: string; readonly parameters: Buffer };
+  readonly issuer: Buffer;
+  readonly subject: Buffer;
+  /** These two are milliseconds since 1970. */
+  readonly notBefore: number;
+  readonly notAfter: number;
+  /** A SubjectPublicKeyInfo in DER. */
+  readonly publicKey: Buffer;
+  /** It is undefined without basicConstraints. */
+  readonly isAuthority: boolean | undefined;
+  /** At most this many authorities may follow this one in a chain. */
+  readonly pathLength: number = Infinity;
+  /** It is undefined without keyUsage. */
+  readonly maySignCertificates: boolean | undefined;
+  /** The object identifiers of extendedKeyUsage. Without it every purpose is allowed. */
+  readonly purposes: readonly string[] | undefined;
+  readonly names: Names;
+  readonly permitted: Names;
+  readonly excluded: Names;
+  readonly hasUnknownCriticalExtension: boolean = false;
+
+  /** @throws NotDer */
+  constructor(bytes: Uint8Array) {
+    const der = this.der = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    const [whole, ...trailing] = valuesIn(der, { tag: SEQUENCE, from: 0, to: der.length });
+    const [signed, algorithm, signature, ...extra] = this.#sequence(whole);
+    const fields = this.#sequence(signed);
+    this.version = fields[0]?.tag === VERSION
+      ? this.#integer(valuesIn(der, fields.shift()!)[0]) + 1
+      : 1;
+    const [serial, signedAlgorithm, issuer, validity, subject, key, ...optional] = fields;
+    expect(serial, INTEGER);
+    const bits = this.#content(signature, BIT_STRING);
+
+    // Anybody can change the bytes that the signature does not cover, and the runtime skips the
+    // handshake's signature for a certificate that it cannot parse. So they have one allowed form.
+    const isCanonical = trailing.length === 0 && extra.length === 0 && bits[0] === 0 &&
+      der.length === encodedLength(whole) && signed.to - whole.from === encodedLength(signed) &&
+      algorithm.to - signed.to === encodedLength(algorithm) &&
+      signature.to - algorithm.to === encodedLength(signature) &&
+      this.#content(algorithm, SEQUENCE).equals(this.#content(signedAlgorithm, SEQUENCE));
+    if (!isCanonical) throw new NotDer();
+
+    this.signed = der.subarray(whole.from, signed.to);
+    this.signature = bits.subarray(1);
+    const [id] = this.#sequence(algorithm);
+    this.algorithm = { id: this.#identifier(id), parameters: der.subarray(id.to, algorithm.to) };
+    this.issuer = this.#content(issuer, SEQUENCE);
+    this.subject = this.#content(subject, SEQUENCE);
+    const [notBefore, notAfter] = this.#sequence(validity);
+    this.notBefore = this.#time(notBefore);
+    this.notAfter = this.#time(notAfter);
+    this.publicKey = der.subarray(subject.to, expect(key, SEQUENCE).to);
+
+    const extensions = new Map<string, Value>();
+    const list = optional.find(({ tag }) => tag === EXTENSIONS);
+    for (const extension of list ? this.#sequence(valuesIn(der, list)[0]) : []) {
+      const [type, ...rest] = this.#sequence(extension);
+      const name = this.#identifier(type);
+      if (KNOWN_EXTENSIONS.includes(name)) extensions.set(name, expect(rest.at(-1), OCTET_STRING));
+      else if (this.#isTrue(rest[0])) this.hasUnknownCriticalExtension = true;
+    }
+    const valueOf = (name: string) => {
+      const wrapped = extensions.get(name);
+      return wrapped && valuesIn(der, wrapped)[0];
+    };
+    const entriesOf = (name: string) =>
+      extensions.has(name) ? this.#sequence(valueOf(name)) : undefined;
+
+    const basic = entriesOf(EXTENSION.basicConstraints);
+    this.isAuthority = basic && this.#isTrue(basic[0]);
+    if (basic?.[1] !== undefined) this.pathLength = this.#integer(basic[1]);
+    const usage = valueOf(EXTENSION.keyUsage);
+    this.maySignCertificates = usage && (this.#content(usage, BIT_STRING)[1] & KEY_CERT_SIGN) > 0;
+    this.purposes = entriesOf(EXTENSION.extendedKeyUsage)?.map((each) => this.#identifier(each));
+    this.names = this.#names(entriesOf(EXTENSION.subjectAltName) ?? []);
+    [this.permitted, this.excluded] = [PERMITTED_SUBTREES, EXCLUDED_SUBTREES].map((kind) => {
+      const subtrees = entriesOf(EXTENSION.nameConstraints)?.find(({ tag }) => tag === kind);
+      const entries = subtrees ? valuesIn(der, subtrees) : [];
+      return this.#names(entries.flatMap((subtree) => this.#sequence(subtree).slice(0, 1)));
+    });
+  }
+
+  get commonNames(): string[] {
+    return commonNames(this.der);
+  }
+
+  get isSelfIssued(): boolean {
+    return this.issuer.equals(this.subject);
+  }
+
+  #names(entries: readonly Value[]): Names {
+    const all = (kind: number) =>
+      entries.filter(({ tag }) => tag === kind).map((entry) => this.#content(entry, kind));
+    return {
+      dns: all(DNS_NAME).map((name) => name.toString("latin1")),
+      addresses: all(IP_ADDRESS),
+      hasDirectoryName: all(DIRECTORY_NAME).length > 0,
+    };
+  }
+
+  #time(value: Value | undefined): number {
+    let text = value ? this.der.toString("latin1", value.from, value.to) : "";
+    if (value?.tag === UTC_TIME) text = (text < "50" ? "20" : "19") + text;
+    const parts = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/.exec(text);
+    if (parts === null) throw new NotDer();
+    const [year, month, ...rest] = parts.slice(1).map(Number);
+    return Date.UTC(year, month - 1, ...rest);
+  }
+
+  #integer(value: Value | undefined): number {
+    return this.#content(value, INTEGER).reduce((sum, byte) => sum * 256 + byte, 0);
+  }
+
+  #isTrue(value: Value | undefined): boolean {
+    return value?.tag === BOOLEAN && this.der[value.from] !== 0;
+  }
+
+  #identifier(value: Value | undefined): string {
+    return this.#content(value, OBJECT_IDENTIFIER).toString("hex");
+  }
+
+  #sequence(value: Value | undefined): Value[] {
+    return valuesIn(this.der, expect(value, SEQUENCE));
+  }
+
+  #content(value: Value | undefined, tag: number): Buffer {
+    const { from, to } = expect(value, tag);
+    return this.der.subarray(from, to);
+  }
+}
+
+/** Returns undefined for bytes that are not a certificate. */
+export function readCertificate(der: Uint8Array): Certificate | undefined {
+  try {
+    return new Certificate(der);
+  } catch (error) {
+    if (error instanceof NotDer) return undefined;
+    throw error;
+  }
+}
+
+/** Reads a bundle of authorities. An entry that cannot be read is not trusted, and the others are. */
+export function certificatesIn(pem: string): Certificate[] {
+  return [...pem.matchAll(PEM)].flatMap(([, text]) =>
+    readCertificate(Buffer.from(text, "base64")) ?? []
+  );
+}
+
+/** The size of a value with its tag and the shortest form of its length. */
+function encodedLength({ from, to }: Value): number {
+  const length = to - from;
+  return length + (length < 0x80 ? 2 : length < 0x100 ? 3 : length < 0x10000 ? 4 : 5);
+}

@@ -1,0 +1,161 @@
+/**
+ * Every outgoing TLS connection is made here. The caller gets its socket only after the server has been
+ * verified, so it cannot send a credential earlier. No environment variable changes that.
+ */
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { connect as connectSocket, isIP, type Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { connect, type ConnectionOptions, rootCertificates, type TLSSocket } from "node:tls";
+import type { Log } from "../log.ts";
+import { type Certificate, certificatesIn } from "./certificate.ts";
+import { HandshakeRecorder } from "./key_proof.ts";
+import { peerChain, verifyChain } from "./verifier.ts";
+
+/** Systems keep their authorities in one of these files. */
+const SYSTEM_AUTHORITIES = [
+  "/etc/ssl/certs/ca-certificates.crt",
+  "/etc/pki/tls/certs/ca-bundle.crt",
+  "/etc/ssl/ca-bundle.pem",
+  "/etc/ssl/cert.pem",
+];
+
+export interface TlsClientOptions {
+  readonly host: string;
+  readonly port: number;
+  /** `chain` accepts a certificate for any host. `nothing` only encrypts. */
+  readonly verify: "host" | "chain" | "nothing";
+  /** These three are PEM. Without `ca` the system's authorities are trusted. */
+  readonly ca?: string;
+  readonly cert?: string;
+  readonly key?: string;
+  /** It ends the attempt, and later the connection. */
+  readonly signal: AbortSignal;
+  /** The protocol's own request for TLS, if it has one. It runs on each new TCP connection. */
+  readonly startTls?: (socket: Socket) => Promise<void>;
+  readonly log?: Log;
+}
+
+/** The server's certificate was refused. */
+export class UntrustedCertificate extends Error {
+  constructor(fault: string) {
+    super(`the peer's certificate ${fault}`);
+  }
+}
+
+/** Whether a server with a version 1 certificate has proved its key. Servers come from the configuration. */
+const hasProvedKey = new Map<string, boolean>();
+
+/**
+ * Connects to a server and verifies it.
+ *
+ * @throws UntrustedCertificate, or the error of the connection or of `startTls`
+ */
+export async function connectTls(options: TlsClientOptions): Promise<TLSSocket> {
+  if (options.verify === "nothing") return await handshake(await open(options), options);
+  options = { ...options, ca: options.ca ?? systemAuthorities() };
+  const socket = await handshake(await open(options), options);
+  if (verified(socket, options).version === 3) return socket;
+  socket.destroy();
+  return await connectWithKeyProof(options);
+}
+
+/** The system's bundle in PEM. Without one, the authorities that come with the runtime are used. */
+export function systemAuthorities(): string {
+  const file = SYSTEM_AUTHORITIES.find((each) => existsSync(each));
+  return file === undefined ? rootCertificates.join("\n") : Deno.readTextFileSync(file);
+}
+
+/** Connects without TLS. `signal` ends the attempt, and later the connection. */
+export async function connectTcp(host: string, port: number, signal: AbortSignal): Promise<Socket> {
+  signal.throwIfAborted();
+  const socket = closedBy(signal, connectSocket({ host, port }));
+  await once(socket, "connect", { signal });
+  return socket.setNoDelay(true);
+}
+
+/** Connects to a server with a version 1 certificate, whose key can be checked only in TLS 1.2. */
+async function connectWithKeyProof(options: TlsClientOptions): Promise<TLSSocket> {
+  const server = `${options.host}:${options.port}`;
+  const recorder = new HandshakeRecorder(await open(options));
+  let socket: TLSSocket;
+  try {
+    socket = await handshake(recorder, options, { maxVersion: "TLSv1.2" });
+  } catch (error) {
+    recorder.destroy();
+    if (!/protocol.?version/i.test(String(error))) throw error;
+    return await connectWithoutKeyProof(server, options);
+  }
+  if (!recorder.provesKeyOf(verified(socket, options))) {
+    socket.destroy();
+    throw new UntrustedCertificate("is valid, but the peer does not hold its key");
+  }
+  hasProvedKey.set(server, true);
+  return socket;
+}
+
+/** A server that speaks only TLS 1.3 stays usable, unless it has spoken TLS 1.2 before. */
+async function connectWithoutKeyProof(
+  server: string,
+  options: TlsClientOptions,
+): Promise<TLSSocket> {
+  if (hasProvedKey.get(server)) {
+    throw new UntrustedCertificate(
+      "is of X.509 version 1, and the peer no longer speaks the TLS 1.2 that proves its key; " +
+        "give it a version 3 certificate",
+    );
+  }
+  const socket = await handshake(await open(options), options);
+  verified(socket, options);
+  if (!hasProvedKey.has(server) && options.log !== undefined) {
+    hasProvedKey.set(server, false);
+    options.log.warn("a server cannot prove that it holds the key of its certificate", { server });
+  }
+  return socket;
+}
+
+async function open({ host, port, signal, startTls }: TlsClientOptions): Promise<Socket> {
+  const socket = await connectTcp(host, port, signal);
+  try {
+    await startTls?.(socket);
+    return socket;
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  }
+}
+
+async function handshake(
+  below: Duplex,
+  { host, ca, cert, key, signal }: TlsClientOptions,
+  more: ConnectionOptions = {},
+): Promise<TLSSocket> {
+  const servername = isIP(host) ? undefined : host;
+  // The runtime's refusals depend on the environment and give no reason, so `verified` refuses instead.
+  const unchecked = { rejectUnauthorized: false, checkServerIdentity: () => undefined };
+  const socket = connect({ socket: below, host, servername, ca, cert, key, ...unchecked, ...more });
+  await once(closedBy(signal, socket), "secureConnect", { signal });
+  return socket;
+}
+
+/** Returns the server's certificate, or closes the socket and throws. */
+function verified(socket: TLSSocket, { ca, host, verify }: TlsClientOptions): Certificate {
+  const { path, fault } = verifyChain(peerChain(socket), {
+    authorities: certificatesIn(ca!),
+    purpose: "server",
+    host: verify === "host" ? host : undefined,
+    nowMs: Date.now(),
+  });
+  // The runtime can judge a version 3 certificate, and then it has to agree.
+  if (path !== undefined && (socket.authorized || path[0].version < 3)) return path[0];
+  socket.destroy();
+  throw new UntrustedCertificate(fault ?? `cannot be verified: ${socket.authorizationError}`);
+}
+
+function closedBy<S extends Socket>(signal: AbortSignal, socket: S): S {
+  const close = () => socket.destroy();
+  signal.addEventListener("abort", close);
+  socket.once("close", () => signal.removeEventListener("abort", close));
+  // An error that nobody waits for any more must not end the process.
+  return socket.on("error", () => {});
+}

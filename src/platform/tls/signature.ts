@@ -1,0 +1,70 @@
+/** Checks the signatures of certificates and of TLS 1.2 handshakes. MD5 and SHA-1 are not accepted. */
+import { Buffer } from "node:buffer";
+import { constants, createPublicKey, verify } from "node:crypto";
+import type { Certificate } from "./certificate.ts";
+import { rsaKeyOf, verifyP521, verifyRsa } from "./large_keys.ts";
+
+const FEWEST_RSA_BITS = 2048;
+
+/** The runtime imports no larger RSA key. */
+const MOST_IMPORTED_BITS = 4096;
+
+export interface SignatureScheme {
+  readonly kind: "rsa" | "rsa-pss" | "ec" | "ed25519";
+  readonly hash: string | null;
+}
+
+const RSA_PSS = "2a864886f70d01010a";
+
+/** The keys are object identifiers of RFC 4055, RFC 5758 and RFC 8410. */
+const CERTIFICATE_SCHEMES = new Map<string, SignatureScheme>([
+  ["2a864886f70d01010b", { kind: "rsa", hash: "sha256" }],
+  ["2a864886f70d01010c", { kind: "rsa", hash: "sha384" }],
+  ["2a864886f70d01010d", { kind: "rsa", hash: "sha512" }],
+  ["2a8648ce3d040302", { kind: "ec", hash: "sha256" }],
+  ["2a8648ce3d040303", { kind: "ec", hash: "sha384" }],
+  ["2a8648ce3d040304", { kind: "ec", hash: "sha512" }],
+  ["2b6570", { kind: "ed25519", hash: null }],
+]);
+
+/** RSA-PSS names its hash in its parameters. */
+const PSS_HASHES = [
+  ["608648016503040201", "sha256"],
+  ["608648016503040202", "sha384"],
+  ["608648016503040203", "sha512"],
+];
+
+/** Returns undefined for an algorithm that is weak or unknown. */
+export function schemeOf({ algorithm }: Certificate): SignatureScheme | undefined {
+  if (algorithm.id !== RSA_PSS) return CERTIFICATE_SCHEMES.get(algorithm.id);
+  const found = PSS_HASHES.find(([id]) => algorithm.parameters.includes(Buffer.from(id, "hex")));
+  return found && { kind: "rsa-pss", hash: found[1] };
+}
+
+/** Whether the key of `signer` made `signature` over `data`. */
+export function isSignedBy(
+  signer: Certificate,
+  { kind, hash }: SignatureScheme,
+  data: Uint8Array,
+  signature: Uint8Array,
+): boolean {
+  const rsa = kind.startsWith("rsa") ? rsaKeyOf(signer.publicKey) : undefined;
+  if (rsa !== undefined && rsa.bits > MOST_IMPORTED_BITS) {
+    return verifyRsa(rsa, kind === "rsa-pss", hash!, data, signature);
+  }
+  try {
+    const key = createPublicKey({ key: signer.publicKey, format: "der", type: "spki" });
+    const type = key.asymmetricKeyType;
+    if (type !== kind && !(type === "rsa" && kind === "rsa-pss")) return false;
+    if (hash === "sha256" && key.asymmetricKeyDetails?.namedCurve === "secp521r1") {
+      return verifyP521(signer.publicKey, hash, data, signature);
+    }
+    if ((key.asymmetricKeyDetails?.modulusLength ?? Infinity) < FEWEST_RSA_BITS) return false;
+    const padded = kind === "rsa-pss" &&
+      { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_AUTO };
+    return verify(hash, data, padded || key, signature);
+  } catch {
+    // The runtime throws where a key or a signature is malformed, and such a signature proves nothing.
+    return false;
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * The one verifier of certificates, for listeners and for outgoing connections. It builds a path from
+ * the peer's certificate to a trusted authority, and checks signatures, dates, constraints and the host
+ * name. It does not check revocation, nor that the peer holds the key: that is part of the handshake.
+ */
+import type { TLSSocket } from "node:tls";
+import { type Certificate, readCertificate } from "./certificate.ts";
+import { allowsNames, hostMismatch } from "./host_names.ts";
+import { isSignedBy, schemeOf } from "./signature.ts";
+
+/** Certificates that a peer sends beyond this number are ignored. */
+const MOST_CERTIFICATES = 16;
+
+/** This bounds the work for a peer that sends many certificates which all sign each other. */
+const MOST_SIGNATURES = 32;
+
+/** id-kp-serverAuth and id-kp-clientAuth of RFC 5280. */
+const PURPOSES = { server: "2b06010505070301", client: "2b06010505070302" };
+
+export interface VerifyOptions {
+  /** Each of these ends a path, whether it is a root or not. */
+  readonly authorities: readonly Certificate[];
+  readonly purpose: keyof typeof PURPOSES;
+  /** The name or address that the certificate must be for. Undefined accepts any. */
+  readonly host: string | undefined;
+  readonly nowMs: number;
+}
+
+export type Verdict =
+  /** The path begins with the peer's certificate and ends with one of the authorities. */
+  | { readonly path: readonly Certificate[]; readonly fault?: undefined }
+  /** The fault is the end of a sentence that begins with "the certificate". */
+  | { readonly path?: undefined; readonly fault: string };
+
+/** The peer's certificate and the others that it sent. The list is empty if it sent none. */
+export function peerChain(socket: TLSSocket): Uint8Array[] {
+  const links = new Set<object>();
+  const chain: Uint8Array[] = [];
+  let link = socket.getPeerCertificate(true);
+  // A root is linked to itself.
+  while (link?.raw !== undefined && !links.has(link) && chain.length < MOST_CERTIFICATES) {
+    links.add(link);
+    chain.push(link.raw);
+    link = link.issuerCertificate;
+  }
+  return chain;
+}
+
+/** @param chain the peer's certificate, then any others in any order, all in DER */
+export function verifyChain(chain: readonly Uint8Array[], options: VerifyOptions): Verdict {
+  if (chain.length === 0) return { fault: "is missing" };
+  const own = readCertificate(chain[0]);
+  if (own === undefined) return { fault: "cannot be read" };
+  const fault = dateFault(own, options.nowMs) ?? usageFault(own, options.purpose);
+  if (fault !== undefined) return { fault };
+  const sent = chain.slice(1).flatMap((der) => readCertificate(der) ?? []);
+  const verdict = options.authorities.some(({ der }) => der.equals(own.der))
+    ? { path: [own] }
+    : new PathSearch(sent, options).complete([own]);
+  if (verdict.fault !== undefined || options.host === undefined) return verdict;
+  const mismatch = hostMismatch(own, options.host);
+  return mismatch === undefined ? verdict : { fault: mismatch };
+}
+
+/** Tries every issuer of a name, because an authority may be renewed or cross-signed. */
+class PathSearch {
+  #signaturesLeft = MOST_SIGNATURES;
+
+  constructor(
+    private readonly sent: readonly Certificate[],
+    private readonly options: VerifyOptions,
+  ) {}
+
+  complete(path: readonly Certificate[]): Verdict {
+    const { authorities } = this.options;
+    const last = path.at(-1)!;
+    const scheme = schemeOf(last);
+    let fault: string | undefined;
+    for (const issuer of [...authorities, ...this.sent]) {
+      if (!issuer.subject.equals(last.issuer)) continue;
+      if (path.some(({ der }) => der.equals(issuer.der))) continue;
+      if (scheme === undefined) {
+        return { fault: "relies on a weak or unknown signature algorithm; sign it with SHA-256" };
+      }
+      if (this.#signaturesLeft-- <= 0) break;
+      if (!isSignedBy(issuer, scheme, last.signed, last.signature)) continue;
+      const isTrusted = authorities.includes(issuer);
+      const unfit = this.#issuerFault(issuer, isTrusted, path);
+      if (unfit !== undefined) {
+        fault ??= `relies on the issuer "${issuer.commonNames[0] ?? ""}", which ${unfit}`;
+        continue;
+      }
+      const longer = [...path, issuer];
+      const verdict = isTrusted ? { path: longer } : this.complete(longer);
+      if (verdict.fault === undefined) return verdict;
+      fault ??= verdict.fault;
+    }
+    return { fault: fault ?? "cannot be verified: no trusted authority has signed it" };
+  }
+
+  #issuerFault(
+    issuer: Certificate,
+    isTrusted: boolean,
+    [own, ...between]: readonly Certificate[],
+  ): string | undefined {
+    const { nowMs, purpose, host } = this.options;
+    // Old roots have no basicConstraints. The operator's choice makes them authorities.
+    const isAuthority = issuer.isAuthority ??
+      (isTrusted && (issuer.isSelfIssued || issuer.maySignCertificates === true));
+    if (!isAuthority || issuer.maySignCertificates === false) return "is not an authority";
+    if (between.filter(({ isSelfIssued }) => !isSelfIssued).length > issuer.pathLength) {
+      return "does not allow so long a chain";
+    }
+    if (!allowsNames(issuer, own, host)) return "may not certify this name";
+    return dateFault(issuer, nowMs) ?? (isTrusted ? undefined : usageFault(issuer, purpose));
+  }
+}
+
+function dateFault({ notBefore, notAfter }: Certificate, nowMs: number): string | undefined {
+  const text = (ms: number) => new Date(ms).toISOString();
+  if (nowMs > notAfter) return `expired at ${text(notAfter)}`;
+  if (nowMs < notBefore) return `is not valid before ${text(notBefore)}; is this clock right?`;
+  return undefined;
+}
+
+function usageFault(
+  certificate: Certificate,
+  purpose: VerifyOptions["purpose"],
+): string | undefined {
+  if (certificate.hasUnknownCriticalExtension) return "has an unknown critical extension";
+  const isAllowed = certificate.purposes?.includes(PURPOSES[purpose]) ?? true;
+  return isAllowed ? undefined : `is not meant for a TLS ${purpose}`;
+}

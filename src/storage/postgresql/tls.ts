@@ -1,0 +1,59 @@
+/** Opens the socket to a server as `sslmode` says. The client library is handed a finished socket. */
+import { once } from "node:events";
+import type { Socket } from "node:net";
+import { getCACertificates } from "node:tls";
+import type { PostgresqlUrl, ServerAddress } from "../../config/postgresql_url.ts";
+import type { Log } from "../../platform/log.ts";
+import { connectTcp, connectTls, systemAuthorities } from "../../platform/tls/client.ts";
+
+const SSL_REQUEST = Uint8Array.of(0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f);
+
+class TlsDeclined extends Error {
+  constructor() {
+    super("The server does not support SSL connections");
+  }
+}
+
+/**
+ * Returns what connects to `server`, or undefined where no TLS is used. As in libpq, `verify-ca` skips the
+ * host name, and the weaker modes verify the chain if `sslrootcert` is given and otherwise nothing.
+ */
+export function tlsConnector(
+  { host, port }: ServerAddress,
+  parameters: PostgresqlUrl["parameters"],
+  signal: AbortSignal,
+  log: Log | undefined,
+): (() => Promise<Socket>) | undefined {
+  const system = parameters.get("sslrootcert") === "system";
+  const mode = system ? "verify-full" : parameters.get("sslmode") ?? "prefer";
+  if (mode === "disable" || host.startsWith("/")) return undefined;
+  const [roots, cert, key] = ["sslrootcert", "sslcert", "sslkey"].map((name) => {
+    const path = parameters.get(name);
+    return path?.startsWith("/") ? Deno.readTextFileSync(path) : undefined;
+  });
+  const verifiesChain = mode === "verify-ca" || roots !== undefined;
+  const verify = mode === "verify-full" ? "host" : verifiesChain ? "chain" : "nothing";
+  const ca = verify === "nothing"
+    ? undefined
+    : roots ?? [systemAuthorities(), ...getCACertificates("default")].join("\n");
+  const mayBePlain = verify === "nothing" && mode !== "require" && cert === undefined;
+  const startTls = (socket: Socket) => requestTls(socket, signal);
+  return async () => {
+    try {
+      return await connectTls({ host, port, verify, ca, cert, key, signal, startTls, log });
+    } catch (error) {
+      if (error instanceof TlsDeclined && mayBePlain) return await connectTcp(host, port, signal);
+      throw error;
+    }
+  };
+}
+
+async function requestTls(socket: Socket, signal: AbortSignal): Promise<void> {
+  socket.write(SSL_REQUEST);
+  const [answer] = await Promise.race([
+    once(socket, "data", { signal }),
+    once(socket, "end", { signal }),
+  ]);
+  if (answer === undefined) throw new Error("the server has closed the connection");
+  if (answer.toString("latin1") !== "S") throw new TlsDeclined();
+}

@@ -1,0 +1,82 @@
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import * as fc from "fast-check";
+import { certificatesIn } from "../../src/platform/tls/certificate.ts";
+import { verifyChain } from "../../src/platform/tls/verifier.ts";
+import { Certified, der } from "../support/certificates.ts";
+
+const root = Certified.authority("root");
+
+function faultOf(chain, host, authorities = certificatesIn(root.cert), nowMs = Date.now()) {
+  return verifyChain(chain, { authorities, purpose: "server", host, nowMs }).fault;
+}
+
+Deno.test("R20 wildcards, letter case and addresses match as they do in libpq", () => {
+  const ipv6 = der(0x87, Buffer.from("20010db8000000000000000000000001", "hex"));
+  for (
+    const [subject, matching, others] of [
+      [
+        { dns: ["*.plant.example"] },
+        ["db.plant.example", "DB.Plant.example", "db.plant.example."],
+        ["plant.example", "a.db.plant.example", "db.plant.example.org", "dbplant.example"],
+      ],
+      [{ commonName: "*.plant.example", version: 1 }, ["db.plant.example"], ["plant.example"]],
+      [{ dns: ["*", "*.example", "db.*.example"] }, [], ["db", "db.example", "db.a.example"]],
+      [{ dns: ["*.0.0.1"] }, [], ["127.0.0.1"]],
+      [{ dns: ["a.example, DNS:b.example", "c.example\0.org"] }, [], ["b.example", "c.example"]],
+      [{ otherNames: [ipv6] }, ["2001:db8::1", "2001:DB8:0::1"], ["2001:db8::2", "::1"]],
+      [{ commonName: "10.0.0.1", addresses: ["10.0.0.2"] }, ["10.0.0.2"], ["10.0.0.1"]],
+      [{ commonName: "db", addresses: ["10.0.0.2"] }, ["db"], ["other"]],
+    ]
+  ) {
+    const chain = [root.issue(subject).der];
+    for (const host of matching) assert.equal(faultOf(chain, host), undefined, host);
+    for (const host of others) assert.match(faultOf(chain, host) ?? "", /does not match/, host);
+    assert.equal(faultOf(chain, undefined), undefined);
+  }
+});
+
+// OpenSSL made these files. Each holds a certificate for localhost, and then its authority.
+for (const { name } of Deno.readDirSync(new URL("certificates", import.meta.url))) {
+  Deno.test(`R20 the signature in ${name} is checked`, () => {
+    const file = new URL(`certificates/${name}`, import.meta.url);
+    const [own, authority] = certificatesIn(Deno.readTextFileSync(file));
+    const check = (bytes) => faultOf([bytes], "localhost", [authority], own.notBefore);
+    if (name.includes("sha1")) return assert.match(check(own.der), /weak/);
+    assert.equal(check(own.der), undefined);
+    // The last bytes of the key and of the signature.
+    for (const at of [own.signed.length + 2, own.der.length - 1]) {
+      const changed = Buffer.from(own.der);
+      changed[at] ^= 1;
+      assert.match(check(changed) ?? "", /no trusted authority has signed it/);
+    }
+  });
+}
+
+Deno.test("R20 a certificate with any changed byte, or in another encoding, is refused", async () => {
+  const own = root.issue({ commonName: "db", dns: ["db"], purpose: "server" }).der;
+  assert.equal(faultOf([own], "db"), undefined);
+  const places = fc.integer({ min: 0, max: own.length - 1 });
+  await fc.assert(
+    fc.asyncProperty(places, fc.integer({ min: 1, max: 255 }), (at, bits) => {
+      assert.ok(faultOf([own.with(at, own[at] ^ bits)], "db"));
+    }),
+    { seed: 1, numRuns: 500 },
+  );
+  assert.equal(faultOf([Uint8Array.of(0x30, 0x83, 0, ...own.subarray(2))], "db"), "cannot be read");
+  assert.equal(faultOf([Uint8Array.of(...own, 5, 0)], "db"), "cannot be read");
+});
+
+Deno.test("R20 an unknown critical extension is refused", () => {
+  const own = root.issue({ commonName: "db", unknownCriticalExtension: true });
+  assert.match(faultOf([own.der], "db"), /unknown critical extension/);
+});
+
+Deno.test("R20 an expired authority does not hide its renewal", () => {
+  const subject = { commonName: "middle", authority: true };
+  const renewed = root.issue(subject);
+  const expired = root.issue({ ...subject, sameKeyAs: renewed, notAfter: new Date(0) });
+  const own = renewed.issue({ commonName: "db" }).der;
+  assert.match(faultOf([own, expired.der], "db"), /expired/);
+  assert.equal(faultOf([own, expired.der, renewed.der], "db"), undefined);
+});

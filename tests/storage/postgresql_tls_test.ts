@@ -1,0 +1,41 @@
+/** What the client of PostgreSQL says to a server before and after verifying it. It needs no database. */
+import assert from "node:assert/strict";
+import { readUrl } from "../../src/config/postgresql_url.ts";
+import { findServer } from "../../src/storage/postgresql/connection.ts";
+import { serverCases } from "../support/certificate_cases.ts";
+import { recordingServer } from "../support/tls_server.ts";
+
+Deno.test("R20 Q11 a login is sent only to a server that is verified as sslmode says", async (t) => {
+  await using stack = new AsyncDisposableStack();
+  const roots = Deno.makeTempFileSync();
+  stack.defer(() => Deno.removeSync(roots));
+  Deno.env.set("NODE_TLS_REJECT_UNAUTHORIZED", "0");
+  stack.defer(() => Deno.env.delete("NODE_TLS_REJECT_UNAUTHORIZED"));
+  for (const { name, presented, trusted, refused, host = "localhost" } of serverCases()) {
+    await t.step(name, async () => {
+      await using server = await recordingServer(presented, { postgresql: true });
+      Deno.writeTextFileSync(roots, trusted);
+      const expect = async (query, refusal) => {
+        const url = readUrl(
+          `postgresql://saguin@${host}:${server.port}/plant?connect_timeout=60&${query}`,
+        );
+        // The server refuses every login that it hears.
+        const { message } = await findServer({ url, schema: "s" }).catch((error) => error);
+        const logins = server.heard.splice(0).filter((text) => text.includes("saguin"));
+        assert.equal(logins.length > 0, refusal === undefined, `${query}: ${message}`);
+        if (refusal !== undefined) assert.match(message, refusal);
+      };
+      await expect(`sslmode=verify-full&sslrootcert=${roots}`, refused);
+      // A version 1 certificate has no name to constrain but the host's.
+      if (/may not certify/.test(refused?.source)) return;
+      const ofChain = /does not match/.test(refused?.source) ? undefined : refused;
+      await expect(`sslmode=verify-ca&sslrootcert=${roots}`, ofChain);
+      if (!/signed by the root|another authority$|another host/.test(name)) return;
+      for (const mode of ["prefer", "require"]) {
+        await expect(`sslmode=${mode}&sslrootcert=${roots}`, ofChain);
+        await expect(`sslmode=${mode}`, undefined);
+      }
+      await expect("sslrootcert=system", /no trusted authority/);
+    });
+  }
+});
