@@ -18,7 +18,7 @@ export async function removeChosen(
   for await (const rows of store.scan(scan)) {
     for (const [id] of rows) newest = Math.max(newest, id);
   }
-  // A scan may count its way through rows of one moment, and then passes over as many as went behind it.
+  // A step of the clock may move rows behind the scan.
   for (let again = newest > -Infinity; again;) {
     const before = removed;
     for await (const rows of store.scan(scan)) {

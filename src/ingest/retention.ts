@@ -55,16 +55,20 @@ export class IngestRetention {
 
   async #begin(): Promise<void> {
     const due: Swept[] = [];
+    const began = this.context.clock.monotonic();
     for (const each of this.#swept) if (await this.mayTrim(each.table)) due.push(each);
-    await withoutStep(this.context.clock, () => this.#sweep(due)).finally(() => this.#arm());
+    await withoutStep(this.context.clock, () => this.#sweep(due, began)).finally(() => this.#arm());
   }
 
-  async #sweep(due: readonly Swept[]): Promise<void> {
+  async #sweep(due: readonly Swept[], began: number): Promise<void> {
     const now = toMilliseconds(this.context.clock.wall());
     const runMs = this.context.clock.monotonic() - this.#startedAt;
+    // Rows that came while the rollups were working may not be counted yet, however old they are by now.
+    const counted = now - Math.ceil(this.context.clock.monotonic() - began);
     for (const each of due) {
+      const before = Math.min(now - each.periodMs, counted);
       // A row from the future is at least as old as this run.
-      await this.#trim(each, now - each.periodMs, runMs > each.periodMs ? now : undefined);
+      await this.#trim(each, before, runMs > each.periodMs ? now : undefined);
     }
   }
 

@@ -1,6 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { FIXED_COLUMNS, quoted } from "../../config/ingest_names.ts";
 import { type CheckReport, Findings } from "./report.ts";
+import { type CountedBucket, RollupCheck, STORED_ROLLUPS } from "./rollups.ts";
 
 /**
  * Ingest tables, known by the columns that every one begins with: the checker reads no configuration. Of a
@@ -26,7 +27,30 @@ export function checkIngestTables(database: DatabaseSync, report: CheckReport): 
     }
     findings.end();
   }
+  checkRollups(database, report);
   return rows;
+}
+
+function checkRollups(database: DatabaseSync, report: CheckReport): void {
+  if (columnsOf(database, "saguin_rollups").length === 0) return;
+  const rowsOf = (sql: string) => {
+    const statement = database.prepare(sql);
+    statement.setReadBigInts(true);
+    statement.setReturnArrays(true);
+    return statement.iterate() as unknown as Iterable<unknown[]>;
+  };
+  for (const stored of [...rowsOf(STORED_ROLLUPS)]) {
+    const check = RollupCheck.of(stored, report);
+    if (!check?.canCompare(columnsOf(database, check.table), columnsOf(database, check.name))) {
+      continue;
+    }
+    report.progress(`rollup ${check.name}`);
+    const compare = (bucket: CountedBucket | undefined) =>
+      bucket && check.compare(bucket, [...rowsOf(check.bucketSql(bucket))]);
+    for (const row of rowsOf(check.rowsSql("json_valid(doc)"))) compare(check.count(row));
+    compare(check.last);
+    check.end(report);
+  }
 }
 
 const FAULTS: readonly (readonly [kind: string, where: string])[] = [
@@ -36,6 +60,11 @@ const FAULTS: readonly (readonly [kind: string, where: string])[] = [
 ];
 
 function isIngestTable(database: DatabaseSync, name: string): boolean {
-  const columns = database.prepare("SELECT name FROM pragma_table_xinfo(?) ORDER BY cid").all(name);
-  return FIXED_COLUMNS.every((column, i) => columns[i]?.name === column);
+  const columns = columnsOf(database, name);
+  return FIXED_COLUMNS.every((column, i) => columns[i] === column);
+}
+
+function columnsOf(database: DatabaseSync, table: string): string[] {
+  return database.prepare("SELECT name FROM pragma_table_xinfo(?) ORDER BY cid").all(table)
+    .map(({ name }) => name as string);
 }

@@ -5,6 +5,7 @@ import { DEAD_LETTER_SUFFIX } from "../../topics/deadletter.ts";
 import { beyondEnd, readBeyond } from "../beyond.ts";
 import { type CheckedChannel, OffsetCheck } from "../check/entries.ts";
 import { type Checked, type CheckReport, Findings } from "../check/report.ts";
+import { type CountedBucket, RollupCheck, STORED_ROLLUPS } from "../check/rollups.ts";
 import { BROADCAST_LOG, RETAINED } from "../contract.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";
 import { parseWill, storedLogin } from "../database/session_text.ts";
@@ -159,7 +160,9 @@ export async function checkPostgresql(target: Target, report: CheckReport): Prom
     if (!await hasTables(connection)) {
       throw new Error("has no tables of a broker; name another with --schema");
     }
-    return await check(connection, report);
+    const checked = await check(connection, report);
+    await checkRollups(connection, target.schema, report);
+    return checked;
   } catch (error) {
     throw storageFailure(error, placeOf(target));
   } finally {
@@ -196,6 +199,28 @@ async function check(runner: Runner, report: CheckReport): Promise<Checked> {
     findings.end();
   }
   return { channels: channels.length, entries, sessions: await count("sessions") };
+}
+
+async function checkRollups(runner: Runner, schema: string, report: CheckReport): Promise<void> {
+  const columnsOf = async (table: string) =>
+    (await rowsOf(
+      runner,
+      "SELECT attname::text FROM pg_attribute WHERE attrelid = to_regclass(quote_ident($1))",
+      table,
+    )).map(([name]) => name);
+  if ((await columnsOf("saguin_rollups")).length === 0) return;
+  for (const stored of await rowsOf(runner, STORED_ROLLUPS)) {
+    const check = RollupCheck.of(stored, report);
+    if (!check?.canCompare(await columnsOf(check.table), await columnsOf(check.name))) continue;
+    report.progress(`rollup ${check.name}`);
+    const compare = async (bucket: CountedBucket | undefined) =>
+      bucket && check.compare(bucket, await rowsOf(runner, check.bucketSql(bucket)));
+    for await (const rows of piecesOf(runner, PIECE, check.rowsSql())) {
+      for (const row of rows) await compare(check.count(row));
+    }
+    await compare(check.last);
+    check.end(report, schema);
+  }
 }
 
 async function checkChannel(

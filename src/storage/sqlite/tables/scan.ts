@@ -1,6 +1,9 @@
 /**
  * Reads a scan in pieces. The runtime cannot interrupt a statement, so each one is given a stretch of an
  * index with a known number of entries, and the cursor between pieces is plain data.
+ *
+ * Rows are written and deleted between pieces, so the cursor holds keys and never a count. A row that
+ * exists throughout the scan comes exactly once. A scan by `_id` also leaves out no row below one it gives.
  */
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
@@ -30,8 +33,11 @@ export interface ScanCursor {
 interface Place {
   /** The value of `along` that was reached. */
   at: Value;
-  /** How many entries with that very value were read; undefined when all were. */
-  equals: number | undefined;
+  /**
+   * Undefined when all entries with that very value were read. Otherwise the entries were read up to and
+   * including those whose trailing columns begin with these values; empty when none was read.
+   */
+  equals: Value[] | undefined;
   stride: number;
   found: boolean;
 }
@@ -146,14 +152,17 @@ class Walk {
     const where = this.#inStrand();
     if (after === null) where.add(`${name} >= ?`, -Infinity);
     else if (after !== undefined) where.add(`${name} > ?`, after);
-    return this.#value(name, where, "", 0);
+    return this.#value(name, where, name, 0);
   }
 
   #begin(): Place {
     const { along, newestOnly } = this.cursor.plan;
     const { time, from = -Infinity, to = Infinity } = this.scan;
     if (newestOnly) return { at: to, equals: undefined, stride: 0, found: false };
-    return { at: along === time ? from : null, equals: 0, stride: MOST_STRIDE, found: false };
+    const begun = { stride: MOST_STRIDE, found: false };
+    // The first id may not exist yet. It has to be read in the same step as the ids that follow it.
+    if (time === "_id") return { at: Math.ceil(from) - 1, equals: undefined, ...begun };
+    return { at: along === time ? from : null, equals: [], ...begun };
   }
 
   /** Reads the entries between the place and the value that stands `stride` entries further on. */
@@ -169,7 +178,7 @@ class Walk {
     const rest = beyond();
     if (newestOnly) rest.add(`${name} >= ?`, from);
     else if (along === time) rest.add(`${name} < ?`, to);
-    const end = this.#value(name, rest, newestOnly ? "DESC" : "", place.stride);
+    const end = this.#value(name, rest, newestOnly ? `${name} DESC` : name, place.stride);
     if (end === undefined) {
       this.#take(place, rest);
       return this.#ascend();
@@ -178,25 +187,34 @@ class Walk {
       this.#take(place, beyond().add(`${name} ${newestOnly ? ">" : "<"} ?`, end));
     }
     place.at = end;
-    place.equals = 0;
+    place.equals = [];
     place.stride = Math.min(MOST_STRIDE, place.stride * 4 + 4);
   }
 
   /** A device whose clock stands still has any number of entries with one value. */
-  #readEquals(place: Place, skip: number): void {
+  #readEquals(place: Place, after: readonly Value[]): void {
+    const trailing = this.cursor.plan.trailing.map(quoted);
+    const depth = Math.max(0, after.length - 1);
+    const fixed = after.slice(0, depth);
     const where = this.#inStrand().add(`${this.#along} IS ?`, place.at);
-    const read = this.#take(place, where, skip);
-    place.equals = read < MOST_STRIDE ? undefined : skip + read;
+    fixed.forEach((value, i) => where.add(`${trailing[i]} IS ?`, value));
+    if (after[depth] === null) where.add(`${trailing[depth]} >= ?`, -Infinity);
+    else if (after.length > 0) where.add(`${trailing[depth]} > ?`, after[depth]);
+    if (this.#take(place, where) === MOST_STRIDE) {
+      const open = trailing.slice(depth);
+      const last = open.map((name) => this.#value(name, where, `${open}`, MOST_STRIDE - 1)!);
+      place.equals = [...fixed, ...last];
+    } else place.equals = depth > 0 ? fixed : undefined;
     if (place.equals === undefined && place.found && this.cursor.plan.newestOnly) this.#ascend();
   }
 
   /** Keeps the chosen rows of a stretch; how many entries it had. */
-  #take(place: Place, stretch: Where, skip = 0): number {
+  #take(place: Place, stretch: Where): number {
     const { entries, rows } = this.#get(
       "SELECT count(*) AS entries, group_concat(row) AS rows FROM (SELECT " +
         `CASE WHEN ${this.#chosen.test} THEN ${this.cursor.row} END AS row ` +
-        `FROM ${this.#source} ${stretch} LIMIT ${MOST_STRIDE} OFFSET ?+0)`,
-      [...this.#chosen.values, ...stretch.values, skip],
+        `FROM ${this.#source} ${stretch} LIMIT ${MOST_STRIDE})`,
+      [...this.#chosen.values, ...stretch.values],
     )!;
     if (rows !== null) {
       this.#rows += `,${rows}`;
@@ -206,13 +224,15 @@ class Walk {
   }
 
   #value(name: string, where: Where, order: string, skip: number): Value | undefined {
-    const sql = `SELECT iif(instr(${name}, char(0)), CAST(${name} AS BLOB), ${name}) AS value ` +
-      `FROM ${this.#source} ${where} ORDER BY ${name} ${order} LIMIT 1 OFFSET ?+0`;
+    // ORDER BY prefers an alias to a column, and no column has a dot in its name.
+    const sql =
+      `SELECT iif(instr(${name}, char(0)), CAST(${name} AS BLOB), ${name}) AS "a.value" ` +
+      `FROM ${this.#source} ${where} ORDER BY ${order} LIMIT 1 OFFSET ?+0`;
     const values = [...where.values, skip];
-    const value = this.#get(sql, values)?.value;
+    const value = this.#get(sql, values)?.["a.value"];
     // JSON can spell a NUL or half a surrogate pair, and only bytes bring those back as they are.
     if (typeof value !== "string" || !value.includes("\ufffd") || name === '"_topic"') return value;
-    return this.#get(`SELECT CAST(value AS BLOB) AS value FROM (${sql})`, values)!.value;
+    return this.#get(`SELECT CAST("a.value" AS BLOB) AS bytes FROM (${sql})`, values)!.bytes;
   }
 
   #inStrand(): Where {

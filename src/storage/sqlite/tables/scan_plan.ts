@@ -10,6 +10,8 @@ export interface ScanPlan {
   readonly index: string | undefined;
   readonly leading: readonly string[];
   readonly along: string;
+  /** These columns order the entries with one value of `along`. The last is `_id`. */
+  readonly trailing: readonly string[];
   /** Each strand is read from its end, and only until a row is found. */
   readonly newestOnly: boolean;
 }
@@ -27,7 +29,13 @@ export function planOf(
   isText: (column: string) => boolean,
 ): ScanPlan {
   const { time, among, newestBy } = scan;
-  let best: ScanPlan = { index: undefined, leading: [], along: "_id", newestOnly: false };
+  let best: ScanPlan = {
+    index: undefined,
+    leading: [],
+    along: "_id",
+    trailing: ["_id"],
+    newestOnly: false,
+  };
   if (time === "_id") return best;
   let least = ROWS * COST_OF_A_DOCUMENT;
   const needed = [
@@ -49,7 +57,8 @@ export function planOf(
       // Along another column than a time, many entries are equal and have to be counted through.
       const counting = along === time || along === "_id" ? 1 : 2;
       const cost = strands * COST_OF_A_STRAND + read * perRow * counting;
-      if (cost < least) [least, best] = [cost, { index, leading, along, newestOnly }];
+      const trailing = [...columns.slice(depth + 1), "_id"];
+      if (cost < least) [least, best] = [cost, { index, leading, along, trailing, newestOnly }];
       if (among.has(along)) rows /= VALUES_OF_A_COLUMN;
       else if (along !== time && (isText(along) || scan.columns.includes(along))) {
         strands *= VALUES_OF_A_COLUMN;
