@@ -3,8 +3,8 @@ import { assertPacedWalksMissNothing } from "./paced_walks.ts";
 import { inTempDir, testProvider } from "./sqlite/support/provider.ts";
 
 Deno.test("N24 walks through jobs and dead letters miss none, whatever is written in their pauses", () =>
-  inTempDir(async (directory) => {
-    const { provider, stop } = testProvider(`${directory}/plant.db`);
+  inTempDir(async (path) => {
+    const { provider, stop } = testProvider(path);
     try {
       await provider.open(STORES);
       await assertPacedWalksMissNothing(provider);

@@ -1,5 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { FIXED_COLUMNS, quoted } from "../../config/ingest_names.ts";
+import { arraysOf } from "../sqlite/workers/connection.ts";
 import { type CheckReport, Findings } from "./report.ts";
 import { type CountedBucket, RollupCheck, STORED_ROLLUPS } from "./rollups.ts";
 
@@ -34,9 +35,8 @@ export function checkIngestTables(database: DatabaseSync, report: CheckReport): 
 function checkRollups(database: DatabaseSync, report: CheckReport): void {
   if (columnsOf(database, "saguin_rollups").length === 0) return;
   const rowsOf = (sql: string) => {
-    const statement = database.prepare(sql);
+    const statement = arraysOf(database, sql);
     statement.setReadBigInts(true);
-    statement.setReturnArrays(true);
     return statement.iterate() as unknown as Iterable<unknown[]>;
   };
   for (const stored of [...rowsOf(STORED_ROLLUPS)]) {
