@@ -20,6 +20,7 @@ events: {type: append}
 exact: {type: append}
 alarms: {type: append, start: tail}
 work: {type: append}
+orders: {type: append}
 state: {type: latest}
 levels: {type: latest}
 jobs: {type: queue}`;
@@ -58,6 +59,7 @@ const READERS: Readonly<Record<string, readonly [filter: string, qos: number]>> 
   "mid-exchange": ["twice/#", 2],
   "mid-exchange-in-channel": ["exact/#", 2],
   "mid-exchange-in-latest": ["levels/#", 2],
+  "mid-exchange-in-group": ["$share/g/orders/#", 2],
   "out-of-order": ["events/#", 1],
   quiet: ["alarms/#", 1],
   member: ["$share/g/tasks/#", 1],
@@ -217,6 +219,7 @@ const OWED: Readonly<Record<string, readonly string[]>> = {
   "mid-exchange": ["PUBREL", "twice/sent"],
   "mid-exchange-in-channel": ["PUBREL", "exact/sent"],
   "mid-exchange-in-latest": ["PUBREL", "levels/sent"],
+  "mid-exchange-in-group": ["PUBREL", "orders/sent"],
   "out-of-order": ["events/2", "events/4", "events/held"],
   quiet: ["alarms/2"],
   member: ["tasks/1"],
