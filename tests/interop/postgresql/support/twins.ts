@@ -202,6 +202,8 @@ export async function fillAmqp(provider: Provider): Promise<void> {
   await store.change({ change: "delete-exchange", name: "y" });
   await store.change({ change: "delete-queue", id: 3 });
   await store.change({ change: "declare-queue", queue: { id: 5, name: "q4", ...common } });
+  const takenOver = { id: 1, name: "q1", ...common, declaredBy: "successor" };
+  await store.change({ change: "declare-queue", queue: takenOver });
   assert.equal(await store.clear(2), false);
   await store.probe(10_000);
 }
