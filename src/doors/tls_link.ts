@@ -87,7 +87,8 @@ export class TlsLink implements ByteLink {
     }
     const timer = setTimeout(() => this.below.destroy(), GOODBYE_MS);
     this.below.once("close", () => clearTimeout(timer));
-    this.socket.destroySoon();
+    // The runtime may report the end before it has written close_notify, so the socket lives one turn more.
+    this.socket.end(() => setImmediate(() => this.socket.destroy()));
   }
 
   #notify(): void {
