@@ -3,7 +3,7 @@
 #   make run      start the broker with fixtures/quickstart.yaml on port 1883, its page on 9883
 #   make test     unit, contract, wire and crash tests
 #   make build    executables in dist/; make deb, make npm  packages
-#   make ci       what .ci/run calls: check, test-executable, test-built, interop, bench-smoke
+#   make ci       what .ci/run calls: check, test-executable, test-built, interop, compat-executable, bench-smoke
 #
 # The first target that needs them fetches the pinned Deno and the locked dependencies; afterwards
 # nothing here goes to the network, except `interop` and `bench` for clients, `build` for the runtimes of
@@ -43,8 +43,8 @@ VERSION := $(shell sed -n 's/^export const VERSION = "\(.*\)";/\1/p' src/version
 HOST := $(shell uname -sm | sed "s/Linux /linux-/; s/Darwin /macos-/; s/aarch64/arm64/")
 BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
-.PHONY: run test check peers interop bench bench-smoke campaign build deb npm test-executable \
-	test-built release-check ci clean dependencies
+.PHONY: run test check peers interop compat bench bench-smoke campaign build deb npm test-executable \
+	compat-executable test-built release-check ci clean dependencies
 
 run: bin/saguin run/saguin.yaml
 	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
@@ -68,6 +68,11 @@ peers:
 # Unmodified clients against a running broker.
 interop: bin/saguin peers
 	@$(SIDE_BY_SIDE) $(INTEROP_TESTS)
+
+# The released commits' own tests and examples against today's broker. Some files alone:
+# make compat ARGS='9b16071/tests/cli bridge/'
+compat: bin/saguin peers
+	@$(DENO) run --allow-all --cached-only tests/compat/main.ts $(ARGS)
 
 # The tables of bench/RESULTS.md. One of them, narrowed: make bench BENCHES=bench/publish.ts ARGS=--help
 bench: bin/saguin peers
@@ -122,13 +127,17 @@ test-executable:
 	@if $(MAKE) build TARGETS=$(HOST); then $(MAKE) test $(EXECUTABLE); \
 	else $(MAKE) test; echo "test-executable: there is no executable to test" >&2; exit 1; fi
 
+# `compat` with the executable that `test-executable` built. If that build failed, it runs from source.
+compat-executable:
+	@if [ -x $(BUILT)-$(HOST)/saguin ]; then $(MAKE) compat $(EXECUTABLE); else $(MAKE) compat; fi
+
 # Whether the version TAG names is one to release; what the changelog says of it, for the release's page.
 release-check: dependencies
 	@mkdir -p .packaging
 	$(DENO) run --allow-read --allow-write=.packaging --cached-only packaging/release_check.ts \
 	  "$(TAG)" .packaging/notes.md
 
-ci: check test-executable test-built interop bench-smoke
+ci: check test-executable test-built interop compat-executable bench-smoke
 
 clean:
 	rm -rf bin run dist node_modules .deno/deno-* .interop .bench .packaging

@@ -1,0 +1,82 @@
+/** The exceptions for tests that are the same in releases 9b16071 and 6d4f713. */
+import { type Exception, fewer } from "./exception.ts";
+
+const STORED_FILES = import.meta.resolve("./stored_files.ts");
+
+const KILLS_ITS_OWN_SOURCE = "It kills the release's own source at named points of its storage.";
+
+export const NOT_BLACK_BOX = {
+  "packaging/": "It builds and installs the release's own packages.",
+  "interop/fresh_clone_test.ts": "It builds and runs the release's own source.",
+  "crash/exactly_once_points_test.ts": KILLS_ITS_OWN_SOURCE,
+  "crash/file_points_test.ts": KILLS_ITS_OWN_SOURCE,
+  "crash/publish_points_test.ts": KILLS_ITS_OWN_SOURCE,
+  "crash/session_points_test.ts": KILLS_ITS_OWN_SOURCE,
+};
+
+export const SHARED_EXCEPTIONS: readonly Exception[] = [
+  {
+    file: "storage/check/support.ts",
+    reason: "a step that uses the release's own source",
+    detail: "Today's --check-storage checks the files that today's executable wrote.",
+    replace: [[
+      "export async function check(",
+      `export { checkStorage as check } from "${STORED_FILES}";
+async function releasedCheck(`,
+    ]],
+  },
+  ...[["crash/snapshots_test.ts", "../.."], ["storage/migrate/support.ts", "../../.."]].map((
+    [file, root],
+  ): Exception => ({
+    file,
+    reason: "a step that uses the release's own source",
+    detail: "Today's decoder reads the snapshots that today's executable wrote.",
+    replace: [
+      [`${root}/src/storage/snapshot/decode.ts`, STORED_FILES],
+      [`${root}/src/storage/snapshot/file_header.ts`, STORED_FILES],
+    ],
+  })),
+  {
+    file: "support/broker_process.ts",
+    reason: "a test that depends on the machine",
+    detail: "Resident memory depends on when garbage is collected, so only today's tests bound it.",
+    replace: [['return statusKiB(this.pid, "VmRSS") * 1024;', "return 0;"]],
+  },
+  fewer("crash/amqp_test.ts", "KILLS", "50", "4"),
+  fewer("crash/broadcast_test.ts", "KILLS", "8", "3"),
+  fewer("crash/ingest_test.ts", "KILLS", "8", "3"),
+  fewer("crash/migration_test.ts", "RECORDS", "60_000", "30_000"),
+  fewer("crash/publishes_test.ts", "KILLS", "50", "5"),
+  fewer("crash/snapshots_test.ts", "ROUNDS", "8", "3"),
+  fewer("model/process_test.ts", "SEEDS", "2", "1"),
+  fewer("wire/malformed_streams_test.ts", "STREAMS", "10_000", "2_000"),
+  {
+    file: "mqtt/doors/admission_door_test.ts",
+    reason: "a test that depends on the machine",
+    detail: "A busy machine needs more than a third of the time for the first sixteen connections.",
+    replace: [["assert.ok(times[15] < last / 3,", "// "]],
+  },
+  {
+    file: "amqp/operations_test.ts",
+    reason: "a test that forbids additions",
+    detail: "Only the release's own metrics are compared.",
+    replace: [[
+      "/^saguin_(amqp|crossing)/.test(line)",
+      "AMQP_CATALOGUE.some(([name]) => name === line.split(/[ {]/)[0])",
+    ], [
+      "/^saguin_(amqp|crossing)/.test(name)",
+      "AMQP_CATALOGUE.some(([known]) => known === name)",
+    ]],
+  },
+  {
+    file: "operations/day_test.ts",
+    reason: "a test that forbids additions",
+    detail: "Only the release's own metrics are compared.",
+    replace: [[
+      `assert.deepEqual(
+      [...metrics.families]`,
+      `assert.deepEqual(
+      [...metrics.families].filter(([name]) => ALL.some(([known]) => known === name))`,
+    ]],
+  },
+];

@@ -1,0 +1,46 @@
+/**
+ * Runs the black-box tests and example configurations of every released commit against today's
+ * executable. SAGUIN_BIN names the executable. Arguments narrow the run to the files whose
+ * `COMMIT/tests/PATH` contains one of them.
+ *
+ *     deno run --allow-all tests/compat/main.ts [TEXT]...
+ */
+import { resolve } from "node:path";
+import { executable } from "../support/broker_process.ts";
+import { runSideBySide, type TestFile } from "../support/lanes.ts";
+import { blackBoxFiles, hasHistory, installDependencies, type Release, unpack } from "./release.ts";
+import { RELEASE_6D4F713 } from "./release_6d4f713.ts";
+import { RELEASE_9B16071 } from "./release_9b16071.ts";
+
+const RELEASES: readonly Release[] = [RELEASE_9B16071, RELEASE_6D4F713];
+/** These files start first, so that no long file runs alone at the end. */
+const SLOW = /\/(interop|crash|bridge|model)\//;
+const TEST = ["test", "--allow-all", "--cached-only", "--no-check"];
+
+if (!hasHistory()) {
+  console.log(
+    "compat: NOT RUN. It needs the released commits, so use a full clone of the project.",
+  );
+  Deno.exit(0);
+}
+
+/** Returns the release's files that the arguments ask for, ready to run. */
+function testFiles(release: Release): TestFile[] {
+  const { commit, exceptions } = release;
+  const cwd = unpack(release);
+  installDependencies(cwd);
+  const files = blackBoxFiles(release, cwd)
+    .map((path) => ({ name: `${commit}/${path}`, args: [...TEST, path], cwd }))
+    .filter(({ name }) => Deno.args.length === 0 || Deno.args.some((text) => name.includes(text)));
+  console.log(`compat: ${files.length} files of ${commit}, with ${exceptions.length} exceptions`);
+  return files;
+}
+
+// The tests run in other folders, so they need an absolute path.
+Deno.env.set("SAGUIN_BIN", resolve(executable()));
+// A released test cannot be tuned any more, so it may wait longer for a busy machine.
+Deno.env.set("SAGUIN_PATIENCE", Deno.env.get("SAGUIN_PATIENCE") ?? "3");
+const files = RELEASES.flatMap(testFiles);
+if (files.length === 0) throw new Error(`no released test matches ${Deno.args.join(" or ")}`);
+files.sort((a, b) => Number(SLOW.test(b.name)) - Number(SLOW.test(a.name)));
+Deno.exit(await runSideBySide(files) ? 0 : 1);

@@ -1,0 +1,70 @@
+/** Unpacks a released commit, so that its own tests can run against today's executable. */
+import { resolve } from "node:path";
+import { executable } from "../support/broker_process.ts";
+import { keepBlackBoxTests } from "./black_box.ts";
+import type { Exception } from "./exception.ts";
+
+const ROOT = new URL("../../", import.meta.url).pathname;
+
+export interface Release {
+  readonly commit: string;
+  /** Tests that start a broker but would not try today's executable, by path prefix, with the reason. */
+  readonly notBlackBox: Readonly<Record<string, string>>;
+  readonly exceptions: readonly Exception[];
+}
+
+function run(program: string, ...args: string[]): string {
+  const { success, stdout, stderr } = new Deno.Command(program, { args, cwd: ROOT }).outputSync();
+  const decoder = new TextDecoder();
+  if (!success) throw new Error(`${program} ${args.join(" ")} failed: ${decoder.decode(stderr)}`);
+  return decoder.decode(stdout);
+}
+
+/** Returns false in a shallow clone or a source archive, which may lack the released commits. */
+export function hasHistory(): boolean {
+  try {
+    return run("git", "rev-parse", "--is-shallow-repository").trim() === "false";
+  } catch (error) {
+    if (/not a git repository/.test(`${error}`)) return false;
+    throw error;
+  }
+}
+
+/** Unpacks the release below `run/compat`, applies its exceptions and returns the folder. */
+export function unpack({ commit, exceptions }: Release): string {
+  const folder = `${ROOT}run/compat/${commit}`;
+  run("rm", "-rf", folder);
+  Deno.mkdirSync(`${folder}/bin`, { recursive: true });
+  run("git", "archive", `--output=${folder}.tar`, commit);
+  run("tar", "-xf", `${folder}.tar`, "-C", folder);
+  Deno.removeSync(`${folder}.tar`);
+  Deno.symlinkSync(resolve(executable()), `${folder}/bin/saguin`);
+  Deno.symlinkSync(`${ROOT}.interop`, `${folder}/.interop`);
+  for (const { file, replace } of exceptions) {
+    const path = `${folder}/tests/${file}`;
+    let source = Deno.readTextFileSync(path);
+    for (const [released, today] of replace) {
+      if (!source.includes(released)) throw new Error(`${commit} ${file} has no text ${released}`);
+      source = source.replaceAll(released, () => today);
+    }
+    Deno.writeTextFileSync(path, source);
+  }
+  return folder;
+}
+
+/** Fills Deno's cache with the release's locked packages. A second run stays offline. */
+export function installDependencies(folder: string): void {
+  const install = ["install", "--frozen", "--quiet", `--config=${folder}/deno.json`];
+  const { success } = new Deno.Command(Deno.execPath(), { args: [...install, "--cached-only"] })
+    .outputSync();
+  if (!success) run(Deno.execPath(), ...install);
+}
+
+/** Lists the release's files that have black-box tests, and switches their other tests off. */
+export function blackBoxFiles({ commit, notBlackBox }: Release, folder: string): string[] {
+  const leftOut = Object.keys(notBlackBox).map((prefix) => `tests/${prefix}`);
+  return run("git", "ls-tree", "-r", "--name-only", commit, "tests").split("\n").filter((path) =>
+    path.endsWith("_test.ts") && !leftOut.some((prefix) => path.startsWith(prefix)) &&
+    keepBlackBoxTests(`${folder}/${path}`)
+  );
+}

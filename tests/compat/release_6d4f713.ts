@@ -1,0 +1,19 @@
+/** What differs between the tests of release 6d4f713 and today's executable. */
+import { type Exception, fewer } from "./exception.ts";
+import { NOT_BLACK_BOX, SHARED_EXCEPTIONS } from "./first_two_releases.ts";
+import type { Release } from "./release.ts";
+
+const CHANGES_OF_THE_BROKER: readonly Exception[] = [];
+
+const CHANGES_OF_THE_TESTS: readonly Exception[] = [
+  fewer("crash/dead_letters_test.ts", "KILLS", "10", "3"),
+  fewer("crash/groups_test.ts", "RECORDS", "100_000", "20_000"),
+  fewer("bridge/bad_link_test.ts", "ROUNDS", "3", "1"),
+  fewer("interop/postgresql/takeover_test.ts", "KILLS", "5", "2"),
+];
+
+export const RELEASE_6D4F713: Release = {
+  commit: "6d4f713",
+  notBlackBox: NOT_BLACK_BOX,
+  exceptions: [...SHARED_EXCEPTIONS, ...CHANGES_OF_THE_BROKER, ...CHANGES_OF_THE_TESTS],
+};
