@@ -4,6 +4,8 @@ import type { Timer, Timers } from "../../../platform/timers.ts";
 import { freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../free_space.ts";
 
 const CHECK_EVERY_MS = 1000;
+/** While a large disk fills fast, so that the writer makes its reserve in time. */
+const CHECK_FAST_MS = 100;
 
 /** Bytes that are available beside a database. Infinity where the file system does not say. */
 export async function availableBeside(filePath: string): Promise<number> {
@@ -26,7 +28,7 @@ export class SpaceWatch {
     private readonly timers: Timers,
     private readonly changed: () => Promise<void>,
   ) {
-    this.#arm();
+    this.#arm(CHECK_EVERY_MS);
   }
 
   close(): void {
@@ -34,16 +36,17 @@ export class SpaceWatch {
     this.#timer?.cancel();
   }
 
-  #arm(): void {
+  #arm(delayMs: number): void {
     if (this.#closed) return;
-    this.#timer = this.timers.after(CHECK_EVERY_MS, () => void this.#check());
+    this.#timer = this.timers.after(delayMs, () => void this.#check(delayMs));
   }
 
-  async #check(): Promise<void> {
+  async #check(waitedMs: number): Promise<void> {
     const before = this.available;
     const now = this.available = await availableBeside(this.filePath);
     const isLow = Math.min(before, now) < LOW_SPACE_BYTES;
     if (isLow && now !== before && !this.#closed) await this.changed();
-    this.#arm();
+    const expected = now - (before - now) * (2 * CHECK_EVERY_MS / waitedMs);
+    this.#arm(!isLow && expected < LOW_SPACE_BYTES ? CHECK_FAST_MS : CHECK_EVERY_MS);
   }
 }
