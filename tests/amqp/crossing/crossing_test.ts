@@ -214,6 +214,10 @@ Deno.test("B8 a confirm covers the MQTT copies: one transaction for queue, log a
   house.house.faults.refuse("submit", "failed", 1);
   await worker.send(amqp.publish(1, "amq.topic", "a.b", "lost", PERSISTENT));
   assert.equal((await worker.expect("nack")).delivery, 3);
+  // On a full disk the queue's copy is not stored and confirmed without the session's.
+  house.house.faults.refuse("submit", "disk", 1);
+  await worker.send(amqp.publish(1, "amq.topic", "a.b", "lost", PERSISTENT));
+  assert.equal((await worker.expect("nack")).delivery, 4);
   assert.equal(house.rows("SELECT * FROM amqp_msg").length, 2);
 });
 

@@ -10,6 +10,7 @@ import {
   taken,
 } from "../../support/clients.ts";
 import { overBoth } from "../../support/house.ts";
+import { until } from "../../support/wait.ts";
 
 const SESSION_WRITES = ["sessions.begin", "sessions.save", "sessions.change", "sessions.end"];
 
@@ -53,6 +54,21 @@ overBoth("D8.20 a QoS 2 publish stays held while the disk is full", {}, async (h
   await taken(reader, "t", "once");
   await nothingMore(reader);
   for (const client of [reader, writer, again]) client.close();
+});
+
+overBoth("D8.20 a Will that a session is owed waits for room on the disk", {}, async (house) => {
+  const { client: reader } = await durable(house, "reader");
+  await subscribed(reader, "gone");
+  const will = { topic: "gone", payload: "device", qos: 1 } as const;
+  const device = await house.client({ clientId: "device", will });
+  house.faults.refuse("submit", "disk");
+  device.close();
+  await until("the refusal", () => house.counters.publishRefused.get("quota exceeded"));
+  house.faults.clear();
+  await house.time.pass(1_000);
+  await taken(reader, "gone", "device");
+  await nothingMore(reader);
+  reader.close();
 });
 
 overBoth("D8.21 a retained QoS 0 publish that cannot be stored is delivered", {}, async (house) => {

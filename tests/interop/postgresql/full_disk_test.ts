@@ -1,0 +1,46 @@
+/** A broker whose server answers writes with the error of a full disk, or with another error. */
+import assert from "node:assert/strict";
+import { left, published, subscribed, taken } from "../../support/clients.ts";
+import { WireClient } from "../../support/wire.ts";
+import { member, serving } from "./support/plant.ts";
+import { serverOfFile } from "./support/server.ts";
+
+const server = await serverOfFile();
+
+const TABLES = ["records", "latest_values", "sessions", "positions", "session_inflight"];
+
+/** Fails every insert and update of messages and sessions with the SQLSTATE `code`, until it is disposed. */
+async function failWrites(code: string): Promise<AsyncDisposable> {
+  const alter = async (how: string) => {
+    for (const table of TABLES) await server.sql("saguin", `ALTER TABLE ${table} ${how}`);
+  };
+  await alter(`ADD CONSTRAINT disk CHECK (saguin_raise('${code}', 'cannot write') = 0) NOT VALID`);
+  return { [Symbol.asyncDispose]: () => alter("DROP CONSTRAINT disk") };
+}
+
+Deno.test("D8.20 D8.21 D8.22 a full disk of the server refuses, passes QoS 0 on, and lets a session drain", async () => {
+  await using broker = await member({ url: server.url });
+  await serving(broker);
+  const properties = { sessionExpiry: 3_600, receiveMaximum: 2 };
+  const resume = () =>
+    WireClient.connected(broker.port, { clientId: "hub", cleanStart: false, properties });
+  const hub = await resume();
+  await subscribed(hub, "alarm/#");
+  await left(hub);
+  using panel = await WireClient.connected(broker.port, { clientId: "panel" });
+  await subscribed(panel, "home/#", 0);
+  using sensor = await WireClient.connected(broker.port, { clientId: "sensor" });
+  for (let i = 0; i < 10; i++) await published(sensor, "alarm/smoke", `${i}`);
+
+  for (const [state, code] of [["58030", 0x83], ["53100", 0x97]] as const) {
+    await using _failing = await failWrites(state);
+    await sensor.publish({ topic: "alarm/smoke", payload: "refused", qos: 1, packetId: 1 });
+    await sensor.expectPuback(1, code);
+    await published(sensor, "home/lamp", state, { qos: 0, retain: true });
+    await taken(panel, "home/lamp", state);
+  }
+  await using _full = await failWrites("53100");
+  using back = await resume();
+  for (let i = 0; i < 10; i++) await taken(back, "alarm/smoke", `${i}`);
+  assert.ok(!broker.lines.some((line) => line.includes("broadcasts are not kept")));
+});
