@@ -107,6 +107,21 @@ Deno.test("D8.20 S199 a broker that fills its own disk uses most of it, refuses,
   await until("a publish to be accepted", () => offer(camera, accepted, 500_000));
 });
 
+Deno.test("D8.22 a large disk that is full at once, before there is a reserve, is drained too", async () => {
+  await using disk = await SmallDisk.mount("2g");
+  await using broker = await startOn(disk);
+  await leaveSession(broker);
+  using sensor = await WireClient.connected(broker.port);
+  for (let i = 0; i < 100; i++) assert.ok(await offer(sensor, i, 10_000));
+  disk.resize("16m");
+  disk.fill();
+  const accepted = await offerUntilRefused(sensor, 100, 10_000);
+  using hub = await drain(broker, accepted);
+  disk.empty();
+  await until("a publish to be accepted", () => offer(sensor, accepted, 10_000));
+  await taken(hub, "alarm/smoke", `${accepted}`.padEnd(10_000));
+});
+
 Deno.test("S199 the write-ahead log takes a small part of a small disk", async () => {
   await using disk = await SmallDisk.mount("40m");
   await using broker = await startOn(disk);

@@ -35,6 +35,12 @@ export class SmallDisk implements AsyncDisposable {
     return Deno.statSync(this.#outside(name)).size;
   }
 
+  resize(size: string): void {
+    const [program, ...args] = this.command("mount");
+    const remount = [...args, "--options-mode=ignore", "-o", `remount,size=${size}`, this.path];
+    assert.ok(new Deno.Command(program, { args: remount, stderr: "inherit" }).outputSync().success);
+  }
+
   /** Takes all free space, and from then on whatever becomes free, as another program's log would. */
   fill(): void {
     const take = () => {

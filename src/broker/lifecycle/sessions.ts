@@ -13,6 +13,7 @@ import { type Departure, Departures } from "./departures.ts";
 import { Endings } from "./endings.ts";
 import type { ClientLink } from "../session/link.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
+import { LateWrites } from "./late_writes.ts";
 import type { Parts } from "./parts.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import { SessionRegistry } from "./registry.ts";
@@ -30,7 +31,6 @@ import {
 } from "./claim.ts";
 
 export type { Departure } from "./departures.ts";
-import { retryDelay, retryLater } from "../../platform/retry.ts";
 
 /** MQTT's "never expires" (3.1.2.11.2); capped like every other value. */
 const NEVER_SECONDS = 0xffff_ffff;
@@ -58,6 +58,7 @@ export class Sessions {
   readonly registry: SessionRegistry;
   readonly endings: Endings;
   readonly departures: Departures;
+  readonly #lateWrites: LateWrites;
   readonly #turns = new ConnectTurns();
 
   constructor(
@@ -66,6 +67,7 @@ export class Sessions {
     private readonly parts: Parts,
   ) {
     this.registry = new SessionRegistry(context);
+    this.#lateWrites = new LateWrites(context, store, this.registry);
     this.endings = new Endings(context, store, this.registry, parts);
     this.departures = new Departures(
       context,
@@ -254,12 +256,12 @@ export class Sessions {
         noteConnection(session, request, link);
         this.#rejoin(session);
         session.outbox.resume(link);
-        if (!stored) this.#storeResumedLater(session, link);
+        if (!stored) this.#lateWrites.storeResumed(session, link);
         settle({ sessionPresent: true });
       },
       abandon: () => {
         const end = found.map(({ name }) => name);
-        this.#untilStored(
+        this.#lateWrites.undoConnect(
           session.clientId,
           async () => {
             if (stored) await this.store.save(before, "answering", { found: [], end });
@@ -270,21 +272,6 @@ export class Sessions {
         });
       },
     };
-  }
-
-  /** Tries every second while `link` lasts. The end of the connection stores the session anyway. */
-  #storeResumedLater(session: Session, link: ClientLink): void {
-    const store = async () => {
-      if (session.link !== link) return;
-      try {
-        await this.store.save(sessionRecord(session), "connected");
-      } catch (error) {
-        // The provider has logged and counted the failure.
-        if (!(error instanceof StorageFailure)) throw error;
-        this.#storeResumedLater(session, link);
-      }
-    };
-    retryLater(this.context.timers, () => void this.inTurn(session.clientId, store));
   }
 
   /** The session that is replaced loses its connection, which hears why. */
@@ -377,9 +364,9 @@ export class Sessions {
     replacing: Replacing | undefined,
   ): Promise<void> {
     if (old !== undefined && hasRecord(old) && !old.ended) {
-      await this.#untilStored(session.clientId, () => replacing!.restore());
+      await this.#lateWrites.undoConnect(session.clientId, () => replacing!.restore());
     } else if (hasRecord(session)) {
-      await this.#untilStored(
+      await this.#lateWrites.undoConnect(
         session.clientId,
         () => this.store.end(session.clientId, "departed"),
       );
@@ -427,24 +414,6 @@ export class Sessions {
         error: error.message,
       });
       return false;
-    }
-  }
-
-  /** Writes what must be written, every second until it is. */
-  async #untilStored(client: string, write: () => Promise<void>): Promise<void> {
-    for (let failed = false;; failed = true) {
-      try {
-        return await write();
-      } catch (error) {
-        if (!(error instanceof StorageFailure)) throw error;
-        if (!failed) {
-          this.context.log.error(
-            "cannot give a session back after a CONNACK that was not written; it is tried every second",
-            { client, error: error.message },
-          );
-        }
-        await retryDelay(this.context.timers);
-      }
     }
   }
 

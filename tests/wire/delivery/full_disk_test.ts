@@ -144,3 +144,27 @@ overBoth(
     assert.equal((await told.expectConnack()).properties.sessionExpiry, 0);
   },
 );
+
+overBoth("D8.22 a session drains its channels and groups on a full disk", {
+  channels: "events: {type: append}",
+}, async (house) => {
+  const filters = { "events/a": "events/a", "events/b": "$share/g/events/b", t: "$share/g/t" };
+  using writer = await house.client({ clientId: "w" });
+  for (const [topic, filter] of Object.entries(filters)) {
+    const { client } = await durable(house, topic);
+    await subscribed(client, filter);
+    await left(client);
+    await house.away(topic);
+    for (let i = 0; i < 10; i++) await published(writer, topic, `${i}`);
+  }
+  await house.settled();
+  for (const place of [...SESSION_WRITES, "events.savePosition"]) {
+    house.faults.refuse(place, "disk");
+  }
+  for (const topic of Object.keys(filters)) {
+    const { client } = await durable(house, topic, { properties: { receiveMaximum: 2 } });
+    for (let i = 0; i < 10; i++) await taken(client, topic, `${i}`);
+    client.close();
+  }
+  house.faults.clear();
+});

@@ -1,0 +1,49 @@
+/** Writes of a session's record that the store refused at a CONNECT, and that are repeated every second. */
+import { retryDelay, retryLater } from "../../platform/retry.ts";
+import { type SessionStore, StorageFailure } from "../../storage/contract.ts";
+import { sessionRecord } from "../broadcast/session_record.ts";
+import type { Context } from "../context.ts";
+import type { ClientLink } from "../session/link.ts";
+import type { Session } from "../session/session.ts";
+import type { SessionRegistry } from "./registry.ts";
+
+export class LateWrites {
+  constructor(
+    private readonly context: Context,
+    private readonly store: SessionStore,
+    private readonly registry: SessionRegistry,
+  ) {}
+
+  /** Stores a session that was resumed on a full disk. The end of `link` stores it anyway, and ends this. */
+  storeResumed(session: Session, link: ClientLink): void {
+    const attempt = async () => {
+      if (session.link !== link) return;
+      try {
+        await this.store.save(sessionRecord(session), "connected");
+      } catch (error) {
+        // The provider has logged and counted the failure.
+        if (!(error instanceof StorageFailure)) throw error;
+        this.storeResumed(session, link);
+      }
+    };
+    retryLater(this.context.timers, () => void this.registry.inTurn(session.clientId, attempt));
+  }
+
+  /** Undoes a CONNECT whose CONNACK was not written. Resolves when `write` has succeeded. */
+  async undoConnect(client: string, write: () => Promise<void>): Promise<void> {
+    for (let failed = false;; failed = true) {
+      try {
+        return await write();
+      } catch (error) {
+        if (!(error instanceof StorageFailure)) throw error;
+        if (!failed) {
+          this.context.log.error(
+            "cannot give a session back after a CONNACK that was not written; it is tried every second",
+            { client, error: error.message },
+          );
+        }
+        await retryDelay(this.context.timers);
+      }
+    }
+  }
+}
