@@ -74,7 +74,7 @@ for (
 ) {
   const how = `QoS ${qos}, ${end ?? "no restart"}, ${providerKeys || "defaults"}`;
   Deno.test(`D8.20 D8.22 S200 a disk that another program keeps full loses nothing and is drained (${how})`, async () => {
-    await using disk = await SmallDisk.mount("16m");
+    await using disk = await SmallDisk.mount("64m");
     await using broker = await startOn(disk, { providerKeys });
     await leaveSession(broker, qos);
     using sensor = await WireClient.connected(broker.port);

@@ -20,8 +20,11 @@ const LARGEST_RESERVE_BYTES = 16 * KIB * KIB;
 /** With less than this the disk counts as exhausted. */
 const EXHAUSTED_BYTES = 64 * KIB;
 
-/** What SQLite needs to open a file: the log's index and a few small transactions. */
-const OPENING_BYTES = 128 * KIB;
+/** What SQLite needs to open a file, which is the first part of the log's index. */
+const OPENING_BYTES = 32 * KIB;
+
+/** A log below this size cannot be trusted to hold even a small publish. */
+const USABLE_LOG_BYTES = 128 * KIB;
 
 /** Transactions after which the disk is measured again, however small they were. */
 const TRANSACTIONS_PER_MEASURE = 16;
@@ -44,10 +47,17 @@ function measureSpace(filePath: string): FreeSpace {
   }
 }
 
-/** Lets a broker start on a disk that was filled while it was stopped. */
-export function makeRoomToOpen(filePath: string): void {
-  if (measureSpace(filePath).available < OPENING_BYTES) {
-    new ReserveFile(filePath).release(OPENING_BYTES);
+/** Runs `open` with space from the reserve, if the disk was filled while the broker was stopped. */
+export function withRoomToOpen<T>(filePath: string, open: () => T): T {
+  const reserve = new ReserveFile(filePath);
+  if (measureSpace(filePath).available < OPENING_BYTES) reserve.release(OPENING_BYTES);
+  for (;;) {
+    try {
+      return open();
+    } catch (error) {
+      // Another program may have taken the space first.
+      if (!isFull(error) || !reserve.release(OPENING_BYTES)) throw error;
+    }
   }
 }
 
@@ -71,6 +81,8 @@ export class DiskSpace {
   #free = Infinity;
   /** The part of root's blocks that this process is known not to get. */
   #denied: number | undefined;
+  /** It does not fall with the free space, so that what the reserve gave is returned to it. */
+  #reserveWanted = SMALLEST_RESERVE_BYTES;
   #logLimit = Infinity;
   #logKept = LOG_KEPT_BYTES;
   #publishPages = Infinity;
@@ -136,12 +148,34 @@ export class DiskSpace {
         return true;
       }
       if (this.#publishPages > pages && this.#free > free || starved && !this.starved) return true;
-      if (!noSpace) return false;
-      // Publishes can reuse free pages only through a log of some size, and a stop leaves none.
-      const logIsShort = sizeOf(this.filePath + "-wal") < SMALLEST_LOG_BYTES;
-      const kept = mayUseReserve ? 0 : logIsShort ? SMALLEST_RESERVE_BYTES : Infinity;
-      return this.#reserve.bytes > kept + this.#growth() && this.#reserve.release();
+      return noSpace && this.#moveReserveToLog(mayUseReserve);
     }) ?? false;
+  }
+
+  #moveReserveToLog(mayUseReserve: boolean): boolean {
+    const [held, log] = [this.#reserve.bytes, sizeOf(this.filePath + "-wal")];
+    // Publishes can reuse free pages only through a log of some size, and a stop leaves none.
+    const keptFromPublishes = log < SMALLEST_LOG_BYTES ? SMALLEST_RESERVE_BYTES : Infinity;
+    const kept = mayUseReserve || log < USABLE_LOG_BYTES ? 0 : keptFromPublishes;
+    if (held <= kept + this.#growth() || !this.#reserve.release()) return false;
+    this.#extendLog(held - this.#reserve.bytes);
+    return true;
+  }
+
+  /**
+   * Gives the log free space before another program takes it. SQLite ignores what follows the last valid
+   * frame, and holds no lock on this file that closing it could release.
+   */
+  #extendLog(most: number): void {
+    const path = this.filePath + "-wal";
+    const bytes = Math.min(most, this.#usable(measureSpace(this.filePath)));
+    if (bytes <= 0) return;
+    try {
+      Deno.writeFileSync(path, new Uint8Array(bytes), { append: true, create: false });
+    } catch (error) {
+      // The other program was faster, and the next attempt releases more.
+      if (!this.exhausted) throw error;
+    }
   }
 
   /** Runs `close`. On a full disk the reserve then takes the space of the log, for the next start. */
@@ -241,8 +275,8 @@ export class DiskSpace {
   #fillReserve(): number {
     const held = this.#reserve.bytes;
     const share = (this.#free + held) * RESERVE_SHARE;
-    const wanted = Math.min(LARGEST_RESERVE_BYTES, Math.max(SMALLEST_RESERVE_BYTES, share));
-    const more = Math.min(wanted - held, this.#free / 2);
+    this.#reserveWanted = Math.min(LARGEST_RESERVE_BYTES, Math.max(this.#reserveWanted, share));
+    const more = Math.min(this.#reserveWanted - held, this.#free / 2);
     if (more < EXHAUSTED_BYTES || this.#free < SMALLEST_RESERVE_BYTES) return held;
     this.#growReserve(more);
     const { bytes } = this.#reserve;
@@ -298,6 +332,7 @@ export class DiskSpace {
     }
     this.#waitAgainAt = -Infinity;
     this.#logUsed = false;
+    if (mode === "TRUNCATE") this.#extendLog(SMALLEST_LOG_BYTES);
     return true;
   }
 }

@@ -4,6 +4,9 @@ import { sizeOf } from "./connection.ts";
 /** The most that `getRandomValues` fills at once. */
 const PIECE_BYTES = 64 * 1024;
 
+/** File systems free whole blocks, usually of this size. */
+const BLOCK_BYTES = 4096;
+
 /**
  * A file beside the database that only takes up space, so that no other program can. The writer shrinks it
  * when a full disk keeps it from checkpointing or from draining. Nothing reads it, and it may be deleted.
@@ -29,12 +32,15 @@ export class ReserveFile {
     }
   }
 
-  /** Gives an eighth back to the file system, or `least` bytes if that is more. False if it is empty. */
-  release(least = PIECE_BYTES): boolean {
+  /**
+   * Gives `wanted` bytes back to the file system, by default a sixteenth, and returns false if it is empty.
+   * The steps are small because another program may take whatever is not used at once.
+   */
+  release(wanted?: number): boolean {
     const { bytes } = this;
     if (bytes === 0) return false;
-    const pieces = Math.floor((bytes - Math.max(least, bytes / 8)) / PIECE_BYTES);
-    Deno.truncateSync(this.#path, Math.max(0, pieces) * PIECE_BYTES);
+    const kept = bytes - (wanted ?? Math.max(PIECE_BYTES, bytes / 16));
+    Deno.truncateSync(this.#path, Math.max(0, Math.floor(kept / BLOCK_BYTES) * BLOCK_BYTES));
     return true;
   }
 

@@ -10,7 +10,7 @@ import {
   isFull,
   pragma,
 } from "./connection.ts";
-import { DiskSpace, makeRoomToOpen } from "./disk_space.ts";
+import { DiskSpace, withRoomToOpen } from "./disk_space.ts";
 import { Transactions } from "./transactions.ts";
 import {
   type Answer,
@@ -146,8 +146,10 @@ export class Writer {
   }
 
   #open(request: OpenWriter): Opened {
-    if (request.lowSpace) makeRoomToOpen(request.filePath);
-    const { database, channels, opened } = openStore(request, this.say);
+    const open = () => openStore(request, this.say);
+    const { database, channels, opened } = request.lowSpace
+      ? withRoomToOpen(request.filePath, open)
+      : open();
     this.#database = database;
     this.#channels = channels;
     this.#pageSize = opened.pageSize;
