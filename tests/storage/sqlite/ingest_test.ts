@@ -339,6 +339,7 @@ Deno.test("S160, S198 a migration leaves rows of ingest tables behind and says s
   const into = `${house.filePath}.snapshots`;
   await sqliteToSnapshots(house.filePath, into, { revision: "r", now: 1n }, {
     moved: () => {},
+    movedSessions: () => {},
     note: (says: string) => void notes.push(says),
     failed: (says: string) => assert.fail(says),
     progress: () => {},
