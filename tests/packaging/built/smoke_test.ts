@@ -24,7 +24,7 @@ const UNPACK_MS = patient(60_000);
 /** Tables of what a channel holds, which is what a migration moves. */
 const MOVED = ["records", "latest_values", "queue_items", "positions"];
 
-/** The rows of a database that a migration moves: not the log of what sessions are owed. */
+/** The rows of the channels. A migration rewrites the times on the cursors of the broadcast log. */
 function moved(path: string): Record<string, unknown[]> {
   const rows = rowsOf(path);
   const found: Record<string, unknown[]> = {};
