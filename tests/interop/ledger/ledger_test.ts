@@ -12,7 +12,17 @@ import { allPairs, pairsOf } from "./coverage.ts";
 import { describePlan } from "./plan.ts";
 import { play } from "./play.ts";
 
-const SEEDS = [36, 12, 16, 375, 629, 117, 25, 4];
+/** Release 6d4f713 fails the first five as their comments say. The others complete the coverage. */
+const SEEDS = [
+  36, // A full disk loses acknowledged broadcasts.
+  179, // QoS 2 records come twice after an orderly stop.
+  282, // After a kill, packet identifiers collide and a QoS 2 message is lost.
+  171, // A migration through snapshots loses sessions and what they were owed.
+  21, // Broadcasts that are evicted at max_bytes are not counted.
+  1885,
+  353,
+  2387,
+];
 const MINUTES_IN_CI = 2;
 
 const server = await serverOfFile();
