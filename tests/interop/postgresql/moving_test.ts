@@ -8,6 +8,7 @@ import { Dice, draw, everything } from "../../storage/conformance/random_steps.t
 import { appended, enqueued, message, submit } from "../../storage/conformance/subject.ts";
 import { runToEnd } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
+import { query } from "../../upgrade/contents.ts";
 import { PASSWORD, serverOfFile, versions } from "./support/server.ts";
 import { findingsIn, openProvider } from "./support/subject.ts";
 import {
@@ -90,6 +91,9 @@ Deno.test("Q8 a file that the first release left at a kill moves in, and stays a
   await says(0, new RegExp(summary), schema, "--check-storage", url);
   await says(0, /^moved/m, schema, "--postgresql-to-sqlite", url, `${path}.back`);
   assert.deepEqual((await check(`${path}.back`)).findings, []);
+  // Where new groups begin has come through both moves.
+  const mark = "SELECT offset FROM positions WHERE reader = 'group:$start'";
+  assert.deepEqual(query(`${path}.back`, mark), [2_102]);
 });
 
 Deno.test("Q8 --check-storage finds what another program has broken", async () => {
