@@ -1,4 +1,5 @@
 import {
+  DiskFull,
   isAtBound,
   isOutage,
   type LatestStore,
@@ -370,7 +371,9 @@ export class BroadcastPublication extends LoggedPublication {
   }
 
   protected override passesOn(failure: StorageFailure): boolean {
-    return this.message.qos === 0 && !this.answerer.retrying && isOutage(failure);
+    if (this.message.qos > 0 || this.answerer.retrying || !isOutage(failure)) return false;
+    // Any other failure may be a table's own refusal of this row, which refuses the whole publish.
+    return failure instanceof DiskFull || this.copies.every(({ rows }) => rows.length === 0);
   }
 
   protected override refused(passedOn: boolean): void {
