@@ -18,7 +18,7 @@ export interface CertificateProof {
 
 export interface VerifiedCertificate {
   readonly proof: CertificateProof;
-  /** Every certificate of the path is valid between these times, in milliseconds since 1970. */
+  /** Every certificate below the authority is valid between these times, in milliseconds since 1970. */
   readonly notBefore: number;
   readonly notAfter: number;
 }
@@ -51,10 +51,11 @@ export class ClientTrust {
     if (path[0].version < 3) return "is not of X.509 version 3";
     // A revoked certificate that the client sent counts even where a shorter path avoids it.
     const serials = chain.filter(readCertificate).map((der) => fieldsOf(der).serial);
+    const dated = path.length > 1 ? path.slice(0, -1) : path;
     return {
       proof: { authorities: [fieldsOf(path.at(-1)!.der).key], serials: [...new Set(serials)] },
-      notBefore: Math.max(...path.map(({ notBefore }) => notBefore)),
-      notAfter: Math.min(...path.map(({ notAfter }) => notAfter)),
+      notBefore: Math.max(...dated.map(({ notBefore }) => notBefore)),
+      notAfter: Math.min(...dated.map(({ notAfter }) => notAfter)),
     };
   }
 

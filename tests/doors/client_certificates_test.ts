@@ -46,5 +46,7 @@ Deno.test("R20 a listener admits only verified client certificates, and none of 
       for (const _ of [1, 2]) assert.equal(await isAdmitted(ports[i], presented), admitted);
     });
   }
-  await broker.line(/was not verified: it relies on the issuer .*root.*, which expired at 2021/);
+  await broker.line(
+    /was not verified: it relies on the issuer .*root.*, which is not an authority/,
+  );
 });

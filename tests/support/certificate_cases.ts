@@ -67,8 +67,10 @@ export function chainCases(version: 1 | 3, purpose: "server" | "client"): Certif
   add("not yet valid", root.issue({ ...own, ...future }), /is not valid before/);
   add("an expired intermediate", below(middle(past)), /"middle", which expired/);
   add("an intermediate not yet valid", below(middle(future)), /"middle", which is not valid/);
-  addRoot("an expired root", past, /"root", which expired/);
-  addRoot("a root not yet valid", future, /"root", which is not valid/);
+  // A listener trusts its configured authority whatever its dates.
+  const ofServer = (refused: RegExp) => purpose === "server" ? refused : undefined;
+  addRoot("an expired root", past, ofServer(/"root", which expired/));
+  addRoot("a root not yet valid", future, ofServer(/"root", which is not valid/));
   addRoot("a trusted issuer with CA:FALSE", { authority: false }, /not an authority/);
   add("an issuer with CA:FALSE", below(middle({ authority: false })), /not an authority/);
   add("an issuer without constraints", below(middle({ authority: undefined })), /not an authority/);

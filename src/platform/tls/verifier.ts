@@ -112,7 +112,10 @@ class PathSearch {
       return "does not allow so long a chain";
     }
     if (!allowsNames(issuer, own, host)) return "may not certify this name";
-    return dateFault(issuer, nowMs) ?? (isTrusted ? undefined : usageFault(issuer, purpose));
+    if (!isTrusted) return dateFault(issuer, nowMs) ?? usageFault(issuer, purpose);
+    // A listener trusts its configured authority whatever its dates, as RFC 5280 allows. Refusing would
+    // lock out a whole fleet, which then could not even be sent new certificates.
+    return purpose === "client" ? undefined : dateFault(issuer, nowMs);
   }
 }
 
