@@ -3,7 +3,7 @@
  * bridge. The same few lines take and acknowledge it in each case, but for the row to another saguin.
  */
 import { parseArgs } from "node:util";
-import { ConnLink } from "../src/doors/conn_link.ts";
+import { ConnLink } from "../src/listeners/conn_link.ts";
 import { rule, Site, to } from "../tests/bridge/sites.ts";
 import { encodeConnect, encodePublish, encodeSubscribe } from "../tests/support/mqtt_bytes.ts";
 import { freePort } from "../tests/support/ports.ts";

@@ -1,5 +1,5 @@
 /**
- * Logins: how many a second each kind of door admits, beside mosquitto with the same users and the same
+ * Logins: how many a second each kind of listener admits, beside mosquitto with the same users and the same
  * certificates; and what a storm of them costs a publisher that is connected already.
  *
  *     deno run -A bench/login.ts --rounds 3
@@ -28,7 +28,7 @@ if (values.help) {
 const rounds = Number(values.rounds ?? (values.smoke ? 1 : 3));
 const loginMs = values.smoke ? 300 : 2_000;
 const publishMs = values.smoke ? 300 : 2_500;
-/** What `limits.max_connect_rate` lets in at one door by default. */
+/** What `limits.max_connect_rate` lets in at one listener by default. */
 const STORM_RATE = 500;
 /** How much a storm may add to the p99 of a publisher's PUBACK. */
 const TARGET = 2;
@@ -39,8 +39,8 @@ const PASSWORD = "correct horse";
 type Kind = "plain" | "password" | "tls RSA" | "tls ECDSA";
 const KINDS: readonly Kind[] = ["plain", "password", "tls RSA", "tls ECDSA"];
 
-/** A broker with a door of each kind. */
-interface Doors extends AsyncDisposable {
+/** A broker with a listener of each kind. */
+interface Listeners extends AsyncDisposable {
   readonly name: string;
   readonly pid: number;
   readonly port: (kind: Kind) => number;
@@ -69,7 +69,7 @@ for (const path of [files, trust, users, rsa.cert, rsa.key, ecdsa.cert, ecdsa.ke
   Deno.chmodSync(path, path === files ? 0o755 : 0o644);
 }
 
-async function saguin(): Promise<Doors> {
+async function saguin(): Promise<Listeners> {
   const ports = new Map(KINDS.map((kind) => [kind, freePort()]));
   const tls = ({ cert, key }: typeof rsa) => `tls: {cert_file: ${cert}, key_file: ${key}}`;
   const broker = await BrokerProcess.start((place) => {
@@ -97,7 +97,7 @@ async function saguin(): Promise<Doors> {
   };
 }
 
-async function mosquitto(): Promise<Doors> {
+async function mosquitto(): Promise<Listeners> {
   const ports = new Map(KINDS.map((kind) => [kind, freePort()]));
   const listener = (kind: Kind, ...keys: readonly string[]) =>
     [`listener ${ports.get(kind)} 127.0.0.1`, ...keys].join("\n");
@@ -122,12 +122,17 @@ async function mosquitto(): Promise<Doors> {
 }
 
 /** Loads speak to a port. */
-function at(doors: Doors, kind: Kind): Pick<Running, "name" | "port"> {
-  return { name: `${doors.name}, ${kind}`, port: doors.port(kind) };
+function at(listeners: Listeners, kind: Kind): Pick<Running, "name" | "port"> {
+  return { name: `${listeners.name}, ${kind}`, port: listeners.port(kind) };
 }
 
-function storm(doors: Doors, kind: Kind, measure: number, rate?: number): Promise<LoginResult> {
-  return load<LoginResult>(at(doors, kind), "logins.ts", {
+function storm(
+  listeners: Listeners,
+  kind: Kind,
+  measure: number,
+  rate?: number,
+): Promise<LoginResult> {
+  return load<LoginResult>(at(listeners, kind), "logins.ts", {
     measure,
     rate,
     ca: kind.startsWith("tls") ? trust : undefined,
@@ -136,23 +141,27 @@ function storm(doors: Doors, kind: Kind, measure: number, rate?: number): Promis
   });
 }
 
-function publish(doors: Doors): Promise<LoadResult> {
+function publish(listeners: Listeners): Promise<LoadResult> {
   const measure = publishMs;
-  return load<LoadResult>(at(doors, "plain"), "load.ts", { connections: 1, window: 1, measure });
+  return load<LoadResult>(at(listeners, "plain"), "load.ts", {
+    connections: 1,
+    window: 1,
+    measure,
+  });
 }
 
 /** What a storm showed, and what it cost the broker. */
 type Stormed = LoginResult & { readonly cpuMicros: number };
 
-/** One round of logins as fast as they are answered, at each kind of door of each broker. */
-async function logins(brokers: readonly Doors[]): Promise<ReadonlyMap<string, Stormed>> {
+/** One round of logins as fast as they are answered, at each kind of listener of each broker. */
+async function logins(brokers: readonly Listeners[]): Promise<ReadonlyMap<string, Stormed>> {
   const results = new Map<string, Stormed>();
   for (const kind of KINDS) {
-    for (const doors of brokers) {
-      const before = processorSeconds(doors.pid);
-      const stormed = await storm(doors, kind, loginMs);
-      const cpuMicros = (processorSeconds(doors.pid) - before) * 1e6 / stormed.logins;
-      results.set(`${doors.name} ${kind}`, { ...stormed, cpuMicros });
+    for (const listeners of brokers) {
+      const before = processorSeconds(listeners.pid);
+      const stormed = await storm(listeners, kind, loginMs);
+      const cpuMicros = (processorSeconds(listeners.pid) - before) * 1e6 / stormed.logins;
+      results.set(`${listeners.name} ${kind}`, { ...stormed, cpuMicros });
     }
   }
   return results;
@@ -160,14 +169,14 @@ async function logins(brokers: readonly Doors[]): Promise<ReadonlyMap<string, St
 
 /** PUBACK times while nothing else happens, and while each kind of storm does. */
 async function publishing(
-  ours: Doors,
-  other: Doors,
+  ours: Listeners,
+  other: Listeners,
 ): Promise<ReadonlyMap<string, LoadResult & { readonly rateOfLogins: number }>> {
   const results = new Map<string, LoadResult & { readonly rateOfLogins: number }>();
   results.set("nobody logs in", { ...await publish(ours), rateOfLogins: 0 });
-  const during = async (name: string, doors: Doors, kind: Kind, rate?: number) => {
+  const during = async (name: string, listeners: Listeners, kind: Kind, rate?: number) => {
     // Longer than the publishing with its warm-up, so that all of that lies inside.
-    const storming = storm(doors, kind, publishMs + 1_500, rate);
+    const storming = storm(listeners, kind, publishMs + 1_500, rate);
     const published = await publish(ours);
     results.set(name, { ...published, rateOfLogins: (await storming).rate });
   };

@@ -50,7 +50,7 @@ async function confirms(port: number, connections: number, window: number) {
 async function publish(server: Server): Promise<void> {
   const [channels, port] = ["bench: {type: append}", freePort()];
   await using broker = await saguin("postgresql", { url: server.url, channels }).start();
-  await using door = await saguin("amqp", {
+  await using listener = await saguin("amqp", {
     url: server.url,
     providerKeys: "schema: amqp",
     broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,
@@ -74,7 +74,7 @@ async function publish(server: Server): Promise<void> {
     },
     "the library alone, same groups": () => bare(session, groups.at(-1)!, ms),
     "sqlite, synced": (...shape) => mqtt(file, ...shape),
-    [`postgresql, durable queue over ${door.name}`]: (...shape) => confirms(port, ...shape),
+    [`postgresql, durable queue over ${listener.name}`]: (...shape) => confirms(port, ...shape),
     ...rabbit && { "rabbitmq, durable queue": (...shape) => confirms(rabbit.amqp, ...shape) },
   };
   const medians = async (figure: "rate" | "p50", connections: number, window: number) => {

@@ -24,7 +24,7 @@ export interface BrokerParts {
   readonly channels: readonly Channel[];
 }
 
-/** Everything of AMQP but its doors: made once, before the first door serves. */
+/** Everything of AMQP but its listeners: made once, before the first listener serves. */
 export class Amqp {
   readonly host: VirtualHost;
   readonly publishing: Publishing;
@@ -88,7 +88,7 @@ export class Amqp {
     return this.configuration.handshakeTimeoutMs;
   }
 
-  /** What the connections of a door are given. */
+  /** What the connections of a listener are given. */
   connectionContext(listener: string, access: Access): ConnectionContext {
     const { configuration, context, host, publishing } = this;
     return {

@@ -14,7 +14,7 @@ export type DeathReason = "rejected" | "expired" | "maxlen" | "delivery_limit";
 /** Why a queue did not get its copy of a message that the broker accepted. */
 export type MissCause = "queue_full" | "binding_suspended";
 
-/** Plain counters of the AMQP door, rendered when somebody asks. */
+/** Plain counters of the AMQP listener, rendered when somebody asks. */
 export class AmqpCounters {
   connections = 0;
   channels = 0;

@@ -19,7 +19,7 @@ export interface Recovered {
   readonly orphans: number;
 }
 
-/** Brings back what was declared and stored, before a door opens. */
+/** Brings back what was declared and stored, before a listener opens. */
 export async function recover(host: VirtualHost): Promise<Recovered> {
   const stored = await host.store.load();
   for (const { name, type, args, ...rest } of stored.exchanges) {

@@ -2,21 +2,21 @@
  * Every file that says who clients are and what they may do, read together: at the start, by
  * `--check-config`, and again on a reload, where either all of them are taken or none.
  */
-import type { Configuration, MqttDoor } from "../config/configuration.ts";
+import type { Configuration, MqttListenerConfiguration } from "../config/configuration.ts";
 import type { Findings } from "../config/finding.ts";
 import type { NamedFiles, ReadFile } from "../config/named_files.ts";
 import { Acl } from "./acl/acl.ts";
 import { readingAcl } from "./acl/read.ts";
-import type { DoorAccess } from "./identity.ts";
+import type { ListenerAccess } from "./identity.ts";
 import { loadOperators, type Operators } from "./operators.ts";
 import { type PasswordFile, readingPasswordFile } from "./password_file.ts";
 import { atOnce, type Steps } from "../platform/steps.ts";
 
 export interface Credentials {
-  /** By the name of the MQTT door. */
-  readonly doors: ReadonlyMap<string, DoorAccess>;
-  /** By the name of the AMQP door. */
-  readonly amqpDoors: ReadonlyMap<string, DoorAccess>;
+  /** By the name of the MQTT listener. */
+  readonly listeners: ReadonlyMap<string, ListenerAccess>;
+  /** By the name of the AMQP listener. */
+  readonly amqpListeners: ReadonlyMap<string, ListenerAccess>;
   readonly acl: Acl | undefined;
   readonly operators: Operators;
 }
@@ -41,31 +41,31 @@ export function* loadingCredentials(
   spawn?: () => Worker,
 ): Steps<Credentials> {
   const { mqtt, amqp, operations, files } = configuration;
-  const doors = [...mqtt.doors, ...amqp?.doors ?? []];
+  const listeners = [...mqtt.listeners, ...amqp?.listeners ?? []];
   const users = new Map<string, PasswordFile | undefined>();
-  for (const { passwordFile } of doors) {
+  for (const { passwordFile } of listeners) {
     if (passwordFile === undefined || users.has(passwordFile)) continue;
-    const of = doors.filter((door) => door.passwordFile === passwordFile);
+    const of = listeners.filter((listener) => listener.passwordFile === passwordFile);
     users.set(passwordFile, yield* readUsers(passwordFile, of, files, readFile, findings));
   }
   const access = (
-    { name, passwordFile, allowAnonymous, ignoresProvedName }: MqttDoor,
-  ): [string, DoorAccess] => {
+    { name, passwordFile, allowAnonymous, ignoresProvedName }: MqttListenerConfiguration,
+  ): [string, ListenerAccess] => {
     const passwords = passwordFile === undefined ? undefined : users.get(passwordFile);
     return [name, { passwords, allowAnonymous, ...ignoresProvedName && { ignoresProvedName } }];
   };
   return {
-    doors: new Map(mqtt.doors.map(access)),
-    amqpDoors: new Map(amqp?.doors.map(access)),
+    listeners: new Map(mqtt.listeners.map(access)),
+    amqpListeners: new Map(amqp?.listeners.map(access)),
     acl: yield* readPermissions(configuration, readFile, findings, spawn),
     operators: loadOperators(operations, files, readFile, findings),
   };
 }
 
-/** The password file of `doors`; a file of nobody is refused where a door admits nobody else. */
+/** The password file of `listeners`; a file of nobody is refused where a listener admits nobody else. */
 function* readUsers(
   path: string,
-  doors: readonly MqttDoor[],
+  listeners: readonly MqttListenerConfiguration[],
   files: NamedFiles,
   readFile: ReadFile,
   findings: Findings,
@@ -73,19 +73,23 @@ function* readUsers(
   const bytes = files.read(path, readFile, findings);
   if (bytes === undefined) return undefined;
   const own = yield* readingPasswordFile(bytes, path, "clients", findings);
-  const closed = doors.filter((door) => !door.allowAnonymous && !provesOtherwise(door));
+  const closed = listeners.filter((listener) =>
+    !listener.allowAnonymous && !provesOtherwise(listener)
+  );
   if (own.credentials.size === 0 && !own.faulty && closed.length > 0) {
     const says = `names no user, and nobody else is admitted at ` +
-      `${closed.map((door) => door.path).join(" and ")}; add one with saguin --passwd add`;
+      `${closed.map((listener) => listener.path).join(" and ")}; add one with saguin --passwd add`;
     files.refuse(path, says, findings);
   }
   return own;
 }
 
-/** Whether a client can be known at the door without a password. */
-export function provesOtherwise(door: MqttDoor): boolean {
-  if (door.ignoresProvedName) return false;
-  return door.kind === "unix" ? door.proxyProtocol : door.tls?.clientCaFile !== undefined;
+/** Whether a client can be known at the listener without a password. */
+export function provesOtherwise(listener: MqttListenerConfiguration): boolean {
+  if (listener.ignoresProvedName) return false;
+  return listener.kind === "unix"
+    ? listener.proxyProtocol
+    : listener.tls?.clientCaFile !== undefined;
 }
 
 function* readPermissions(
@@ -100,9 +104,11 @@ function* readPermissions(
   if (bytes === undefined) return undefined;
   const document = yield* readingAcl(bytes, path, configuration, findings, spawn);
   const acl = yield* Acl.compile(document, configuration);
-  const unprovided = configuration.mqtt.doors
-    .filter((door) => door.allowAnonymous && acl.at(door.name).document.anonymous === undefined)
-    .flatMap((door) => door.anonymousKey ?? []);
+  const unprovided = configuration.mqtt.listeners
+    .filter((listener) =>
+      listener.allowAnonymous && acl.at(listener.name).document.anonymous === undefined
+    )
+    .flatMap((listener) => listener.anonymousKey ?? []);
   for (const key of findings.empty ? new Set(unprovided) : []) {
     const says = "cannot stand beside acl_file, whose * would grant to clients without a name; " +
       "write their roles under anonymous: in that file, or remove one of the two";
@@ -112,13 +118,18 @@ function* readPermissions(
 }
 
 /**
- * Doors at which, beside an ACL file, a client that nobody knows is served as what the pattern `*`
+ * Listeners at which, beside an ACL file, a client that nobody knows is served as what the pattern `*`
  * grants: each is worth a warning at the start and from `--check-config`.
  */
-export function doorsWithoutIdentity({ mqtt }: Configuration, acl?: Acl): readonly MqttDoor[] {
+export function listenersWithoutIdentity(
+  { mqtt }: Configuration,
+  acl?: Acl,
+): readonly MqttListenerConfiguration[] {
   if (mqtt.aclFile === undefined) return [];
-  return mqtt.doors.filter((door) =>
-    door.passwordFile === undefined && acl?.at(door.name).document.anonymous === undefined &&
-    !(door.kind !== "unix" && door.tls?.requireCertificate === true && !door.ignoresProvedName)
+  return mqtt.listeners.filter((listener) =>
+    listener.passwordFile === undefined &&
+    acl?.at(listener.name).document.anonymous === undefined &&
+    !(listener.kind !== "unix" && listener.tls?.requireCertificate === true &&
+      !listener.ignoresProvedName)
   );
 }

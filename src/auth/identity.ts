@@ -3,12 +3,12 @@ import type { PasswordChecker } from "./password_checker.ts";
 import type { PasswordFile } from "./password_file.ts";
 import { hasControlCharacter } from "./password_lines.ts";
 
-/** What is in force at one door. */
-export interface DoorAccess {
+/** What is in force at one listener. */
+export interface ListenerAccess {
   /** Undefined: there is nothing to check a password against. */
   readonly passwords: PasswordFile | undefined;
   readonly allowAnonymous: boolean;
-  /** A certificate opens the door and names nobody. */
+  /** A certificate opens the listener and names nobody. */
   readonly ignoresProvedName?: boolean;
 }
 
@@ -34,25 +34,25 @@ export type Identification =
 /** Decides who a client is. A proved name stands above the password file, which is not even asked. */
 export async function identify(
   claimed: Claimed,
-  door: DoorAccess,
+  listener: ListenerAccess,
   checker: PasswordChecker,
   gone?: () => boolean,
 ): Promise<Identification> {
   const { user, password } = claimed;
-  const proved = provedName(claimed, door);
+  const proved = provedName(claimed, listener);
   const name = proved ?? user;
   if (name !== undefined && hasControlCharacter(name)) {
     return badCredentials("the name holds a control character");
   }
   if (proved !== undefined) return { user: proved };
-  const { passwords, allowAnonymous } = door;
+  const { passwords, allowAnonymous } = listener;
   if (user === undefined) {
     return allowAnonymous ? ANONYMOUS : badCredentials("no user name was offered");
   }
   if (passwords === undefined) {
     return allowAnonymous
       ? ANONYMOUS
-      : badCredentials("this door takes certificates, not passwords");
+      : badCredentials("this listener takes certificates, not passwords");
   }
   if (password === undefined) return badCredentials("no password was offered");
   switch (await checker.check(passwords, user, password, gone)) {
@@ -69,9 +69,9 @@ export async function identify(
   }
 }
 
-/** The name that stands in place of a password at this door. */
-export function provedName({ proved }: Claimed, door: DoorAccess): string | undefined {
-  return door.ignoresProvedName ? undefined : proved;
+/** The name that stands in place of a password at this listener. */
+export function provedName({ proved }: Claimed, listener: ListenerAccess): string | undefined {
+  return listener.ignoresProvedName ? undefined : proved;
 }
 
 const ANONYMOUS: Identification = { user: "" };

@@ -1,8 +1,8 @@
 /** Whether what a client once proved still holds under the files that were read last. */
 import { createHash } from "node:crypto";
-import type { ClientTrust } from "../doors/client_trust.ts";
+import type { ClientTrust } from "../listeners/client_trust.ts";
 import type { Login } from "../storage/contract.ts";
-import type { DoorAccess } from "./identity.ts";
+import type { ListenerAccess } from "./identity.ts";
 
 export interface Lapse {
   readonly why: string;
@@ -16,7 +16,7 @@ export const USER_REMOVED: Lapse = { why: "the user was removed", userRemains: f
  * Tells one line of a password file from the next one of the same user. It is stored with sessions, and
  * without the line's salt it is of no use for guessing the password.
  */
-export function passwordMark({ passwords }: DoorAccess, user: string): string | undefined {
+export function passwordMark({ passwords }: ListenerAccess, user: string): string | undefined {
   const hash = passwords?.credentials.get(user)?.hash;
   return hash && createHash("sha256").update(hash).digest("base64").slice(0, 16);
 }
@@ -24,7 +24,7 @@ export function passwordMark({ passwords }: DoorAccess, user: string): string | 
 /** Why the login would not be accepted now; undefined while it would. */
 export function lapseOf(
   { user, passwordMark: mark, certificate }: Pick<Login, "user" | "passwordMark" | "certificate">,
-  door: DoorAccess,
+  listener: ListenerAccess,
   trust: ClientTrust | undefined,
 ): Lapse | undefined {
   if (certificate !== undefined) {
@@ -32,7 +32,7 @@ export function lapseOf(
     if (why !== undefined) return { why, userRemains: false };
   }
   if (mark === undefined) return undefined;
-  const now = passwordMark(door, user);
+  const now = passwordMark(listener, user);
   if (now === undefined) return USER_REMOVED;
   return now === mark ? undefined : { why: "the password was changed", userRemains: true };
 }

@@ -11,7 +11,7 @@ export const LARGEST_PASSWORD_FILE_BYTES = 32 * 1024 * 1024;
 /** Lines of one file that are reported; a file of another kind is wrong in all of them. */
 const MOST_FAULTS = 20;
 
-/** Whose passwords: the clients of the MQTT doors, or the operators, whose lines may have a scope. */
+/** Whose passwords: the clients of the MQTT listeners, or the operators, whose lines may have a scope. */
 export type PasswordFileKind = "clients" | "operators";
 
 export interface Credential {

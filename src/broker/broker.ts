@@ -47,8 +47,8 @@ import { SystemTopics } from "./broadcast/system_topics.ts";
 import { OPERATIONS_NOTES } from "../storage/notes.ts";
 
 /**
- * The broker core: what front doors talk to. It knows sessions, channels and stores, and no socket.
- * Made from a configuration and its providers; `open` before the first door, `close` after the last.
+ * The broker core: what listeners talk to. It knows sessions, channels and stores, and no socket.
+ * Made from a configuration and its providers; `open` before the first listener, `close` after the last.
  */
 export class Broker {
   readonly routes: Routes<Channel>;
@@ -260,7 +260,7 @@ export class Broker {
       : { store: channel.store, provider: channel.provider, channel };
   }
 
-  // ------------------------------------------------------------------------- what doors ask for
+  // ------------------------------------------------------------------------- what listeners ask for
 
   /** What the permissions make of a CONNECT whose user is known: it goes to `connect` next. */
   permit(request: ConnectRequest): ConnectRequest | Refusal {
@@ -357,7 +357,7 @@ export class Broker {
     return new Promise((resolve) => setTimeout(resolve, 0));
   }
 
-  /** Tells every connected client, and stores every session. Doors have stopped accepting. */
+  /** Tells every connected client, and stores every session. Listeners have stopped accepting. */
   async stopSessions(): Promise<void> {
     this.#sweeps.stop();
     await this.#stopQueues();

@@ -1,6 +1,6 @@
 /**
- * MQTT 5 reason codes (MQTT 5 2.4), the vocabulary in which the core refuses. The MQTT 3.1.1 door
- * translates them; other doors do likewise.
+ * MQTT 5 reason codes (MQTT 5 2.4), the vocabulary in which the core refuses. The MQTT 3.1.1 listener
+ * translates them; other listeners do likewise.
  */
 export const Reason = {
   Success: 0x00,

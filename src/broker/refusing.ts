@@ -23,7 +23,7 @@ interface Refused {
   readonly topic?: string;
 }
 
-/** A connection was refused at its CONNECT, or ended for a refusal. Its door writes the log. */
+/** A connection was refused at its CONNECT, or ended for a refusal. Its listener writes the log. */
 export function refusedConnection(context: Context, who: Refused, refusal: Refusal): void {
   if (NO_REFUSALS.has(refusal.code)) return;
   const { counters, limits } = context;

@@ -1,12 +1,16 @@
-/** AMQP as the process runs it: files, doors, what is stored, and the order of their start and stop. */
+/** AMQP as the process runs it: files, listeners, what is stored, and the order of their start and stop. */
 import { Amqp } from "../amqp/amqp.ts";
-import { DoorLogins } from "../amqp/connection/access.ts";
-import { AmqpDoor } from "../amqp/door.ts";
-import type { DoorAccess } from "../auth/identity.ts";
+import { ListenerLogins } from "../amqp/connection/access.ts";
+import { AmqpListener } from "../amqp/listener.ts";
+import type { ListenerAccess } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Context } from "../broker/context.ts";
-import type { AmqpConfiguration, Configuration, TcpDoor } from "../config/configuration.ts";
-import type { Admission } from "../doors/admission.ts";
+import type {
+  AmqpConfiguration,
+  Configuration,
+  TcpListenerConfiguration,
+} from "../config/configuration.ts";
+import type { Admission } from "../listeners/admission.ts";
 import { errorText } from "../platform/log.ts";
 import type { Provider } from "../storage/contract.ts";
 import { managementRoutes } from "../amqp/management/routes.ts";
@@ -23,14 +27,14 @@ import type { AmqpView } from "../operations/views.ts";
 const GOODBYE_MS = 5_000;
 
 export class AmqpService {
-  readonly #doors: readonly AmqpDoor[];
-  /** Of the same doors. */
-  readonly #logins: readonly DoorLogins[];
+  readonly #listeners: readonly AmqpListener[];
+  /** Of the same listeners. */
+  readonly #logins: readonly ListenerLogins[];
   #amqp: Amqp | undefined;
 
   /**
-   * Reads the files of every door.
-   * @throws Error with one sentence naming the door, the key and the file
+   * Reads the files of every listener.
+   * @throws Error with one sentence naming the listener, the key and the file
    */
   constructor(
     private readonly all: Configuration,
@@ -38,43 +42,48 @@ export class AmqpService {
     private readonly identities: Identities,
   ) {
     const { access, checker } = identities;
-    const { doors } = configuration;
+    const { listeners } = configuration;
     const mayConnect = (user: string) => access.rules(user, undefined).mayConnectAmqp;
-    this.#logins = doors.map((door) => new DoorLogins(this.#accessAt(door), checker, mayConnect));
-    this.#doors = doors.map((door, i) => new AmqpDoor(door, this.#logins[i]));
+    this.#logins = listeners.map((listener) =>
+      new ListenerLogins(this.#accessAt(listener), checker, mayConnect)
+    );
+    this.#listeners = listeners.map((listener, i) => new AmqpListener(listener, this.#logins[i]));
   }
 
   /**
    * Reads the certificates again; password files come with the identities, whose change has to be in force
-   * before this one. @throws Error with one sentence naming the door and the file
+   * before this one. @throws Error with one sentence naming the listener and the file
    */
   reread(): Change {
-    const renewals = this.#doors.map((door) => door.renew());
+    const renewals = this.#listeners.map((listener) => listener.renew());
     return {
       apply: () => {
         this.#logins.forEach((login, i) => {
-          login.door = this.#accessAt(this.configuration.doors[i]);
+          login.listener = this.#accessAt(this.configuration.listeners[i]);
         });
         for (const renewal of renewals) renewal.apply();
       },
       enforce: (log) => {
-        const connections = this.#doors.reduce((sum, door) => sum + door.endLapsed(), 0);
+        const connections = this.#listeners.reduce(
+          (sum, listener) => sum + listener.endLapsed(),
+          0,
+        );
         if (connections === 0) return;
         log.warn("ended AMQP connections whose rights were taken away", { connections });
       },
       report: (log) => {
         for (const [i, { expires }] of renewals.entries()) {
           if (expires === undefined) continue;
-          const listener = this.#doors[i].configuration.name;
+          const listener = this.#listeners[i].configuration.name;
           log.info("certificate of an AMQP door", { listener, expires: expires.toISOString() });
         }
       },
     };
   }
 
-  /** Opens the addresses. @throws Error with one sentence naming the door and its address */
+  /** Opens the addresses. @throws Error with one sentence naming the listener and its address */
   bind(): void {
-    for (const door of this.#doors) door.bind();
+    for (const listener of this.#listeners) listener.bind();
   }
 
   /**
@@ -102,12 +111,12 @@ export class AmqpService {
   }
 
   serve(context: Context, admission: Admission): void {
-    for (const door of this.#doors) {
-      door.serve(this.#amqp!, context, admission);
-      const { name: listener } = door.configuration;
+    for (const listener of this.#listeners) {
+      listener.serve(this.#amqp!, context, admission);
+      const { name } = listener.configuration;
       context.log.info("listening for AMQP", {
-        listener,
-        address: door.address,
+        listener: name,
+        address: listener.address,
         acknowledge: this.#acknowledge,
       });
     }
@@ -120,12 +129,12 @@ export class AmqpService {
   }
 
   stopAccepting(): void {
-    for (const door of this.#doors) door.stopAccepting();
+    for (const listener of this.#listeners) listener.stopAccepting();
   }
 
   /** Ends every connection and stores what is settled. The providers are still open. */
   async stop(context: Context): Promise<void> {
-    await Promise.all(this.#doors.map((door) => door.drain(GOODBYE_MS)));
+    await Promise.all(this.#listeners.map((listener) => listener.drain(GOODBYE_MS)));
     try {
       await this.#amqp?.stop();
     } catch (error) {
@@ -138,7 +147,7 @@ export class AmqpService {
     }
   }
 
-  #accessAt({ name }: TcpDoor): DoorAccess {
-    return this.identities.credentials.amqpDoors.get(name)!;
+  #accessAt({ name }: TcpListenerConfiguration): ListenerAccess {
+    return this.identities.credentials.amqpListeners.get(name)!;
   }
 }

@@ -1,4 +1,4 @@
-/** Metrics of the AMQP door, there only where it is configured. */
+/** Metrics of the AMQP listener, there only where it is configured. */
 import { WITHHELD_CAUSES } from "../amqp/counters.ts";
 import type { Amqp } from "../amqp/amqp.ts";
 import type { AmqpQueue } from "../amqp/queues/queue.ts";

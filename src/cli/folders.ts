@@ -26,9 +26,9 @@ function* neededBy(configuration: Configuration): Generator<Needed> {
     mode,
   });
   if (pidFile !== undefined) yield around("broker.pid_file", pidFile, REACHABLE);
-  for (const door of [...mqtt.doors, ...operations?.doors ?? []]) {
-    if (door.kind !== "unix" || door.socket.startsWith("@")) continue;
-    yield around(`${door.path}.path`, door.socket, REACHABLE);
+  for (const listener of [...mqtt.listeners, ...operations?.listeners ?? []]) {
+    if (listener.kind !== "unix" || listener.socket.startsWith("@")) continue;
+    yield around(`${listener.path}.path`, listener.socket, REACHABLE);
   }
   const used = providersInUse(configuration);
   for (const [name, provider] of storage.providers) {

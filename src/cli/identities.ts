@@ -1,7 +1,7 @@
 import { AccessControl } from "../auth/acl/access.ts";
 import {
   type Credentials,
-  doorsWithoutIdentity,
+  listenersWithoutIdentity,
   loadingCredentials,
   provesOtherwise,
 } from "../auth/credentials.ts";
@@ -17,12 +17,12 @@ import { inSlices } from "../platform/steps.ts";
 import { DOCUMENT_WORKER } from "../config/worker_name.ts";
 import { type Lapse, lapseOf, passwordMark, USER_REMOVED } from "../auth/login.ts";
 import type { Login } from "../storage/contract.ts";
-import type { Door } from "../mqtt/doors/door.ts";
+import type { MqttListener } from "../mqtt/listeners/listener.ts";
 import { rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 
 /** Who clients are and what they may do, by the files that were read last. One for the process. */
 export class Identities {
-  /** Of every door of the process, so that hashing stays bounded over all of them. */
+  /** Of every listener of the process, so that hashing stays bounded over all of them. */
   readonly checker = new PasswordChecker();
   readonly access: AccessControl;
   #credentials: Credentials;
@@ -31,26 +31,30 @@ export class Identities {
   constructor(
     private readonly configuration: Configuration,
     credentials: Credentials,
-    private readonly doors: readonly Door[] = [],
+    private readonly listeners: readonly MqttListener[] = [],
   ) {
     this.#credentials = credentials;
     this.access = new AccessControl(configuration, credentials.acl, (login) => this.#lapse(login));
   }
 
   #lapse(login: Login): Lapse | undefined {
-    const { doors } = this.#credentials;
-    const door = this.doors.find(({ configuration }) => configuration.name === login.listener);
-    if (door !== undefined) return lapseOf(login, doors.get(login.listener)!, door.trust);
+    const { listeners } = this.#credentials;
+    const listener = this.listeners.find(({ configuration }) =>
+      configuration.name === login.listener
+    );
+    if (listener !== undefined) {
+      return lapseOf(login, listeners.get(login.listener)!, listener.trust);
+    }
     // A stored session may name a listener that is gone. Its user remains while any other could know it.
-    const known = login.user === "" || this.configuration.mqtt.doors.some(provesOtherwise) ||
-      doors.values().some(({ passwords }) => passwords?.credentials.has(login.user));
+    const known = login.user === "" || this.configuration.mqtt.listeners.some(provesOtherwise) ||
+      listeners.values().some(({ passwords }) => passwords?.credentials.has(login.user));
     return known ? undefined : USER_REMOVED;
   }
 
-  /** Who comes in by the MQTT door of that name. */
-  at(door: string): Identify {
+  /** Who comes in by the MQTT listener of that name. */
+  at(listener: string): Identify {
     return async (claimed, gone) => {
-      const access = this.#credentials.doors.get(door)!;
+      const access = this.#credentials.listeners.get(listener)!;
       const who = await identify(claimed, access, this.checker, gone);
       if ("refused" in who || provedName(claimed, access) !== undefined) return who;
       return { ...who, passwordMark: passwordMark(access, who.user) };
@@ -77,7 +81,7 @@ export class Identities {
   /** Says what an ACL file grants without naming it. */
   warn(log: Log): void {
     this.#warnOfSilence(log);
-    for (const { name } of doorsWithoutIdentity(this.configuration, this.access.acl)) {
+    for (const { name } of listenersWithoutIdentity(this.configuration, this.access.acl)) {
       log.warn(
         "clients of a listener are not asked who they are; they get what acl_file grants to *",
         {
@@ -109,8 +113,8 @@ export class Identities {
       },
       enforce,
       report: (log) => {
-        const doors = [...fresh.doors.values(), ...fresh.amqpDoors.values()];
-        for (const passwords of new Set(doors.map((door) => door.passwords))) {
+        const listeners = [...fresh.listeners.values(), ...fresh.amqpListeners.values()];
+        for (const passwords of new Set(listeners.map((listener) => listener.passwords))) {
           if (passwords === undefined) continue;
           const { file, credentials } = passwords;
           log.info("password file", { file, users: credentials.size });

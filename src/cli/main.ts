@@ -1,5 +1,9 @@
 /** What the process does for its command line; the broker itself comes in as `start`. */
-import { type Credentials, doorsWithoutIdentity, loadCredentials } from "../auth/credentials.ts";
+import {
+  type Credentials,
+  listenersWithoutIdentity,
+  loadCredentials,
+} from "../auth/credentials.ts";
 import { readSecrets } from "../bridge/client/secrets.ts";
 import { BridgeRoutes } from "../bridge/describe.ts";
 import type { Configuration } from "../config/configuration.ts";
@@ -8,7 +12,7 @@ import { loadConfiguration } from "../config/load.ts";
 import { writeOut } from "../config/output.ts";
 import type { Settings } from "../config/settings.ts";
 import { REAL_SURROUNDINGS, type Surroundings } from "../config/walk.ts";
-import { checkTlsFiles } from "../doors/tls_files.ts";
+import { checkTlsFiles } from "../listeners/tls_files.ts";
 import { systemClock } from "../platform/clock.ts";
 import { readNamedFile } from "../platform/files.ts";
 import { LogfmtLog } from "../platform/log.ts";
@@ -167,7 +171,7 @@ function summaryOf(file: string, configuration: Configuration): string {
     const derived = channel.type === "append" && channel.deadLetterOf !== undefined;
     if (!derived) summary += `channel "${channel.name}" (${channel.type})\n`;
   }
-  for (const { name, address } of configuration.amqp?.doors ?? []) {
+  for (const { name, address } of configuration.amqp?.listeners ?? []) {
     summary += `AMQP listener "${plain(name)}" (${plain(address.text)})\n`;
   }
   for (const { filter, table } of configuration.ingest?.routes ?? []) {
@@ -195,9 +199,9 @@ function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
   for (const sentence of bindingWarnings(configuration, credentials.acl)) {
     on.stderr(`warning: ${plain(sentence)}\n`);
   }
-  for (const door of doorsWithoutIdentity(configuration, credentials.acl)) {
+  for (const listener of listenersWithoutIdentity(configuration, credentials.acl)) {
     on.stderr(
-      `warning: ${door.path} asks nobody who they are; what acl_file grants to * is granted to ` +
+      `warning: ${listener.path} asks nobody who they are; what acl_file grants to * is granted to ` +
         "whoever comes in there\n",
     );
   }

@@ -1,7 +1,7 @@
-/** The operations listener as the process runs it: its doors, its routes, its reload. */
+/** The operations listener as the process runs it: its listeners, its routes, its reload. */
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { OperationsConfiguration } from "../config/configuration.ts";
-import { Door, type DoorSurroundings } from "../operations/door.ts";
+import { OperationsListener, type OperationsListenerOptions } from "../operations/listener.ts";
 import { STANDBY_ROUTES } from "../operations/standby.ts";
 import { Router, type Routes } from "../operations/router.ts";
 import { type RouteParts, routesOf } from "../operations/routes.ts";
@@ -10,27 +10,29 @@ import type { Change } from "./reload.ts";
 import { Board } from "../operations/board.ts";
 
 export class OperationsService {
-  readonly #doors: readonly Door[];
+  readonly #listeners: readonly OperationsListener[];
   #router: Router | undefined;
   /** Of its own: whoever looks at a broker under a storm of logins does not queue behind it. */
   readonly #checker = new PasswordChecker();
   #board: Board | undefined;
 
   /**
-   * Reads the certificate files of every door.
-   * @throws Error with one sentence naming the door, the key and the file
+   * Reads the certificate files of every listener.
+   * @throws Error with one sentence naming the listener, the key and the file
    */
   constructor(
     private readonly configuration: OperationsConfiguration,
     private readonly identities: Identities,
-    private readonly on: DoorSurroundings,
+    private readonly on: OperationsListenerOptions,
   ) {
-    this.#doors = configuration.doors.map((door) => new Door(door, on));
+    this.#listeners = configuration.listeners.map((listener) =>
+      new OperationsListener(listener, on)
+    );
   }
 
-  /** Opens the addresses. @throws Error with one sentence naming the door and its address */
+  /** Opens the addresses. @throws Error with one sentence naming the listener and its address */
   bind(): void {
-    for (const door of this.#doors) door.bind();
+    for (const listener of this.#listeners) listener.bind();
   }
 
   /** Answers from now on. The broker runs. */
@@ -56,26 +58,26 @@ export class OperationsService {
     const listening = this.#router !== undefined;
     this.#router = new Router(routes, this.#checker, this.on.log);
     if (listening) return;
-    for (const door of this.#doors) {
-      const { name } = door.configuration;
-      door.serve((request, peer) =>
+    for (const listener of this.#listeners) {
+      const { name } = listener.configuration;
+      listener.serve((request, peer) =>
         this.#router!.answer(request, peer, {
           name,
           operators: this.identities.credentials.operators.get(name),
         })
       );
-      this.on.log.info("listening for operations", { listener: name, address: door.address });
+      this.on.log.info("listening for operations", { listener: name, address: listener.address });
     }
   }
 
   /**
    * Reads the certificates again; the password files are among the identities.
-   * @throws Error with one sentence naming the door, the key and the file
+   * @throws Error with one sentence naming the listener, the key and the file
    */
   reread(): Change {
-    const renewals = this.#doors.map((door) => ({
-      name: door.configuration.name,
-      renewal: door.renew(),
+    const renewals = this.#listeners.map((listener) => ({
+      name: listener.configuration.name,
+      renewal: listener.renew(),
     }));
     return {
       apply: () => {
@@ -99,6 +101,6 @@ export class OperationsService {
   }
 
   stop(): void {
-    for (const door of this.#doors) door.stop();
+    for (const listener of this.#listeners) listener.stop();
   }
 }

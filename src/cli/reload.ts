@@ -3,7 +3,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
 import type { Settings } from "../config/settings.ts";
 import { REAL_SURROUNDINGS } from "../config/walk.ts";
-import type { Door } from "../mqtt/doors/door.ts";
+import type { MqttListener } from "../mqtt/listeners/listener.ts";
 import { errorText, type Log, type LogfmtLog } from "../platform/log.ts";
 import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts";
 
@@ -24,7 +24,7 @@ export interface Change {
  * Reads what one part takes over in a reload, from the paths it was started with; `now` is the
  * configuration as the file says it now.
  *
- * @throws Error with one sentence naming the file or the door; the part is as it was
+ * @throws Error with one sentence naming the file or the listener; the part is as it was
  */
 export type Prepare = (now: Configuration) => Change | Promise<Change>;
 
@@ -110,19 +110,19 @@ export function reloadLogLevel(log: LogfmtLog, from: Configuration): Prepare {
   });
 }
 
-/** Certificates, keys and client authorities of a door, and the pages that may connect to it. */
-export function reloadDoor(door: Door): Prepare {
-  const { name } = door.configuration;
+/** Certificates, keys and client authorities of a listener, and the pages that may connect to it. */
+export function reloadListener(listener: MqttListener): Prepare {
+  const { name } = listener.configuration;
   return ({ mqtt }) => {
-    const now = mqtt.doors.find((other) => other.name === name);
-    const renewal = door.renew(now);
+    const now = mqtt.listeners.find((other) => other.name === name);
+    const renewal = listener.renew(now);
     return {
       apply: () => renewal.apply(),
       report: (log) => {
         if (renewal.expires !== undefined) {
           log.info("certificate", { listener: name, expires: renewal.expires.toISOString() });
         }
-        if (door.configuration.kind !== "ws" || now?.kind !== "ws") return;
+        if (listener.configuration.kind !== "ws" || now?.kind !== "ws") return;
         const { sameOrigin, allowedOrigins } = now;
         log.info("pages that may connect", {
           listener: name,

@@ -6,8 +6,8 @@ import { Counters } from "../broker/counters.ts";
 import { AckDrain } from "../broker/drain.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
-import { Admission } from "../doors/admission.ts";
-import { Door } from "../mqtt/doors/door.ts";
+import { Admission } from "../listeners/admission.ts";
+import { MqttListener } from "../mqtt/listeners/listener.ts";
 import { systemClock } from "../platform/clock.ts";
 import { randomIds } from "../platform/ids.ts";
 import { CoalescingLog } from "../platform/coalescing_log.ts";
@@ -24,13 +24,13 @@ import { OwnershipLost } from "../storage/contract.ts";
 import { Identities } from "./identities.ts";
 import { loadPostgresql, makeProviders, stopProgress } from "./providers.ts";
 import { Bursts } from "../broker/bursts.ts";
-import { oneAtATime, reload, reloadDoor, reloadLogLevel } from "./reload.ts";
+import { oneAtATime, reload, reloadListener, reloadLogLevel } from "./reload.ts";
 
 /** How long connections have to take their last packet when the broker stops. */
 const GOODBYE_MS = 2_000;
 
 /**
- * Runs a broker until a signal stops it. Doors are bound before storage is touched and serve only once
+ * Runs a broker until a signal stops it. Listeners are bound before storage is touched and serve only once
  * it is open, so that a port in use changes nothing on disk.
  * @throws Error before anything listens, with one sentence saying what and where
  */
@@ -69,9 +69,9 @@ export async function startBroker(
     bursts: new Bursts(configuration.limits, timers),
     drain: new AckDrain(configuration.session.ackCommitIntervalMs, timers, log),
   };
-  const doors = configuration.mqtt.doors.map((door) => new Door(door));
-  const identities = new Identities(configuration, credentials, doors);
-  // Front doors that are not configured are not loaded either: each costs megabytes of memory.
+  const listeners = configuration.mqtt.listeners.map((listener) => new MqttListener(listener));
+  const identities = new Identities(configuration, credentials, listeners);
+  // listeners that are not configured are not loaded either: each costs megabytes of memory.
   const amqp = configuration.amqp === undefined
     ? undefined
     : new (await import("./amqp.ts")).AmqpService(configuration, configuration.amqp, identities);
@@ -91,7 +91,7 @@ export async function startBroker(
   // Nothing is reloaded before it is open.
   let broker: Broker;
   const parts = [
-    ...doors.map(reloadDoor),
+    ...listeners.map(reloadListener),
     ...operations === undefined ? [] : [() => operations.reread()],
     () => identities.reread(spawn, () => broker.withdrawals.review()),
     ...amqp === undefined ? [] : [() => amqp.reread()],
@@ -107,7 +107,7 @@ export async function startBroker(
   let started = false;
   try {
     folders.make(configuration, log);
-    const bind = () => [...doors, amqp].forEach((door) => door?.bind());
+    const bind = () => [...listeners, amqp].forEach((listener) => listener?.bind());
     // A standby refuses connections, so that a client with two addresses tries the other at once.
     if (!configuration.standby) bind();
     operations?.bind();
@@ -150,7 +150,7 @@ export async function startBroker(
       }
     }
     const admission = new Admission(configuration.limits.maxConnections);
-    serve(broker, configuration, doors, admission, identities);
+    serve(broker, configuration, listeners, admission, identities);
     amqp?.serve(context, admission);
     operations?.serve({
       broker,
@@ -188,13 +188,13 @@ export async function startBroker(
     await operations?.keepHistory();
     ingest?.stop();
     await bridges?.stop();
-    const whole = await shutDown(broker, doors, amqp, log);
+    const whole = await shutDown(broker, listeners, amqp, log);
     if (configuration.pidFile !== undefined) removePidFile(configuration.pidFile);
     log.flush();
     log.info("the broker has stopped");
     return whole ? code : FAILED;
   } finally {
-    for (const door of doors) door.stopAccepting();
+    for (const listener of listeners) listener.stopAccepting();
     amqp?.stopAccepting();
     ingest?.stop();
     operations?.stop();
@@ -207,7 +207,7 @@ export async function startBroker(
 function serve(
   broker: Broker,
   configuration: Configuration,
-  doors: readonly Door[],
+  listeners: readonly MqttListener[],
   admission: Admission,
   identities: Identities,
 ): void {
@@ -218,25 +218,25 @@ function serve(
     token: (bytes: number) => broker.context.ids.token(bytes),
   };
   identities.warn(log);
-  for (const door of doors) {
-    const { name: listener } = door.configuration;
-    door.serve(broker, rules, admission, identities.at(listener));
-    log.info("listening", { listener, address: door.address });
+  for (const listener of listeners) {
+    const { name } = listener.configuration;
+    listener.serve(broker, rules, admission, identities.at(name));
+    log.info("listening", { listener: name, address: listener.address });
   }
 }
 
 /** False when not everything was kept. */
 async function shutDown(
   broker: Broker,
-  doors: readonly Door[],
+  listeners: readonly MqttListener[],
   amqp: AmqpService | undefined,
   log: Log,
 ): Promise<boolean> {
   log.info("the broker is stopping");
-  for (const door of doors) door.stopAccepting();
+  for (const listener of listeners) listener.stopAccepting();
   amqp?.stopAccepting();
   await amqp?.stop(broker.context);
   await broker.stopSessions();
-  await Promise.all(doors.map((door) => door.drain(GOODBYE_MS)));
+  await Promise.all(listeners.map((listener) => listener.drain(GOODBYE_MS)));
   return await broker.close();
 }

@@ -1,4 +1,4 @@
-/** `host:port` of a door: reading it, and telling whether two doors would want one socket. */
+/** `host:port` of a listener: reading it, and telling whether two listeners would want one socket. */
 import { isIPv4, isIPv6 } from "node:net";
 
 export interface Address {
@@ -10,7 +10,7 @@ export interface Address {
   readonly text: string;
 }
 
-/** Ports that may be written by name: the ones a door of this broker could want. */
+/** Ports that may be written by name: the ones a listener of this broker could want. */
 const SERVICES: ReadonlyMap<string, number> = new Map([
   ["mqtt", 1883],
   ["secure-mqtt", 8883],
@@ -90,7 +90,7 @@ function hostFault(host: string): string | undefined {
 }
 
 /**
- * Whether two TCP doors would want the same socket: one port, and equal hosts or a wildcard among
+ * Whether two TCP listeners would want the same socket: one port, and equal hosts or a wildcard among
  * them. Host names are not resolved; port 0 clashes with nothing.
  */
 export function clash(a: Address, b: Address): boolean {

@@ -6,7 +6,7 @@ const RELOADED = new Set(["log_level", "same_origin", "allowed_origins"]);
 
 /**
  * Full paths of the keys that only a restart can take over from `started` to `now`, in the order of the
- * table; what is gone comes last. Defaults count with what they come to. A channel, a door or whatever else
+ * table; what is gone comes last. Defaults count with what they come to. A channel, a listener or whatever else
  * there may be several of is named itself where only one of the two has it.
  */
 export function waitingForRestart(started: Settings, now: Settings): string[] {

@@ -43,11 +43,11 @@ export interface Configuration {
   readonly channels: readonly Channel[];
 }
 
-// ------------------------------------------------------------------------------------------- doors
+// ------------------------------------------------------------------------------------------- listeners
 
 export interface MqttConfiguration {
-  /** At least one; with no door written, the plain default on port 1883. */
-  readonly doors: readonly MqttDoor[];
+  /** At least one; with no listener written, the plain default on port 1883. */
+  readonly listeners: readonly MqttListenerConfiguration[];
   /** Protocol level: 4 is MQTT 3.1.1, 5 is MQTT 5. */
   readonly minProtocolVersion: 3 | 4 | 5;
   /** How often the `$SYS` topics are brought up to date; undefined: there are none. */
@@ -55,16 +55,19 @@ export interface MqttConfiguration {
   readonly aclFile: string | undefined;
 }
 
-export type MqttDoor = TcpDoor | WsDoor | UnixDoor;
+export type MqttListenerConfiguration =
+  | TcpListenerConfiguration
+  | WsListenerConfiguration
+  | UnixListenerConfiguration;
 
-interface DoorBase {
-  /** Unique among the MQTT doors: the listener id of logs and routes. */
+interface ListenerBase {
+  /** Unique among the MQTT listeners: the listener id of logs and routes. */
   readonly name: string;
   /** How errors call it: `broker.mqtt.listen.tcp`, or `broker.mqtt.listen.tcp[<name>]`. */
   readonly path: string;
-  /** The file in force: the door's own, else `broker.mqtt.password_file`. */
+  /** The file in force: the listener's own, else `broker.mqtt.password_file`. */
   readonly passwordFile: string | undefined;
-  /** The door's own setting, or else what follows from its password file and from `broker.mqtt`. */
+  /** The listener's own setting, or else what follows from its password file and from `broker.mqtt`. */
   readonly allowAnonymous: boolean;
   /** `user_from_certificate: false`. */
   readonly ignoresProvedName?: boolean;
@@ -72,13 +75,13 @@ interface DoorBase {
   readonly anonymousKey?: { readonly place: Place; readonly path: string };
 }
 
-export interface TcpDoor extends DoorBase {
+export interface TcpListenerConfiguration extends ListenerBase {
   readonly kind: "tcp";
   readonly address: Address;
   readonly tls: TlsConfiguration | undefined;
 }
 
-export interface WsDoor extends DoorBase {
+export interface WsListenerConfiguration extends ListenerBase {
   readonly kind: "ws";
   readonly address: Address;
   readonly tls: TlsConfiguration | undefined;
@@ -87,7 +90,7 @@ export interface WsDoor extends DoorBase {
   readonly allowedOrigins: readonly string[];
 }
 
-export interface UnixDoor extends DoorBase {
+export interface UnixListenerConfiguration extends ListenerBase {
   readonly kind: "unix";
   /** Absolute, or `@name` for an abstract one. */
   readonly socket: string;
@@ -98,30 +101,32 @@ export interface UnixDoor extends DoorBase {
 
 export interface OperationsConfiguration {
   /** At least one. */
-  readonly doors: readonly OperationsDoor[];
+  readonly listeners: readonly OperationsListenerConfiguration[];
   /** At least a minute. */
   readonly minScrapeIntervalMs: number;
-  /** Operators may change things. Some door has a password file then. */
+  /** Operators may change things. Some listener has a password file then. */
   readonly actions: boolean;
 }
 
-export type OperationsDoor = OperationsTcpDoor | OperationsUnixDoor;
+export type OperationsListenerConfiguration =
+  | OperationsTcpConfiguration
+  | OperationsUnixConfiguration;
 
-interface OperationsDoorBase {
-  /** Unique among the operations doors. */
+interface OperationsListenerBase {
+  /** Unique among the operations listeners. */
   readonly name: string;
   readonly path: string;
-  /** The operators of this door: its own file, else `broker.operations.password_file`. */
+  /** The operators of this listener: its own file, else `broker.operations.password_file`. */
   readonly passwordFile: string | undefined;
 }
 
-export interface OperationsTcpDoor extends OperationsDoorBase {
+export interface OperationsTcpConfiguration extends OperationsListenerBase {
   readonly kind: "tcp";
   readonly address: Address;
   readonly tls: TlsConfiguration | undefined;
 }
 
-export interface OperationsUnixDoor extends OperationsDoorBase {
+export interface OperationsUnixConfiguration extends OperationsListenerBase {
   readonly kind: "unix";
   readonly socket: string;
   readonly mode: number;
@@ -140,7 +145,7 @@ export interface TlsConfiguration {
 
 export interface AmqpConfiguration {
   /** At least one. */
-  readonly doors: readonly TcpDoor[];
+  readonly listeners: readonly TcpListenerConfiguration[];
   /** A sqlite provider. */
   readonly storage: string;
   readonly vhost: string;
@@ -301,7 +306,7 @@ export interface Limits {
   readonly writeTimeoutMs: number | undefined;
   readonly connectTimeoutMs: number;
   readonly maxConnectSize: number;
-  /** Connections a second for one MQTT door; undefined: no bound. */
+  /** Connections a second for one MQTT listener; undefined: no bound. */
   readonly maxConnectRate: number | undefined;
   readonly sessionQueueBytes: number;
   /** 0: nothing waits above `sessionQueueBytes`. */

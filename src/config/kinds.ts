@@ -122,7 +122,7 @@ const KINDS: { readonly [Of in Kind["of"]]: Treatment<KindOf<Of>> } = {
     json: (setting) => items(setting).map(itemOf),
   },
   block: { wanted: () => "a mapping of keys", takes: () => "keys below" },
-  doors: {
+  listeners: {
     wanted: () => "a mapping of keys, or a list of them",
     takes: () => "one mapping, or a list of named ones",
   },

@@ -2,7 +2,7 @@
 import { checkAmqp } from "./checks/amqp.ts";
 import { checkBridges } from "./checks/bridges.ts";
 import { checkChannels } from "./checks/channels.ts";
-import { checkDoors } from "./checks/doors.ts";
+import { checkListeners } from "./checks/listeners.ts";
 import { checkIngest } from "./checks/ingest.ts";
 import { checkLimits } from "./checks/limits.ts";
 import { checkPostgresqlNames } from "./checks/postgresql.ts";
@@ -52,7 +52,7 @@ export function loadConfiguration(
   checkLimits(settings, findings);
   checkStorage(settings, findings, surroundings.emptyDatabaseBytes);
   checkChannels(settings, findings);
-  checkDoors(settings, findings);
+  checkListeners(settings, findings);
   checkAmqp(settings, findings);
   checkBridges(settings, findings);
   checkIngest(settings, findings);

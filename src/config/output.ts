@@ -40,7 +40,7 @@ function listLines(name: string, items: readonly Block[], schema: SchemaNode): s
       ]),
     );
   }
-  if (kind === "doors" && items.length === 1 && items[0].text("name") === undefined) {
+  if (kind === "listeners" && items.length === 1 && items[0].text("name") === undefined) {
     return headed(`${name}:`, blockLines(items[0], schema));
   }
   return headed(

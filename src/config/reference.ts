@@ -6,7 +6,7 @@ import { SCHEMA } from "./table/schema.ts";
 
 const SECTIONS: readonly (readonly [heading: string, prefix: string])[] = [
   ["Process", "broker"],
-  ["Doors", "broker.mqtt.listen"],
+  ["Listeners", "broker.mqtt.listen"],
   ["Operations", "broker.operations"],
   ["Storage", "broker.storage"],
   ["Stores", "broker.retained"],
@@ -72,5 +72,5 @@ function defaultOf(key: Key): string {
   if (key.required !== undefined) return `must be written with type ${list(key.required)}`;
   if (typeof key.default === "string") return `\`${key.default}\``;
   if (key.default !== undefined) return key.default.says;
-  return key.kind.of === "block" || key.kind.of === "doors" ? "" : "absent";
+  return key.kind.of === "block" || key.kind.of === "listeners" ? "" : "absent";
 }

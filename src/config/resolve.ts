@@ -6,7 +6,7 @@ import { isFault } from "../topics/filter.ts";
 import type { LogLevel } from "../platform/log.ts";
 import { parseAddress } from "./address.ts";
 import { resolveBridge } from "./bridges.ts";
-import { type Door, doorsOf } from "./checks/doors.ts";
+import { type ListenerBlock, listenersOf } from "./checks/listeners.ts";
 import { resolveTable } from "./resolve_table.ts";
 import { cleanPath } from "./checks/storage.ts";
 import type {
@@ -19,9 +19,9 @@ import type {
   IngestRoute,
   Limits,
   MqttConfiguration,
-  MqttDoor,
+  MqttListenerConfiguration,
   OperationsConfiguration,
-  OperationsDoor,
+  OperationsListenerConfiguration,
   ProviderConfiguration,
   PublishCommit,
   QueueChannel,
@@ -29,7 +29,7 @@ import type {
 } from "./configuration.ts";
 import { NamedFiles } from "./named_files.ts";
 import type { Block, Settings } from "./settings.ts";
-import { DEFAULT_MQTT_ADDRESS } from "./table/doors.ts";
+import { DEFAULT_MQTT_ADDRESS } from "./table/listeners.ts";
 
 /** @param settings of a load that ended without a finding */
 export function resolve(settings: Settings, file: string): Configuration {
@@ -79,9 +79,11 @@ export function resolve(settings: Settings, file: string): Configuration {
 }
 
 function resolveMqtt(mqtt: Block): MqttConfiguration {
-  const doors = doorsOf(mqtt.blocks.get("listen")).map((door) => resolveDoor(door, mqtt));
+  const listeners = listenersOf(mqtt.blocks.get("listen")).map((listener) =>
+    resolveListener(listener, mqtt)
+  );
   return {
-    doors: doors.length > 0 ? doors : [{
+    listeners: listeners.length > 0 ? listeners : [{
       kind: "tcp",
       name: "tcp",
       path: "broker.mqtt.listen.tcp",
@@ -95,7 +97,10 @@ function resolveMqtt(mqtt: Block): MqttConfiguration {
   };
 }
 
-function resolveDoor({ kind, name, block }: Door, mqtt: Block): MqttDoor {
+function resolveListener(
+  { kind, name, block }: ListenerBlock,
+  mqtt: Block,
+): MqttListenerConfiguration {
   const base = {
     name,
     path: block.path,
@@ -138,9 +143,11 @@ function resolveAmqp(broker: Block): AmqpConfiguration | undefined {
     name === amqp.text("storage")
   );
   const mqtt = broker.block("mqtt");
-  const doors = doorsOf(amqp.blocks.get("listen")).map((door) => resolveDoor(door, mqtt));
+  const listeners = listenersOf(amqp.blocks.get("listen")).map((listener) =>
+    resolveListener(listener, mqtt)
+  );
   return {
-    doors: doors.filter((door) => door.kind === "tcp"),
+    listeners: listeners.filter((listener) => listener.kind === "tcp"),
     storage: text(amqp, "storage"),
     vhost: text(amqp, "vhost"),
     channelMax: number(amqp, "channel_max"),
@@ -190,21 +197,21 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
 }
 
 /**
- * The password file in force and whether a client without a name comes in: a door with a file of its
+ * The password file in force and whether a client without a name comes in: a listener with a file of its
  * own takes nothing over from the broker, and what nobody wrote follows from the file.
  */
 function credentials(
-  door: Block | undefined,
+  listener: Block | undefined,
   mqtt: Block,
-): Pick<MqttDoor, "passwordFile" | "allowAnonymous" | "anonymousKey"> {
-  const own = door?.text("password_file");
+): Pick<MqttListenerConfiguration, "passwordFile" | "allowAnonymous" | "anonymousKey"> {
+  const own = listener?.text("password_file");
   const passwordFile = own ?? mqtt.text("password_file");
-  const written = door?.flag("allow_anonymous") ??
+  const written = listener?.flag("allow_anonymous") ??
     (own === undefined ? mqtt.flag("allow_anonymous") : undefined);
   if (written !== true) {
     return { passwordFile, allowAnonymous: written ?? passwordFile === undefined };
   }
-  const anonymousKey = door?.settings.get("allow_anonymous") ??
+  const anonymousKey = listener?.settings.get("allow_anonymous") ??
     mqtt.settings.get("allow_anonymous");
   return { passwordFile, allowAnonymous: true, anonymousKey };
 }
@@ -212,15 +219,18 @@ function credentials(
 function resolveOperations(operations: Block | undefined): OperationsConfiguration | undefined {
   if (operations === undefined) return undefined;
   return {
-    doors: doorsOf(operations.blocks.get("listen")).map((door) =>
-      resolveOperationsDoor(door, operations)
+    listeners: listenersOf(operations.blocks.get("listen")).map((listener) =>
+      resolveOperationsListener(listener, operations)
     ),
     minScrapeIntervalMs: number(operations, "min_scrape_interval"),
     actions: operations.flag("actions") === true,
   };
 }
 
-function resolveOperationsDoor({ kind, name, block }: Door, operations: Block): OperationsDoor {
+function resolveOperationsListener(
+  { kind, name, block }: ListenerBlock,
+  operations: Block,
+): OperationsListenerConfiguration {
   const passwordFile = block.text("password_file") ?? operations.text("password_file");
   const base = { name, path: block.path, passwordFile };
   if (kind !== "unix") {
@@ -240,8 +250,8 @@ function resolveOperationsDoor({ kind, name, block }: Door, operations: Block): 
   };
 }
 
-function tlsOf(door: Block): TlsConfiguration | undefined {
-  const tls = door.blocks.get("tls");
+function tlsOf(listener: Block): TlsConfiguration | undefined {
+  const tls = listener.blocks.get("tls");
   if (tls === undefined) return undefined;
   return {
     certFile: text(tls, "cert_file"),

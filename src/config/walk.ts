@@ -144,8 +144,8 @@ class Walker {
       case "block":
         block.blocks.set(entry.key, this.#block(key, node, path, schema, entry.place));
         return;
-      case "doors":
-        block.lists.set(entry.key, this.#doors(key, node, path, schema, entry.place));
+      case "listeners":
+        block.lists.set(entry.key, this.#listeners(key, node, path, schema, entry.place));
         return;
       case "rows":
         block.lists.set(entry.key, this.#rows(key, node, path, schema, entry.place));
@@ -181,17 +181,17 @@ class Walker {
     this.findings.add(node.place, path, `is ${form}${why}; ${remedy}`);
   }
 
-  /** One door is named after its kind; of several, each has a name of its own. */
-  #doors(key: Key, node: Node, path: string, schema: SchemaNode, place: Place): Block[] {
+  /** One listener is named after its kind; of several, each has a name of its own. */
+  #listeners(key: Key, node: Node, path: string, schema: SchemaNode, place: Place): Block[] {
     if (node.form !== "list") {
-      return [this.#block(key, node, doorPath(path, node, undefined), schema, place)];
+      return [this.#block(key, node, listenerPath(path, node, undefined), schema, place)];
     }
     if (node.items.length === 0) {
       this.findings.add(node.place, path, `is an empty list; write ${wanted(key.kind)}`);
     }
     return node.items.map((item, i) => {
       const otherwise = node.items.length > 1 ? `#${i + 1}` : undefined;
-      return this.#block(key, item, doorPath(path, item, otherwise), schema, item.place);
+      return this.#block(key, item, listenerPath(path, item, otherwise), schema, item.place);
     });
   }
 
@@ -400,9 +400,11 @@ function below(block: Block, key: string): string {
   return block.path === "broker.limits" ? `limits.${key}` : `${block.path}.${key}`;
 }
 
-/** `broker.mqtt.listen.tcp` for a door named after its kind, else with its name in brackets. */
-function doorPath(path: string, door: Node, otherwise: string | undefined): string {
-  const entry = door.form === "map" ? door.entries.find(({ key }) => key === "name") : undefined;
+/** `broker.mqtt.listen.tcp` for a listener named after its kind, else with its name in brackets. */
+function listenerPath(path: string, listener: Node, otherwise: string | undefined): string {
+  const entry = listener.form === "map"
+    ? listener.entries.find(({ key }) => key === "name")
+    : undefined;
   const name = entry?.value.form === "scalar" ? entry.value.text : otherwise;
   return name === undefined || name === "" || path.endsWith(`.${name}`) ? path : `${path}[${name}]`;
 }
@@ -412,7 +414,7 @@ function isOfForm(kind: Kind, node: Node): boolean {
   switch (kind.of) {
     case "block":
       return node.form === "map" || node.form === "empty";
-    case "doors":
+    case "listeners":
     case "named":
       return node.form !== "scalar" && !(node.form === "list" && node.items.length === 0);
     default:

@@ -150,11 +150,13 @@ function channelOf(name: string, kind: StoreKind, messages: readonly Message[]):
 function loginOf(
   { user, port }: SavedSession,
   { mqtt }: Configuration,
-  { doors }: Credentials,
+  { listeners }: Credentials,
 ): Login | undefined {
-  const door = mqtt.doors.find((door) => door.kind !== "unix" && door.address.port === port);
-  const mark = door && passwordMark(doors.get(door.name)!, user);
-  return mark ? { user, listener: door.name, keepAlive: 0, passwordMark: mark } : undefined;
+  const listener = mqtt.listeners.find((listener) =>
+    listener.kind !== "unix" && listener.address.port === port
+  );
+  const mark = listener && passwordMark(listeners.get(listener.name)!, user);
+  return mark ? { user, listener: listener.name, keepAlive: 0, passwordMark: mark } : undefined;
 }
 
 function messageOf(saved: SavedMessage, onlyFor: string, now: Nanoseconds): Message {

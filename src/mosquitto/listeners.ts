@@ -1,14 +1,14 @@
 /** Listeners. One whose protection has no counterpart is left out, never opened without it. */
 import { dirname, resolve } from "node:path/posix";
 import { type Address, addressFault, clash, parseAddress } from "../config/address.ts";
-import { originFault } from "../config/table/doors.ts";
-import { TlsFiles } from "../doors/tls_files.ts";
+import { originFault } from "../config/table/listeners.ts";
+import { TlsFiles } from "../listeners/tls_files.ts";
 import { readNamedFile } from "../platform/files.ts";
 import type { Installation, Section } from "./installation.ts";
 import { freeName, type Line, type Move } from "./move.ts";
 import { Passwords } from "./passwords.ts";
 
-export interface Listener {
+export interface MosquittoListener {
   readonly section: Section;
   readonly name: string;
   readonly kind: "tcp" | "ws" | "unix";
@@ -30,7 +30,7 @@ const UNSERVED: Readonly<Record<string, string>> = {
 };
 
 export class Listeners {
-  readonly all: Listener[] = [];
+  readonly all: MosquittoListener[] = [];
   readonly #passwords: Passwords;
   readonly #addresses: Address[] = [];
 

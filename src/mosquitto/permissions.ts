@@ -3,7 +3,7 @@ import { quoted } from "../config/finding.ts";
 import { covers, intersects } from "../topics/filter.ts";
 import { AclFile, type AclLine } from "./acl_file.ts";
 import type { Section } from "./installation.ts";
-import type { Listener } from "./listeners.ts";
+import type { MosquittoListener } from "./listeners.ts";
 import { freeName, type Move } from "./move.ts";
 
 export class Permissions {
@@ -15,7 +15,7 @@ export class Permissions {
   readonly #names = new Map<string, string>();
 
   constructor(
-    listeners: readonly Listener[],
+    listeners: readonly MosquittoListener[],
     private readonly broker: Section,
     private readonly move: Move,
     private readonly systemTopics: boolean,
@@ -33,7 +33,7 @@ export class Permissions {
     };
   }
 
-  #assign(listener: Listener) {
+  #assign(listener: MosquittoListener) {
     const { aclFile, section, rulesUnknown } = listener;
     const features = this.#deniedFeatures(section);
     const prefix = this.broker.get("clientid_prefixes")?.value;

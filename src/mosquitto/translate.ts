@@ -7,7 +7,7 @@ import { seconds, SESSION_EXPIRY, translateBridges } from "./bridges.ts";
 import type { Carried } from "./carry_over.ts";
 import type { SavedMessage } from "./database.ts";
 import type { Installation, Section } from "./installation.ts";
-import { type Listener, Listeners } from "./listeners.ts";
+import { Listeners, type MosquittoListener } from "./listeners.ts";
 import type { Move } from "./move.ts";
 import { Permissions } from "./permissions.ts";
 
@@ -77,7 +77,11 @@ export function translate(
   );
 }
 
-function limits(broker: Section, listeners: readonly Listener[], carried: Carried | undefined) {
+function limits(
+  broker: Section,
+  listeners: readonly MosquittoListener[],
+  carried: Carried | undefined,
+) {
   const payload = broker.bound("message_size_limit");
   if (payload !== undefined) {
     broker.note(
@@ -110,7 +114,7 @@ function bytesOf(messages: readonly SavedMessage[]): number {
   return messages.reduce((sum, { topic, payload }) => sum + topic.length + payload.length + KIB, 0);
 }
 
-function connections(broker: Section, listeners: readonly Listener[]): number | undefined {
+function connections(broker: Section, listeners: readonly MosquittoListener[]): number | undefined {
   let sum = 0;
   for (const { section } of listeners) {
     const own = section.bound("max_connections");
@@ -147,7 +151,7 @@ function logLevel(broker: Section): string {
   return types.includes("warning") ? "warn" : "error";
 }
 
-function oldestProtocol(listeners: readonly Listener[]): string | undefined {
+function oldestProtocol(listeners: readonly MosquittoListener[]): string | undefined {
   const key = "accept_protocol_versions";
   const accepted = listeners.map(({ section }) =>
     section.get(key)?.value.match(/[345]/g)?.sort().join("") ?? "345"

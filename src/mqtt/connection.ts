@@ -9,7 +9,7 @@ import { errorText } from "../platform/log.ts";
 import { Answers } from "./answers.ts";
 import { acceptance, shortened } from "./connack.ts";
 import { type MalformedPacket, OversizePacket } from "./codec/fault.ts";
-import type { ByteLink } from "../doors/byte_link.ts";
+import type { ByteLink } from "../listeners/byte_link.ts";
 import {
   type Arrival,
   type ConnectionContext,

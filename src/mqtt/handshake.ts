@@ -9,7 +9,7 @@ import { admitConnect, type ConnectRules, identified } from "./connect.ts";
 import type { ConnectPacket } from "./packet.ts";
 import type { Login } from "../storage/contract.ts";
 
-/** What every connection of a door is given. */
+/** What every connection of a listener is given. */
 export interface ConnectionContext {
   readonly broker: Broker;
   readonly rules: ConnectRules;
@@ -17,10 +17,10 @@ export interface ConnectionContext {
   readonly identify: Identify;
 }
 
-/** Says who a client of a door is; `gone` is asked before work is spent on one that has left. */
+/** Says who a client of a listener is; `gone` is asked before work is spent on one that has left. */
 export type Identify = (claimed: Claimed, gone: () => boolean) => Promise<Identification>;
 
-/** One connection as its door knows it, and what the door wants to hear of it. */
+/** One connection as its listener knows it, and what the listener wants to hear of it. */
 export interface Arrival {
   /** Peer address as logs print it. */
   readonly address: string;

@@ -1,5 +1,5 @@
 import type { Context } from "../broker/context.ts";
-import type { ByteLink } from "../doors/byte_link.ts";
+import type { ByteLink } from "../listeners/byte_link.ts";
 import { Decoder } from "./codec/decoder.ts";
 import type { MalformedPacket } from "./codec/fault.ts";
 import { InputBuffer } from "./input_buffer.ts";

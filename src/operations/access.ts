@@ -4,7 +4,7 @@ import type { PasswordChecker } from "../auth/password_checker.ts";
 import type { PasswordFile } from "../auth/password_file.ts";
 import { hasControlCharacter } from "../auth/password_lines.ts";
 import { ACTIONS, scopeCovers, scopesReach } from "../auth/scopes.ts";
-import { type RequestHead, single } from "../doors/request_head.ts";
+import { type RequestHead, single } from "../listeners/request_head.ts";
 
 /** What the connection that a request came in by says of its peer, whatever the request says. */
 export interface Peer {
@@ -46,7 +46,7 @@ const OPEN_TO_OPERATORS = ["/", "/v1/operations/me"];
 /**
  * Decides who asks and whether they may; `/health` never comes here.
  *
- * @param operators the file in force at the door; undefined where it has none
+ * @param operators the file in force at the listener; undefined where it has none
  */
 export async function decide(
   head: RequestHead,
@@ -74,7 +74,7 @@ export async function decide(
       ? SERVED
       : refused(403, "the certificate names nobody, who may read /metrics only", undefined);
   }
-  if (operators !== undefined) return refused(401, "this door asks for a password", undefined);
+  if (operators !== undefined) return refused(401, "this listener asks for a password", undefined);
   return peer.kind === "tcp" ? byHost(head) : SERVED;
 }
 
@@ -104,7 +104,7 @@ function byName(name: string, path: string, operators: PasswordFile | undefined)
   if (entry === undefined) {
     return path === OPEN_TO_NAMED
       ? SERVED
-      : refused(403, "the name has no entry in the password file of this door", name);
+      : refused(403, "the name has no entry in the password file of this listener", name);
   }
   const { scopes } = entry;
   if (OPEN_TO_OPERATORS.includes(path) || scopesReach(scopes, path)) {
@@ -123,7 +123,7 @@ function byHost(head: RequestHead): Decision {
   if (literal || (host === "" && head.version === "1.0")) return SERVED;
   return refused(
     403,
-    "this door asks nobody for a password and answers to an address or localhost only; to reach it " +
+    "this listener asks nobody for a password and answers to an address or localhost only; to reach it " +
       "by name, set broker.operations.password_file",
     undefined,
     "the Host is a name",

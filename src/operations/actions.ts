@@ -1,5 +1,5 @@
 /** The one gate before everything on the operations listener that changes something or shows payloads. */
-import { type RequestHead, single } from "../doors/request_head.ts";
+import { type RequestHead, single } from "../listeners/request_head.ts";
 import type { Log } from "../platform/log.ts";
 import { type HttpRequest, type HttpResponse, jsonResponse } from "./http/message.ts";
 import { scopesReach } from "../auth/scopes.ts";

@@ -30,7 +30,7 @@ export interface Route {
 /** Routes by path; one that ends in `/` stands for the paths with one level more. */
 export type Routes = ReadonlyMap<string, Route>;
 
-/** The door that a request came in by. */
+/** The listener that a request came in by. */
 export interface Entrance {
   /** Its name, for logs. */
   readonly name: string;
@@ -53,7 +53,7 @@ export class Router {
     this.#notFound = `there is no such route; there are:\n${paths.join("\n")}\n`;
   }
 
-  async answer(request: HttpRequest, peer: Peer, door: Entrance): Promise<HttpResponse> {
+  async answer(request: HttpRequest, peer: Peer, listener: Entrance): Promise<HttpResponse> {
     const found = this.#find(request.path);
     if (found === undefined) return textResponse(404, this.#notFound);
     const { route, rest } = found;
@@ -65,8 +65,8 @@ export class Router {
     }
     if (route.open) return await route.answer(request, rest);
     const { head, path } = request;
-    const decision = await decide(head, path, peer, door.operators, this.checker);
-    if (!decision.served) return this.#refuse(request, door, decision);
+    const decision = await decide(head, path, peer, listener.operators, this.checker);
+    if (!decision.served) return this.#refuse(request, listener, decision);
     try {
       return await route.answer(request, rest, decision.operator, decision.caller);
     } catch (error) {
@@ -92,10 +92,10 @@ export class Router {
 
   #refuse(
     request: HttpRequest,
-    door: Entrance,
+    listener: Entrance,
     { status, text, why, user }: Decision & { readonly served: false },
   ): HttpResponse {
-    const fields = { listener: door.name, status, user, reason: why };
+    const fields = { listener: listener.name, status, user, reason: why };
     // Browsers ask without a password first, and again with one.
     if (status === 401 && !request.head.fields.has("authorization")) {
       this.log.debug("asked for a password on the operations listener", fields);

@@ -36,7 +36,7 @@ export interface RouteParts extends BoardParts {
   readonly startedAt: number;
   /** What the broker's timers have done. */
   readonly timers: { readonly fired: number; readonly lateMs: number };
-  /** Metrics of doors that are there by configuration only, behind the catalogue. */
+  /** Metrics of listeners that are there by configuration only, behind the catalogue. */
   readonly extensions?: readonly Family<Scrape>[];
   /** The routes below `/api`, which come with AMQP. */
   readonly api?: readonly ApiRoute[];
@@ -78,8 +78,8 @@ export function routesOf(
   const { tables, data } = new TableRoutes(broker, parts.ingest, actions, board.topics);
   const unguarded = () =>
     credentials().acl === undefined &&
-    configuration.amqp!.doors.some((door) =>
-      door.kind === "tcp" && door.allowAnonymous && !door.tls?.requireCertificate
+    configuration.amqp!.listeners.some((listener) =>
+      listener.kind === "tcp" && listener.allowAnonymous && !listener.tls?.requireCertificate
     );
   return new Map<string, Route>([
     ["/", { methods: ["GET", "HEAD"], answer: () => page }],
@@ -109,7 +109,7 @@ export function routesOf(
     }),
     listing("refused", () => refused(counters)),
     listing("sessions", () => sessions(broker.sessions.values())),
-    listing("users", () => users(configuration, credentials().doors)),
+    listing("users", () => users(configuration, credentials().listeners)),
     ...Object.entries(pageAnswers(board, actions, version, startedAt)).map(([name, answer]) =>
       listing(name, answer)
     ),

@@ -1,7 +1,7 @@
 /**
- * What the AMQP door asks of the provider that keeps its durable half: exchanges, queues, bindings, and
+ * What the AMQP listener asks of the provider that keeps its durable half: exchanges, queues, bindings, and
  * the copies of persistent messages in durable queues. A provider keeps rows and decides nothing: order,
- * expiry and routing belong to the door. A memory provider has none of this.
+ * expiry and routing belong to the listener. A memory provider has none of this.
  */
 import type { Nanoseconds } from "../platform/clock.ts";
 

@@ -16,7 +16,7 @@ import { cheapHash } from "../auth/support.ts";
 import { AmqpHouse } from "./support/house.ts";
 import { persistent, withQueues } from "./support/shortcuts.ts";
 
-Deno.test("C1 --check-config lists the doors, and what it finds wrong of AMQP and ingest at once", async () => {
+Deno.test("C1 --check-config lists the listeners, and what it finds wrong of AMQP and ingest at once", async () => {
   const place = temporaryPlace();
   const file = `${place.directory}/saguin.yaml`;
   const check = async (amqpKeys: string, route: string) => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { doorsWithoutIdentity, loadCredentials } from "../../src/auth/credentials.ts";
+import { listenersWithoutIdentity, loadCredentials } from "../../src/auth/credentials.ts";
 import { Findings } from "../../src/config/finding.ts";
 import { accepted, broker, FILE, load } from "../config/support.ts";
 import { cheapHash, utf8 } from "./support.ts";
@@ -21,7 +21,7 @@ function loaded(lines: readonly string[], files: Readonly<Record<string, string>
   return { credentials, read, report: findings.empty ? "" : findings.report(FILE) };
 }
 
-const TWO_DOORS = [
+const TWO_LISTENERS = [
   "password_file: /shared",
   "listen:",
   "  tcp:",
@@ -30,31 +30,34 @@ const TWO_DOORS = [
   "    - {name: mixed, address: 127.0.0.1:1885, allow_anonymous: true}",
 ];
 
-Deno.test("02b 6 each door has the file in force, and a shared one is read once", () => {
-  const { credentials, read, report } = loaded(TWO_DOORS, {
+Deno.test("02b 6 each listener has the file in force, and a shared one is read once", () => {
+  const { credentials, read, report } = loaded(TWO_LISTENERS, {
     "/shared": ALICE,
     "/own": `bob:${HASH}\n`,
   });
   assert.equal(report, "");
   assert.deepEqual(read.toSorted(), ["/own", "/shared"]);
-  const door = (name: string) => {
-    const { passwords, allowAnonymous } = credentials.doors.get(name)!;
+  const listener = (name: string) => {
+    const { passwords, allowAnonymous } = credentials.listeners.get(name)!;
     return [passwords?.users, allowAnonymous];
   };
-  assert.deepEqual(door("plain"), [["alice"], false]);
-  assert.deepEqual(door("own"), [["bob"], false]);
-  assert.deepEqual(door("mixed"), [["alice"], true]);
+  assert.deepEqual(listener("plain"), [["alice"], false]);
+  assert.deepEqual(listener("own"), [["bob"], false]);
+  assert.deepEqual(listener("mixed"), [["alice"], true]);
   assert.equal(credentials.acl, undefined);
 });
 
 Deno.test("02b 6 with no file named everybody comes in, and nothing is read", () => {
   const { credentials, read } = loaded(["min_protocol_version: 5"], {});
   assert.deepEqual(read, []);
-  assert.deepEqual(credentials.doors.get("tcp"), { passwords: undefined, allowAnonymous: true });
+  assert.deepEqual(credentials.listeners.get("tcp"), {
+    passwords: undefined,
+    allowAnonymous: true,
+  });
 });
 
 Deno.test("02b 16 every unreadable file is told at once, at every key that names it", () => {
-  const lines = TWO_DOORS.map((line) =>
+  const lines = TWO_LISTENERS.map((line) =>
     line.replace("/own}", "/shared}").replace(", allow_anonymous: true", "")
   );
   const { report } = loaded([
@@ -75,8 +78,8 @@ broker.mqtt.listen.tcp[last].password_file "/own" ${says}
   );
 });
 
-Deno.test("02b 6 a file of no users is refused where its door admits nobody else", () => {
-  const { report } = loaded(TWO_DOORS, { "/shared": "# nobody\n", "/own": ALICE });
+Deno.test("02b 6 a file of no users is refused where its listener admits nobody else", () => {
+  const { report } = loaded(TWO_LISTENERS, { "/shared": "# nobody\n", "/own": ALICE });
   assert.ok(
     report.includes(
       'broker.mqtt.password_file "/shared" names no user, and nobody else is admitted at ' +
@@ -86,7 +89,7 @@ Deno.test("02b 6 a file of no users is refused where its door admits nobody else
   );
 });
 
-Deno.test("02b 6 the users of an AMQP door are read with the others and refused like them", () => {
+Deno.test("02b 6 the users of an AMQP listener are read with the others and refused like them", () => {
   const amqp = ["amqp:", "  listen: {tcp: {address: ':5672', password_file: /amqp}}"];
   const text = broker(...amqp);
   const configuration = accepted(load(text));
@@ -104,8 +107,8 @@ Deno.test("02b 6 the users of an AMQP door are read with the others and refused 
   assert.match(attempt("alice:plain\n").report, /\/amqp:\n {2}- 1:1 user "alice" has no hash/);
   const { credentials, report } = attempt(ALICE);
   assert.equal(report, "");
-  assert.deepEqual(credentials.amqpDoors.get("tcp")?.passwords?.users, ["alice"]);
-  assert.equal(credentials.doors.get("tcp")?.passwords, undefined);
+  assert.deepEqual(credentials.amqpListeners.get("tcp")?.passwords?.users, ["alice"]);
+  assert.equal(credentials.listeners.get("tcp")?.passwords, undefined);
 });
 
 Deno.test("02b 6 a file of no users is no fault where certificates or nameless clients come in", () => {
@@ -147,12 +150,12 @@ Deno.test("02b 7 the ACL file is read against the channels of the configuration"
 
 function unidentified(...lines: readonly string[]): string[] {
   const text = broker("mqtt:", ...lines.map((line) => `  ${line}`));
-  return doorsWithoutIdentity(accepted(load(text))).map(({ name }) => name);
+  return listenersWithoutIdentity(accepted(load(text))).map(({ name }) => name);
 }
 
-Deno.test("02b 7.1 beside an ACL file a door that asks nobody who they are is told", () => {
+Deno.test("02b 7.1 beside an ACL file a listener that asks nobody who they are is told", () => {
   const tls = "{cert_file: /c, key_file: /k, client_ca_file: /ca";
-  const doors = [
+  const listeners = [
     "listen:",
     "  tcp:",
     `    - {name: mutual, address: 127.0.0.1:1, tls: ${tls}}}`,
@@ -161,7 +164,7 @@ Deno.test("02b 7.1 beside an ACL file a door that asks nobody who they are is to
     "    - {name: own, address: 127.0.0.1:4, password_file: /p}",
     "  unix: {path: /run/s, proxy_protocol: true}",
   ];
-  assert.deepEqual(unidentified("acl_file: /acl", ...doors), ["maybe", "open", "unix"]);
-  assert.deepEqual(unidentified("acl_file: /acl", "password_file: /shared", ...doors), []);
-  assert.deepEqual(unidentified(...doors), []);
+  assert.deepEqual(unidentified("acl_file: /acl", ...listeners), ["maybe", "open", "unix"]);
+  assert.deepEqual(unidentified("acl_file: /acl", "password_file: /shared", ...listeners), []);
+  assert.deepEqual(unidentified(...listeners), []);
 });

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import {
   type Claimed,
-  type DoorAccess,
   type Identification,
   identify,
+  type ListenerAccess,
 } from "../../src/auth/identity.ts";
 import { PasswordChecker } from "../../src/auth/password_checker.ts";
 import { readPasswordFile } from "../../src/auth/password_file.ts";
@@ -17,10 +17,10 @@ const passwords = readPasswordFile(
   new Findings(),
 );
 
-const CLOSED: DoorAccess = { passwords, allowAnonymous: false };
-const MIXED: DoorAccess = { passwords, allowAnonymous: true };
-const OPEN: DoorAccess = { passwords: undefined, allowAnonymous: true };
-const CERTIFICATES: DoorAccess = { passwords: undefined, allowAnonymous: false };
+const CLOSED: ListenerAccess = { passwords, allowAnonymous: false };
+const MIXED: ListenerAccess = { passwords, allowAnonymous: true };
+const OPEN: ListenerAccess = { passwords: undefined, allowAnonymous: true };
+const CERTIFICATES: ListenerAccess = { passwords: undefined, allowAnonymous: false };
 
 function claimed(claim: { proved?: string; user?: string; password?: string }): Claimed {
   const { proved, user, password } = claim;
@@ -43,7 +43,7 @@ const CASES: readonly Case[] = [
     closed: { user: "alice" },
     mixed: { user: "alice" },
     open: { user: "" },
-    certificates: bad("this door takes certificates, not passwords"),
+    certificates: bad("this listener takes certificates, not passwords"),
   }],
   ["a wrong password is refused, also where nameless clients come in", {
     user: "alice",
@@ -103,12 +103,12 @@ const CASES: readonly Case[] = [
   }],
 ];
 
-const DOORS = { closed: CLOSED, mixed: MIXED, open: OPEN, certificates: CERTIFICATES };
+const LISTENERS = { closed: CLOSED, mixed: MIXED, open: OPEN, certificates: CERTIFICATES };
 
 for (const [rule, claim, outcomes] of CASES) {
-  for (const [door, outcome] of Object.entries(outcomes)) {
-    Deno.test(`02b 6 ${rule}: ${door}`, async () => {
-      const access = DOORS[door as keyof typeof DOORS];
+  for (const [listener, outcome] of Object.entries(outcomes)) {
+    Deno.test(`02b 6 ${rule}: ${listener}`, async () => {
+      const access = LISTENERS[listener as keyof typeof LISTENERS];
       assert.deepEqual(await identify(claimed(claim), access, new PasswordChecker()), outcome);
     });
   }
@@ -129,9 +129,9 @@ Deno.test("a client that left is not answered", async () => {
 });
 
 Deno.test("no cause repeats what the client offered", async () => {
-  for (const door of Object.values(DOORS)) {
+  for (const listener of Object.values(LISTENERS)) {
     const claim = claimed({ user: "user-name-of-mine", password: "password-of-mine" });
-    const outcome = JSON.stringify(await identify(claim, door, new PasswordChecker()));
+    const outcome = JSON.stringify(await identify(claim, listener, new PasswordChecker()));
     assert.ok(!outcome.includes("of-mine"), outcome);
   }
 });

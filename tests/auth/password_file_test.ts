@@ -152,7 +152,7 @@ Deno.test("what is no password file at all is reported in a few lines", () => {
   ]);
 });
 
-Deno.test("a file of nobody is for its door to judge", () => {
+Deno.test("a file of nobody is for its listener to judge", () => {
   assert.deepEqual(read("").report, "");
   assert.deepEqual(read("# nobody\n").file.users, []);
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { temporaryPlace } from "../support/broker_process.ts";
 import { serverCases } from "../support/certificate_cases.ts";
-import { write } from "../support/tls_doors.ts";
+import { write } from "../support/tls_listeners.ts";
 import { recordingServer } from "../support/tls_server.ts";
 import { until } from "../support/wait.ts";
 import { rule, Site } from "./sites.ts";

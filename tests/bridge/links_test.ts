@@ -23,7 +23,7 @@ Deno.test("D18.13 every transport carries, and every failure has its one line", 
   const past = { notBefore: new Date("2020-01-01"), notAfter: new Date("2021-01-01") };
   const ca_file = file("ca.pem", authority.cert);
   const [tls, old, ws, wss] = [freePort(), freePort(), freePort(), freePort()];
-  const door = (port: number, tls?: object) => ({
+  const listener = (port: number, tls?: object) => ({
     name: `at${port}`,
     address: `127.0.0.1:${port}`,
     tls,
@@ -31,11 +31,11 @@ Deno.test("D18.13 every transport carries, and every failure has its one line", 
   const mutual = { ...pair("server"), client_ca_file: ca_file };
   const listen = JSON.stringify({
     tcp: [
-      { ...door(place.port), allow_anonymous: true },
-      door(tls, mutual),
-      door(old, pair("old", past)),
+      { ...listener(place.port), allow_anonymous: true },
+      listener(tls, mutual),
+      listener(old, pair("old", past)),
     ],
-    ws: [{ ...door(ws), allow_anonymous: true }, door(wss, mutual)],
+    ws: [{ ...listener(ws), allow_anonymous: true }, listener(wss, mutual)],
   });
   await using central = await Site.start({
     listen,

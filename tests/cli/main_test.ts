@@ -69,7 +69,7 @@ Deno.test("02b 16 --check-config lists the channels and starts nothing", async (
   assert.equal(outcome.started, undefined);
 });
 
-Deno.test("C1 --check-config lists AMQP doors and ingest routes", async () => {
+Deno.test("C1 --check-config lists AMQP listeners and ingest routes", async () => {
   const text =
     `${LEAST.replace("storage:", "amqp: {listen: {tcp: {address: 127.0.0.1:5672}}}\n  storage:")}` +
     "ingest:\n  routes: ['plant/#:readings', {filter: a/+, table: other}]\n";
@@ -190,7 +190,7 @@ c.yaml:
 Deno.test("a start is given the credentials that were read", async () => {
   const seen: unknown[] = [];
   await run(["--config", "c.yaml"], LEAST, (_configuration, credentials) => {
-    seen.push(credentials.doors.get("tcp"), credentials.acl);
+    seen.push(credentials.listeners.get("tcp"), credentials.acl);
     return Promise.resolve(0);
   });
   assert.deepEqual(seen, [{ passwords: undefined, allowAnonymous: true }, undefined]);

@@ -61,7 +61,7 @@ Deno.test("02b 16 a configuration that is a FIFO, a device or a directory is ref
 Deno.test("02b 16 --check-config tells of every named file that is none, at its key", async () => {
   const { directory } = temporaryPlace();
   const waits = fifo(`${directory}/fifo`);
-  const doors = `  mqtt:
+  const listeners = `  mqtt:
     password_file: ${directory}
     acl_file: /dev/zero
     listen:
@@ -81,11 +81,11 @@ Deno.test("02b 16 --check-config tells of every named file that is none, at its 
     '- 11:15 broker.mqtt.acl_file "/dev/zero" cannot be read: it is a device, not a file; name a readable file',
     '- 15:26 broker.mqtt.listen.tcp.tls.cert_file "DIR/fifo" cannot be read: it is a FIFO, not a file; name a readable file',
   ];
-  const told = await check(LEAST + doors);
+  const told = await check(LEAST + listeners);
   assert.deepEqual(told.slice(2, 5), named);
   assert.match(told[5], /tls.key_file "DIR\/fifo" cannot be read: it is a FIFO/);
   assert.match(told[6], /tls.client_ca_file "DIR\/\." cannot be read: it is a directory/);
-  const included = await check(`${LEAST}${doors}channels:\n  - !include fifo\n`);
+  const included = await check(`${LEAST}${listeners}channels:\n  - !include fifo\n`);
   assert.deepEqual(included.slice(2, 5), named);
   assert.equal(
     included[7],

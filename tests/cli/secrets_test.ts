@@ -20,7 +20,7 @@ import { ask, basic } from "../support/http.ts";
 import { encodeConnect, join } from "../support/mqtt_bytes.ts";
 import { freePort } from "../support/ports.ts";
 import { within } from "../support/wait.ts";
-import { tcpConnection, tlsClient, upgradeRequest } from "../mqtt/doors/clients.ts";
+import { tcpConnection, tlsClient, upgradeRequest } from "../mqtt/listeners/clients.ts";
 
 /** Words that stand nowhere else. Each is also looked for in base64, as Basic and hashes carry them. */
 const RIGHT = "right-Xa7qLw0e";
@@ -66,7 +66,7 @@ function write(place: Place, name: string, text: string): string {
 const ACL = "roles:\n  all:\n    - topic: '#'\n      allow: [write, read]\n    - broker: amqp\n" +
   "      allow: [connect]\nusers:\n  '*': [all]\n";
 
-/** A broker with a secret behind every door. */
+/** A broker with a secret behind every listener. */
 function guarded(place: Place, ports: readonly number[]): string {
   const [tls, ws, amqp, operations] = ports;
   write(place, "users", `alice:${HASH}\n`);

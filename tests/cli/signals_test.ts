@@ -7,7 +7,7 @@ import { Certified } from "../support/certificates.ts";
 import { ask, basic } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
 import { sleep, until, within } from "../support/wait.ts";
-import { tcpConnection, upgradeRequest } from "../mqtt/doors/clients.ts";
+import { tcpConnection, upgradeRequest } from "../mqtt/listeners/clients.ts";
 import { WireClient } from "../support/wire.ts";
 
 const authority = Certified.authority("servers");

@@ -48,7 +48,7 @@ Deno.test("02a 16.1 what is no address is refused with what to write", () => {
   for (const [text, says] of faults) assert.match(addressFault(text) ?? "accepted", says, text);
 });
 
-Deno.test("02b 4.1 two doors clash on one port with equal hosts or a wildcard", () => {
+Deno.test("02b 4.1 two listeners clash on one port with equal hosts or a wildcard", () => {
   const clashes = (a: string, b: string) => {
     const one = clash(parseAddress(a), parseAddress(b));
     assert.equal(clash(parseAddress(b), parseAddress(a)), one, "clashing is mutual");

@@ -4,16 +4,16 @@ import { accepted, broker, findings, load } from "./support.ts";
 import { SCHEMA } from "../../src/config/table/schema.ts";
 import { documentWith } from "./samples.ts";
 
-const DOOR = ["amqp:", "  listen:", "    tcp:", "      address: 127.0.0.1:5672"];
+const LISTENER = ["amqp:", "  listen:", "    tcp:", "      address: 127.0.0.1:5672"];
 
 function amqp(...lines: readonly string[]): string {
   return broker("amqp:", ...lines.map((line) => `  ${line}`));
 }
 
-Deno.test("C1 a door alone gives AMQP every default of the table", () => {
+Deno.test("C1 a listener alone gives AMQP every default of the table", () => {
   assert.equal(accepted(load(broker())).amqp, undefined);
-  assert.deepEqual(accepted(load(broker(...DOOR))).amqp, {
-    doors: [{
+  assert.deepEqual(accepted(load(broker(...LISTENER))).amqp, {
+    listeners: [{
       kind: "tcp",
       name: "tcp",
       path: "broker.amqp.listen.tcp",
@@ -43,7 +43,7 @@ Deno.test("C1 a door alone gives AMQP every default of the table", () => {
 
 Deno.test("C1 every key of AMQP reaches the broker", () => {
   const { amqp } = accepted(load(broker(
-    ...DOOR,
+    ...LISTENER,
     "  vhost: plant",
     "  channel_max: 10",
     "  frame_max: 4KiB",
@@ -60,7 +60,7 @@ Deno.test("C1 every key of AMQP reaches the broker", () => {
     "  when_full: skip",
     "  requeue_counts_attempt: false",
   )));
-  const { doors: _, storage: __, ...rest } = amqp!;
+  const { listeners: _, storage: __, ...rest } = amqp!;
   assert.deepEqual(rest, {
     vhost: "plant",
     channelMax: 10,
@@ -83,12 +83,12 @@ Deno.test("C1 every key of AMQP reaches the broker", () => {
 Deno.test("C2 an address that others reach needs a password file or a written allow_anonymous", () => {
   const says = "can be reached from other machines and asks nobody who they are";
   for (const address of [":5672", "0.0.0.0:5672", "192.0.2.1:5672"]) {
-    const door = (...keys: string[]) =>
+    const listener = (...keys: string[]) =>
       amqp("listen:", "  tcp:", `    address: ${address}`, ...keys.map((key) => `    ${key}`));
-    const [finding] = findings(load(door()));
+    const [finding] = findings(load(listener()));
     assert.ok(finding?.includes(says), finding);
     assert.ok(finding.startsWith("13:18 broker.amqp.listen.tcp.address"), finding);
-    assert.deepEqual(findings(load(door("allow_anonymous: true"))), []);
+    assert.deepEqual(findings(load(listener("allow_anonymous: true"))), []);
   }
   for (const address of ["127.0.0.1:5672", "[::1]:5672", "localhost:5672"]) {
     assert.deepEqual(findings(load(amqp("listen:", "  tcp:", `    address: "${address}"`))), []);
@@ -100,14 +100,14 @@ Deno.test("C2 an address that others reach needs a password file or a written al
 });
 
 Deno.test("C3 a memory provider cannot keep AMQP", () => {
-  const [finding, ...others] = findings(load(broker(...DOOR, "  storage: ram")));
+  const [finding, ...others] = findings(load(broker(...LISTENER, "  storage: ram")));
   assert.ok(finding?.includes("is a memory provider, which could not keep a durable queue"));
   assert.deepEqual(others, []);
 });
 
-Deno.test("an AMQP block without a door is refused", () => {
+Deno.test("an AMQP block without a listener is refused", () => {
   const [finding] = findings(load(amqp("vhost: /")));
-  assert.ok(finding?.includes("opens no door"), finding);
+  assert.ok(finding?.includes("opens no listener"), finding);
 });
 
 Deno.test("actions of operators need a password file", () => {

@@ -22,12 +22,12 @@ Deno.test("02b 17 nothing waits for a restart where the file says the same in ot
 });
 
 Deno.test("02b 17 what a reload takes over does not wait for a restart", () => {
-  const door = (origins: string) =>
+  const listener = (origins: string) =>
     `mqtt: {listen: {ws: {address: ":8083", same_origin: false, allowed_origins: [${origins}]}}}`;
   assert.deepEqual(
     waiting(
-      broker(door("https://a.example")),
-      broker("log_level: debug", door("https://b.example")),
+      broker(listener("https://a.example")),
+      broker("log_level: debug", listener("https://b.example")),
     ),
     [],
   );

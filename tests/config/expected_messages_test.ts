@@ -12,7 +12,7 @@ interface Line {
   readonly says: string;
 }
 
-/** By key, doors of all kinds as one. */
+/** By key, listeners of all kinds as one. */
 function expectations(): ReadonlyMap<string, readonly Line[]> {
   const text = Deno.readTextFileSync(new URL("expected_messages.txt", import.meta.url));
   const rows = new Map<string, Line[]>();
@@ -35,7 +35,7 @@ function expectations(): ReadonlyMap<string, readonly Line[]> {
 const EXPECTED = expectations();
 
 function row(path: string): string {
-  return path.replace(/^broker\.(mqtt|operations|amqp)\.listen\.(tcp|ws|unix)\./, "<door>.");
+  return path.replace(/^broker\.(mqtt|operations|amqp)\.listen\.(tcp|ws|unix)\./, "<listener>.");
 }
 
 /** What is said of a document, as the file writes it. */

@@ -35,7 +35,7 @@ Deno.test("01 8 the quickstart loads and holds one channel of each type", () => 
     ["jobs__dlq", "append", "iot/+/work/+/__dlq"],
     ["state", "latest", "iot/+/devices/state"],
   ]);
-  assert.equal(configuration.mqtt.doors[0].allowAnonymous, true);
+  assert.equal(configuration.mqtt.listeners[0].allowAnonymous, true);
   const jobs = configuration.channels[1];
   assert.ok(jobs.type === "queue");
   assert.deepEqual([jobs.visibilityTimeoutMs, jobs.maxAttempts], [30_000, 5]);

@@ -18,12 +18,16 @@ const BESIDE: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "bridges.*.key_file": { cert_file: "/x" },
 };
 for (
-  const door of ["broker.mqtt.listen.tcp", "broker.mqtt.listen.ws", "broker.operations.listen.tcp"]
+  const listener of [
+    "broker.mqtt.listen.tcp",
+    "broker.mqtt.listen.ws",
+    "broker.operations.listen.tcp",
+  ]
 ) {
   Object.assign(BESIDE, {
-    [`${door}.tls.require_certificate`]: { client_ca_file: "/ca" },
-    [`${door}.tls.crl_file`]: { client_ca_file: "/ca" },
-    [`${door}.allow_anonymous`]: { password_file: "/p" },
+    [`${listener}.tls.require_certificate`]: { client_ca_file: "/ca" },
+    [`${listener}.tls.crl_file`]: { client_ca_file: "/ca" },
+    [`${listener}.allow_anonymous`]: { password_file: "/p" },
   });
 }
 Object.assign(BESIDE, {

@@ -26,7 +26,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
     pidFile: undefined,
     standby: false,
     mqtt: {
-      doors: [{
+      listeners: [{
         kind: "tcp",
         name: "tcp",
         path: "broker.mqtt.listen.tcp",

@@ -70,7 +70,7 @@ async function makeRun(
         await client.disconnect();
         return true;
       } catch (error) {
-        // Doors are bound before storage is open, so a first CONNECT may wait, or be cut off.
+        // Listeners are bound before storage is open, so a first CONNECT may wait, or be cut off.
         if (error instanceof ConnectionEnded || error instanceof Silence) return false;
         if (error instanceof Deno.errors.ConnectionRefused) return false;
         throw error;
@@ -123,8 +123,8 @@ Deno.test("make run in a fresh clone starts a broker; the second time within two
   // Ports 1883 and 9883 may be taken on this machine; nothing else of the quickstart is touched.
   const fixture = clone + "/fixtures/quickstart.yaml";
   const text = Deno.readTextFileSync(fixture).replace("127.0.0.1:9883", PAGE);
-  const door = `  mqtt:\n    listen:\n      tcp:\n        address: 127.0.0.1:${port}\n`;
-  Deno.writeTextFileSync(fixture, text.replace(/^broker:\n/m, "broker:\n" + door));
+  const listener = `  mqtt:\n    listen:\n      tcp:\n        address: 127.0.0.1:${port}\n`;
+  Deno.writeTextFileSync(fixture, text.replace(/^broker:\n/m, "broker:\n" + listener));
 
   await makeRun(clone, port, {}, FIRST_START_MS);
   const offline = {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { SavedState } from "../../src/mosquitto/database.ts";
 import { Installed } from "../mosquitto/installed.ts";
-import { tcpConnection, webSocketClient } from "../mqtt/doors/clients.ts";
+import { tcpConnection, webSocketClient } from "../mqtt/listeners/clients.ts";
 import { runToEnd } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
 import { nothingBeforeMarker, subscribed, taken, takenAll } from "../support/clients.ts";

@@ -1,6 +1,6 @@
 /**
  * A broker in the process of the test, without sockets, threads or waiting: the real core, the real front
- * door over pipes, the real providers. A storage worker is an object here that does one request a turn, so
+ * listener over pipes, the real providers. A storage worker is an object here that does one request a turn, so
  * that a crash can come between the commit and the answer; the clock stands still unless a step moves it.
  */
 import { setImmediate } from "node:timers";

@@ -1,5 +1,5 @@
 /** A connection without a socket. */
-import type { ByteLink } from "../../src/doors/byte_link.ts";
+import type { ByteLink } from "../../src/listeners/byte_link.ts";
 import type { ClientWire, WireEvents } from "./world.ts";
 
 /** Both ends of a connection. */

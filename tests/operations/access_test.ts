@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { PasswordChecker } from "../../src/auth/password_checker.ts";
 import type { PasswordFile } from "../../src/auth/password_file.ts";
-import { parseRequestHead, type RequestHead } from "../../src/doors/request_head.ts";
+import { parseRequestHead, type RequestHead } from "../../src/listeners/request_head.ts";
 import { decide, type Peer } from "../../src/operations/access.ts";
 import { ask, basic } from "../support/http.ts";
-import { openDoor, operators } from "./listener.ts";
+import { openListener, operators } from "./listener.ts";
 
 const TCP: Peer = { kind: "tcp", certificate: undefined };
 const UNIX: Peer = { kind: "unix", certificate: undefined };
@@ -57,7 +57,7 @@ Deno.test("05 4.3 step 3 a credential that is offered is checked, and nothing st
   }
 });
 
-Deno.test("05 16 a credential at a door with no file is not looked at", async () => {
+Deno.test("05 16 a credential at a listener with no file is not looked at", async () => {
   assert.equal(await status(TCP, undefined, V1, basic("ada", "wrong")), 200);
   assert.equal(await status(named("ada"), undefined, "/metrics", basic("x", "y")), 200);
 });
@@ -88,7 +88,7 @@ Deno.test("05 4.3 steps 6 and 7 a certificate's name is looked up; without an en
   assert.equal(await status(NAMELESS, undefined, V1), 403);
 });
 
-Deno.test("05 4.2 X-Saguin-Principal names somebody on a Unix door and is not read on TCP", async () => {
+Deno.test("05 4.2 X-Saguin-Principal names somebody on a Unix listener and is not read on TCP", async () => {
   const says = (name: string | readonly string[]) => ({ "X-Saguin-Principal": name });
   assert.equal(await status(UNIX, FILE, V1, says("ada")), 200);
   assert.equal(await status(UNIX, FILE, V1, says("stranger")), 403);
@@ -145,7 +145,7 @@ Deno.test("05 4.4 an unnamed caller on TCP comes by address or as localhost, aga
 });
 
 Deno.test("05 4 over the wire: the challenge, the setting named, /health open, no credential in the log", async () => {
-  using closed = openDoor(FILE);
+  using closed = openListener(FILE);
   const asked = await ask(closed.where, "/metrics");
   assert.equal(asked.status, 401);
   assert.equal(asked.headers.get("www-authenticate"), 'Basic realm="saguin"');
@@ -163,7 +163,7 @@ Deno.test("05 4 over the wire: the challenge, the setting named, /health open, n
     new RegExp("hunter|" + basic("ada", "hunter2").Authorization.slice(6, 20)),
   );
 
-  using open = openDoor();
+  using open = openListener();
   const rebound = await ask(open.where, "/metrics", { Host: "evil.example" });
   assert.equal(rebound.status, 403);
   assert.match(rebound.body, /broker\.operations\.password_file/);

@@ -214,12 +214,12 @@ async function amqpTraffic(port: number): Promise<AmqpClient> {
 export async function aDay(): Promise<Day> {
   const port = freePort();
   const amqpPort = freePort();
-  const doors = `operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}}\n` +
+  const listeners = `operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}}\n` +
     `amqp: {listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}`;
   const broker = await BrokerProcess.start((place: Place) =>
     configurationText(place, {
       channels: CHANNELS,
-      broker: doors,
+      broker: listeners,
       ingest: "routes:\n  - {filter: st/#, table: states, columns: {payload: REAL}}",
     })
   );

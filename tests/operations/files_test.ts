@@ -68,8 +68,8 @@ function text({ body }: HttpResponse): string {
 
 const LOADED = load();
 
-Deno.test("05 7.8 users: by door, names only, every door with its whole answer", () => {
-  const answer = users(LOADED.configuration, LOADED.credentials.doors);
+Deno.test("05 7.8 users: by listener, names only, every listener with its whole answer", () => {
+  const answer = users(LOADED.configuration, LOADED.credentials.listeners);
   const both = { users: ["ada", "bob"], anonymous_allowed: false };
   assert.deepEqual(JSON.parse(text(answer)), {
     users: ["ada", "bob", "carol"],
@@ -156,7 +156,7 @@ Deno.test("05 14 nothing that a named file holds leaves by a route, and no opera
   const config = text(new ConfigRoute(settings).answer(new URLSearchParams()));
   const bodies = [
     config,
-    text(users(configuration, credentials.doors)),
+    text(users(configuration, credentials.listeners)),
     text(acl(credentials.acl, new URLSearchParams("user=ada"))),
   ].join("\n");
   for (const path of ["/users", "/own", "/operators"]) {

@@ -5,7 +5,7 @@ import { Findings } from "../../src/config/finding.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import type { Settings } from "../../src/config/settings.ts";
 import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";
-import { Door } from "../../src/operations/door.ts";
+import { OperationsListener } from "../../src/operations/listener.ts";
 import { Router } from "../../src/operations/router.ts";
 import { routesOf } from "../../src/operations/routes.ts";
 import { configurationText, type Parts } from "../support/broker_process.ts";
@@ -16,7 +16,7 @@ import { Metrics } from "../support/metrics.ts";
 export const SCRAPE_MS = 60_000;
 
 export class OperationsHouse implements AsyncDisposable {
-  #door!: Door;
+  #listener!: OperationsListener;
   /** What the process would have measured. */
   readonly clockwork = { fired: 3, lateMs: 1_500 };
 
@@ -53,10 +53,10 @@ export class OperationsHouse implements AsyncDisposable {
 
   /** Listens, for the broker that runs now. */
   reopen(): void {
-    this.#door?.stop();
+    this.#listener?.stop();
     const { house } = this;
     const { time, log } = house;
-    this.#door = new Door({
+    this.#listener = new OperationsListener({
       kind: "tcp",
       name: "tcp",
       path: "broker.operations.listen.tcp",
@@ -64,7 +64,7 @@ export class OperationsHouse implements AsyncDisposable {
       address: { host: "127.0.0.1", port: 0, text: "127.0.0.1:0" },
       tls: undefined,
     }, { clock: time, timers: time, log });
-    this.#door.bind();
+    this.#listener.bind();
     const routes = routesOf({
       broker: house.broker,
       configuration: house.configuration,
@@ -77,13 +77,13 @@ export class OperationsHouse implements AsyncDisposable {
       ingest: house.ingest?.tables,
     }, SCRAPE_MS);
     const router = new Router(routes, new PasswordChecker(), log);
-    this.#door.serve((request, peer) =>
+    this.#listener.serve((request, peer) =>
       router.answer(request, peer, { name: "tcp", operators: undefined })
     );
   }
 
   get where() {
-    return { hostname: "127.0.0.1", port: Number(this.#door.address.split(":").pop()) };
+    return { hostname: "127.0.0.1", port: Number(this.#listener.address.split(":").pop()) };
   }
 
   get(path: string, headers: Readonly<Record<string, string>> = {}): Promise<RawAnswer> {
@@ -105,7 +105,7 @@ export class OperationsHouse implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#door.stop();
+    this.#listener.stop();
     await this.house[Symbol.asyncDispose]();
   }
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { MOST_CONNECTIONS } from "../../src/operations/door.ts";
+import { MOST_CONNECTIONS } from "../../src/operations/listener.ts";
 import {
   ANSWER_MS,
   HEAD_MS,
@@ -9,11 +9,11 @@ import {
 import { textResponse } from "../../src/operations/http/message.ts";
 import { ask, RawHttp } from "../support/http.ts";
 import { sleep, until } from "../support/wait.ts";
-import { openDoor, ROUTES } from "./listener.ts";
+import { openListener, ROUTES } from "./listener.ts";
 
 Deno.test("one connection answers one request after another, also when they come in one piece", async () => {
-  using door = openDoor();
-  using http = await RawHttp.open(door.where);
+  using listener = openListener();
+  using http = await RawHttp.open(listener.where);
   await http.write("GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n");
   assert.equal((await http.answer()).body, "healthy");
   const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`;
@@ -24,8 +24,8 @@ Deno.test("one connection answers one request after another, also when they come
 });
 
 Deno.test("a request may come a byte at a time", async () => {
-  using door = openDoor();
-  using http = await RawHttp.open(door.where);
+  using listener = openListener();
+  using http = await RawHttp.open(listener.where);
   for (const byte of new TextEncoder().encode("GET /health HTTP/1.1\r\nHost: a\r\n\r\n")) {
     await http.write(Uint8Array.of(byte));
   }
@@ -33,8 +33,8 @@ Deno.test("a request may come a byte at a time", async () => {
 });
 
 Deno.test("an answer says how long it is, that nothing keeps it, and when it was made", async () => {
-  using door = openDoor();
-  const { status, headers } = await ask(door.where, "/health");
+  using listener = openListener();
+  const { status, headers } = await ask(listener.where, "/health");
   assert.equal(status, 200);
   assert.equal(headers.get("content-length"), "7");
   assert.equal(headers.get("cache-control"), "no-store");
@@ -44,8 +44,8 @@ Deno.test("an answer says how long it is, that nothing keeps it, and when it was
 });
 
 Deno.test("HEAD is answered as GET is, without the body", async () => {
-  using door = openDoor();
-  using http = await RawHttp.open(door.where);
+  using listener = openListener();
+  using http = await RawHttp.open(listener.where);
   await http.write(
     "HEAD /health HTTP/1.1\r\nHost: a\r\n\r\nGET /health HTTP/1.1\r\nHost: a\r\n\r\n",
   );
@@ -55,18 +55,18 @@ Deno.test("HEAD is answered as GET is, without the body", async () => {
 });
 
 Deno.test("a connection closes after the answer to HTTP/1.0 and to Connection: close", async () => {
-  using door = openDoor();
+  using listener = openListener();
   for (
     const request of [
       "GET /health HTTP/1.0\r\n\r\n",
       "GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
     ]
   ) {
-    using http = await RawHttp.open(door.where);
+    using http = await RawHttp.open(listener.where);
     await http.write(request);
     assert.match(await http.closed(), /^HTTP\/1\.1 200 OK\r\n[^]*healthy$/);
   }
-  using http = await RawHttp.open(door.where);
+  using http = await RawHttp.open(listener.where);
   const request = "GET /health HTTP/1.0\r\nConnection: keep-alive\r\n\r\n";
   await http.write(request + request);
   assert.equal((await http.answer()).headers.get("connection"), "keep-alive");
@@ -74,12 +74,12 @@ Deno.test("a connection closes after the answer to HTTP/1.0 and to Connection: c
 });
 
 Deno.test("what is no request is refused and ends the connection", async () => {
-  using door = openDoor();
+  using listener = openListener();
   const refused = async (request: string) => {
-    using http = await RawHttp.open(door.where);
+    using http = await RawHttp.open(listener.where);
     await http.write(request);
     const { status } = await http.answer();
-    await door.time.pass(2_000);
+    await listener.time.pass(2_000);
     assert.equal(await http.closed(), "");
     return status;
   };
@@ -95,8 +95,8 @@ Deno.test("what is no request is refused and ends the connection", async () => {
 });
 
 Deno.test("a head may be as long as it may be, and the next one starts small again", async () => {
-  using door = openDoor();
-  using http = await RawHttp.open(door.where);
+  using listener = openListener();
+  using http = await RawHttp.open(listener.where);
   const start = "GET /health HTTP/1.1\r\nHost: a\r\nX: ";
   const rest = LONGEST_HEAD_BYTES - start.length - 4;
   for (let i = 0; i < 2; i++) {
@@ -106,16 +106,16 @@ Deno.test("a head may be as long as it may be, and the next one starts small aga
 });
 
 Deno.test("a target with scheme and authority is its path", async () => {
-  using door = openDoor();
-  assert.equal((await ask(door.where, "http://127.0.0.1:1/health")).body, "healthy");
-  assert.equal((await ask(door.where, "http://127.0.0.1:1")).body, "page");
-  assert.equal((await ask(door.where, "/health?probe=1")).body, "healthy");
+  using listener = openListener();
+  assert.equal((await ask(listener.where, "http://127.0.0.1:1/health")).body, "healthy");
+  assert.equal((await ask(listener.where, "http://127.0.0.1:1")).body, "page");
+  assert.equal((await ask(listener.where, "/health?probe=1")).body, "healthy");
 });
 
 Deno.test("a body is not read: the route is answered and the connection ends", async () => {
-  using door = openDoor();
+  using listener = openListener();
   for (const framing of ["Content-Length: 40000", "Transfer-Encoding: chunked"]) {
-    using http = await RawHttp.open(door.where);
+    using http = await RawHttp.open(listener.where);
     const head = `POST /metrics HTTP/1.1\r\nHost: a\r\n${framing}\r\n\r\n`;
     // A second request hides in the body; it must not be answered.
     const body = "GET /health HTTP/1.1\r\nHost: a\r\n\r\n".padEnd(40_000, "x");
@@ -128,47 +128,47 @@ Deno.test("a body is not read: the route is answered and the connection ends", a
       await sleep(20);
       await http.write("more of the body");
     }
-    await door.time.pass(2_000);
+    await listener.time.pass(2_000);
     assert.equal(await http.closed(), "");
   }
 });
 
 Deno.test("05 3 an unknown path is 404, a known one with another method 405, before any credential", async () => {
-  using door = openDoor();
-  assert.equal((await ask(door.where, "/ready")).status, 404);
-  assert.equal((await ask(door.where, "/health/")).status, 404);
-  assert.equal((await ask(door.where, "/v1/operations/queues")).status, 404);
-  assert.equal((await ask(door.where, "/v1/operations/queues/")).status, 404);
-  assert.equal((await ask(door.where, "/v1/operations/queues/a/b")).status, 404);
-  assert.equal((await ask(door.where, "/v1/operations/queues/a%2Fb")).body, "queue a%2Fb");
-  const post = await ask(door.where, "/health", {}, "POST");
+  using listener = openListener();
+  assert.equal((await ask(listener.where, "/ready")).status, 404);
+  assert.equal((await ask(listener.where, "/health/")).status, 404);
+  assert.equal((await ask(listener.where, "/v1/operations/queues")).status, 404);
+  assert.equal((await ask(listener.where, "/v1/operations/queues/")).status, 404);
+  assert.equal((await ask(listener.where, "/v1/operations/queues/a/b")).status, 404);
+  assert.equal((await ask(listener.where, "/v1/operations/queues/a%2Fb")).body, "queue a%2Fb");
+  const post = await ask(listener.where, "/health", {}, "POST");
   assert.deepEqual([post.status, post.headers.get("allow")], [405, "GET, HEAD"]);
-  const head = await ask(door.where, "/v1/operations/users", {}, "HEAD");
+  const head = await ask(listener.where, "/v1/operations/users", {}, "HEAD");
   assert.deepEqual([head.status, head.headers.get("allow")], [405, "GET"]);
 });
 
 Deno.test("a route that fails costs a 500 and a line in the log", async () => {
-  using door = openDoor();
-  const { status, body } = await ask(door.where, "/fails");
+  using listener = openListener();
+  const { status, body } = await ask(listener.where, "/fails");
   assert.equal(status, 500);
   assert.doesNotMatch(body, /on purpose/);
-  assert.match(String(door.log.lines.at(-1)?.fields.error), /on purpose/);
+  assert.match(String(listener.log.lines.at(-1)?.fields.error), /on purpose/);
 });
 
 Deno.test("a connection that asks nothing, or never finishes asking, is closed in time", async () => {
-  using door = openDoor();
-  using silent = await RawHttp.open(door.where);
-  using slow = await RawHttp.open(door.where);
+  using listener = openListener();
+  using silent = await RawHttp.open(listener.where);
+  using slow = await RawHttp.open(listener.where);
   await slow.write("GET /health HTTP/1.1\r\n");
-  await until("both to have deadlines", () => door.time.armed === 2);
-  // Once a later request is answered, the door has read what came before it.
-  await ask(door.where, "/health");
-  await door.time.pass(HEAD_MS);
+  await until("both to have deadlines", () => listener.time.armed === 2);
+  // Once a later request is answered, the listener has read what came before it.
+  await ask(listener.where, "/health");
+  await listener.time.pass(HEAD_MS);
   assert.equal(await slow.closed(), "");
-  await door.time.pass(IDLE_MS - HEAD_MS - 1);
+  await listener.time.pass(IDLE_MS - HEAD_MS - 1);
   await silent.write("GET /health HTTP/1.1\r\nHost: a\r\n\r\n");
   assert.equal((await silent.answer()).status, 200);
-  await door.time.pass(IDLE_MS);
+  await listener.time.pass(IDLE_MS);
   assert.equal(await silent.closed(), "");
 });
 
@@ -181,26 +181,26 @@ Deno.test("a route that does not come back does not hold its connection for ever
       return textResponse(200, "late");
     },
   }]]);
-  using door = openDoor(undefined, {}, routes);
-  using http = await RawHttp.open(door.where);
+  using listener = openListener(undefined, {}, routes);
+  using http = await RawHttp.open(listener.where);
   await http.write("GET /stuck HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n");
   const end = await until("the route to be asked", () => ended);
-  await door.time.pass(ANSWER_MS);
+  await listener.time.pass(ANSWER_MS);
   assert.equal(await http.closed(), "");
   end();
 });
 
 Deno.test("a newcomer takes the place of the connection that has asked nothing for longest", async () => {
-  using door = openDoor();
+  using listener = openListener();
   const open: RawHttp[] = [];
   try {
     for (let i = 0; i < MOST_CONNECTIONS; i++) {
-      const http = await RawHttp.open(door.where);
+      const http = await RawHttp.open(listener.where);
       open.push(http);
       await http.write("GET /health HTTP/1.1\r\nHost: a\r\n\r\n");
       await http.answer();
     }
-    assert.equal((await ask(door.where, "/health")).status, 200);
+    assert.equal((await ask(listener.where, "/health")).status, 200);
     assert.equal(await open[0].closed(), "");
     await open[1].write("GET /health HTTP/1.1\r\nHost: a\r\n\r\n");
     assert.equal((await open[1].answer()).status, 200);
@@ -209,20 +209,20 @@ Deno.test("a newcomer takes the place of the connection that has asked nothing f
   }
 });
 
-Deno.test("stopping a door ends its connections and frees its address", async () => {
-  const door = openDoor();
-  using http = await RawHttp.open(door.where);
+Deno.test("stopping a listener ends its connections and frees its address", async () => {
+  const listener = openListener();
+  using http = await RawHttp.open(listener.where);
   await http.write("GET /health HTTP/1.1\r\nHost: a\r\n\r\n");
   await http.answer();
-  door.door.stop();
+  listener.listener.stop();
   assert.equal(await http.closed(), "");
-  Deno.listen(door.where).close();
+  Deno.listen(listener.where).close();
 });
 
 Deno.test("connections that have ended leave their places to others, however many came before", async () => {
-  using door = openDoor();
+  using listener = openListener();
   for (let i = 0; i < 2 * MOST_CONNECTIONS; i++) {
-    using http = await RawHttp.open(door.where);
+    using http = await RawHttp.open(listener.where);
     await http.write("GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     assert.equal((await http.answer()).status, 200);
     await http.closed();

@@ -1,9 +1,9 @@
-/** An operations listener without a broker: a door, a router, a few routes. */
+/** An operations listener without a broker: a listener, a router, a few routes. */
 import { PasswordChecker } from "../../src/auth/password_checker.ts";
 import { type PasswordFile, readPasswordFile } from "../../src/auth/password_file.ts";
-import type { OperationsDoor } from "../../src/config/configuration.ts";
+import type { OperationsListenerConfiguration } from "../../src/config/configuration.ts";
 import { Findings } from "../../src/config/finding.ts";
-import { Door } from "../../src/operations/door.ts";
+import { OperationsListener } from "../../src/operations/listener.ts";
 import { textResponse } from "../../src/operations/http/message.ts";
 import { type Route, Router, type Routes } from "../../src/operations/router.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
@@ -40,22 +40,22 @@ export function operators(
   return file;
 }
 
-export interface TestDoor extends Disposable {
-  readonly door: Door;
+export interface TestListener extends Disposable {
+  readonly listener: OperationsListener;
   readonly where: { readonly hostname: string; readonly port: number };
   readonly log: RecordingLog;
   readonly time: ManualTime;
 }
 
-/** A plain TCP door on loopback, or what `configuration` says. */
-export function openDoor(
+/** A plain TCP listener on loopback, or what `configuration` says. */
+export function openListener(
   users?: PasswordFile,
-  configuration: Partial<OperationsDoor> = {},
+  configuration: Partial<OperationsListenerConfiguration> = {},
   routes = ROUTES,
-): TestDoor {
+): TestListener {
   const log = new RecordingLog();
   const time = new ManualTime();
-  const door = new Door(
+  const listener = new OperationsListener(
     {
       kind: "tcp",
       name: "tcp",
@@ -64,18 +64,20 @@ export function openDoor(
       address: { host: "127.0.0.1", port: 0, text: "127.0.0.1:0" },
       tls: undefined,
       ...configuration,
-    } as OperationsDoor,
+    } as OperationsListenerConfiguration,
     { clock: time, timers: time, log },
   );
-  door.bind();
+  listener.bind();
   const router = new Router(routes, new PasswordChecker(), log);
-  door.serve((request, peer) => router.answer(request, peer, { name: "tcp", operators: users }));
-  const port = Number(/\d+$/.exec(door.address)?.[0] ?? 0);
+  listener.serve((request, peer) =>
+    router.answer(request, peer, { name: "tcp", operators: users })
+  );
+  const port = Number(/\d+$/.exec(listener.address)?.[0] ?? 0);
   return {
-    door,
+    listener,
     where: { hostname: "127.0.0.1", port },
     log,
     time,
-    [Symbol.dispose]: () => door.stop(),
+    [Symbol.dispose]: () => listener.stop(),
   };
 }

@@ -34,8 +34,8 @@ export interface Parts {
   readonly acknowledge?: "committed" | "synced" | "replicated";
   readonly logLevel?: "debug" | "info" | "warn" | "error";
   /**
-   * The lines below `broker.mqtt.listen:`, not indented, in place of one plain TCP door; there has to be
-   * such a door on the place's port all the same.
+   * The lines below `broker.mqtt.listen:`, not indented, in place of one plain TCP listener; there has to be
+   * such a listener on the place's port all the same.
    */
   readonly listen?: string;
   /** Further keys below `broker.mqtt:`, not indented. */
@@ -52,7 +52,7 @@ export interface Parts {
   readonly ingest?: string;
 }
 
-/** A configuration file's text: one TCP door on loopback, one provider, keep everything. */
+/** A configuration file's text: one TCP listener on loopback, one provider, keep everything. */
 export function configurationText(place: Place, parts: Parts = {}): string {
   const provider = parts.url === undefined ? parts.provider ?? "sqlite" : "postgresql";
   const lines = [
@@ -166,7 +166,7 @@ export class BrokerProcess {
   /** What the next start runs, before `--config`; undefined: the executable under test. */
   command: readonly string[] | undefined;
 
-  /** When a start is over, for a broker whose port is no plain TCP door. */
+  /** When a start is over, for a broker whose port is no plain TCP listener. */
   ready: (port: number) => Promise<boolean> = answers;
 
   private constructor(readonly place: Place, readonly configurationPath: string) {}
@@ -328,7 +328,7 @@ export class BrokerProcess {
 }
 
 /**
- * Whether a CONNECT is answered, with whatever code: an open port is not enough, since doors are bound
+ * Whether a CONNECT is answered, with whatever code: an open port is not enough, since listeners are bound
  * before storage is.
  */
 async function answers(port: number): Promise<boolean> {

@@ -20,8 +20,8 @@ export interface Files {
   /** User names that have `SECRET` as their password; undefined: no password file. */
   readonly users?: readonly string[];
   readonly acl?: string;
-  /** Further keys of the one door. */
-  readonly door?: string;
+  /** Further keys of the one listener. */
+  readonly listener?: string;
   /** Lines below `broker.mqtt`. */
   readonly mqtt?: string;
 }
@@ -106,7 +106,7 @@ export function write({ directory }: Place, { users, acl }: Files): void {
 
 export function configuration(
   place: Place,
-  { users, acl, door = "", mqtt = "" }: Files,
+  { users, acl, listener = "", mqtt = "" }: Files,
   parts: Parts,
 ) {
   const keys = [
@@ -118,7 +118,7 @@ export function configuration(
     provider: "memory",
     channels: CHANNELS,
     listen: `tcp:\n  address: 127.0.0.1:${place.port}\n  ${
-      door.replaceAll("$DIR", place.directory)
+      listener.replaceAll("$DIR", place.directory)
     }`,
     ...parts,
   }).replace("  mqtt:\n", () => `  mqtt:\n${keys}`);

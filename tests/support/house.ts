@@ -1,5 +1,5 @@
 /**
- * A broker in the test's own process: the real core, the real stores, a real TCP door, and a clock that
+ * A broker in the test's own process: the real core, the real stores, a real TCP listener, and a clock that
  * a test moves by hand. For rules of time, for stores that fail, and for what only counters tell; the
  * executable itself is driven by `broker_process.ts`.
  *
@@ -19,8 +19,8 @@ import { makeProviders } from "../../src/cli/providers.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";
-import { Admission } from "../../src/doors/admission.ts";
-import { Door } from "../../src/mqtt/doors/door.ts";
+import { Admission } from "../../src/listeners/admission.ts";
+import { MqttListener } from "../../src/mqtt/listeners/listener.ts";
 import { systemClock } from "../../src/platform/clock.ts";
 import { randomIds } from "../../src/platform/ids.ts";
 import { HeapTimers } from "../../src/platform/timers.ts";
@@ -54,10 +54,10 @@ export class House implements AsyncDisposable {
   configuration!: Configuration;
   /** Undefined where none is configured. */
   ingest: IngestService | undefined;
-  /** Undefined where none is configured; its door and its end are `AmqpHouse`'s. */
+  /** Undefined where none is configured; its listener and its end are `AmqpHouse`'s. */
   amqp: Amqp | undefined;
   providers!: ReadonlyMap<string, Provider>;
-  #door!: Door;
+  #listener!: MqttListener;
   #storageTimers!: HeapTimers;
   #activity!: StoreActivity;
   #open = false;
@@ -130,11 +130,11 @@ export class House implements AsyncDisposable {
     );
     this.ingest?.start();
     this.#watch();
-    const [door] = this.configuration.mqtt.doors;
-    if (door.kind !== "tcp") throw new Error("a house has one tcp door");
-    this.#door = new Door(door);
-    this.#door.bind();
-    this.#door.serve(this.broker, {
+    const [listener] = this.configuration.mqtt.listeners;
+    if (listener.kind !== "tcp") throw new Error("a house has one tcp listener");
+    this.#listener = new MqttListener(listener);
+    this.#listener.bind();
+    this.#listener.serve(this.broker, {
       minProtocolVersion: this.configuration.mqtt.minProtocolVersion,
       maxClientIdLength: this.configuration.limits.maxClientIdLength,
       token: (bytes) => context.ids.token(bytes),
@@ -169,7 +169,7 @@ export class House implements AsyncDisposable {
   }
 
   get port(): number {
-    return Number(this.#door.address.split(":").pop());
+    return Number(this.#listener.address.split(":").pop());
   }
 
   /** A connection that was admitted. */
@@ -214,10 +214,10 @@ export class House implements AsyncDisposable {
     this.#open = false;
     this.#activity.close();
     this.faults.clear();
-    this.#door.stopAccepting();
+    this.#listener.stopAccepting();
     this.ingest?.stop();
     await this.broker.stopSessions();
-    await this.#door.drain(500);
+    await this.#listener.drain(500);
     await this.broker.close();
     this.#storageTimers.stop();
     this.time.stop();
@@ -237,7 +237,7 @@ export class House implements AsyncDisposable {
   async crash(): Promise<void> {
     this.#open = false;
     this.#activity.close();
-    this.#door.stopAccepting();
+    this.#listener.stopAccepting();
     for (const provider of this.providers.values()) await provider.abandon();
     this.#storageTimers.stop();
     this.time.stop();

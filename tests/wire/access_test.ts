@@ -39,13 +39,13 @@ Deno.test("02b 6 allow_anonymous beside a file admits whoever offers no name, an
   await guarded.refused(0x86, "ann", { password: "wrong" });
 });
 
-Deno.test("02b 6 a door's own password file stands in place of the broker's", async () => {
+Deno.test("02b 6 a listener's own password file stands in place of the broker's", async () => {
   await using guarded = await Guarded.start({
     users: ["ann"],
     mqtt: "allow_anonymous: true",
-    door: "password_file: $DIR/passwords",
+    listener: "password_file: $DIR/passwords",
   });
-  // The broker's allow_anonymous is not inherited by a door with a file.
+  // The broker's allow_anonymous is not inherited by a listener with a file.
   await guarded.refused(0x86, undefined, { clientId: "nobody" });
   using _ann = await guarded.client("ann");
 });
@@ -525,7 +525,7 @@ Deno.test("02b 8.2 D19.4 a Will that is retained or of QoS 2 where those are den
   }
 });
 
-Deno.test("02b 7.1 a door without identities beside an ACL file is warned of at the start", async () => {
+Deno.test("02b 7.1 a listener without identities beside an ACL file is warned of at the start", async () => {
   const place = temporaryPlace();
   const listen = `tcp:
   - {name: known, address: "127.0.0.1:${place.port}", password_file: ${place.directory}/passwords}

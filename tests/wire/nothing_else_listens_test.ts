@@ -1,4 +1,4 @@
-/** A broker opens the doors of its configuration and no other, whatever is signalled to it. */
+/** A broker opens the listeners of its configuration and no other, whatever is signalled to it. */
 import assert from "node:assert/strict";
 import { createSocket } from "node:dgram";
 import { BrokerProcess, configurationText, runToEnd } from "../support/broker_process.ts";
@@ -22,12 +22,12 @@ Deno.test("what the test looks with sees a TCP, a UDP and a unix listener", asyn
   await new Promise<void>((resolve) => udp.close(resolve));
 });
 
-Deno.test("only the configured doors listen, after every signal too", async () => {
+Deno.test("only the configured listeners listen, after every signal too", async () => {
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, { channels: "log:\n  type: append" })
   );
-  const doors = [`tcp 127.0.0.1:${broker.port}`];
-  assert.deepEqual(listening(broker.pid), doors);
+  const listeners = [`tcp 127.0.0.1:${broker.port}`];
+  assert.deepEqual(listening(broker.pid), listeners);
 
   // SIGUSR1 opens the runtime's inspector whatever the program does: more than once, so that closing
   // it does not depend on its having been opened for the first time.
@@ -46,14 +46,14 @@ Deno.test("only the configured doors listen, after every signal too", async () =
     broker.signal(signal);
     await sleep(50);
     await until(`nothing else to listen after ${signal}`, () => {
-      return JSON.stringify(listening(broker.pid)) === JSON.stringify(doors);
+      return JSON.stringify(listening(broker.pid)) === JSON.stringify(listeners);
     });
   }
   await broker.line(/SIGUSR1 does nothing/);
   let shut = performance.now();
   await until(`nothing else to listen for ${WATCHED_MS} ms`, () => {
     const now = performance.now();
-    if (JSON.stringify(listening(broker.pid)) !== JSON.stringify(doors)) shut = now;
+    if (JSON.stringify(listening(broker.pid)) !== JSON.stringify(listeners)) shut = now;
     return now - shut >= WATCHED_MS;
   });
 

@@ -18,7 +18,7 @@ export interface ChannelLink {
   readonly address: string;
   /** The login; empty for none. */
   readonly user: string;
-  /** The login, or the name given at a door that checks none. */
+  /** The login, or the name given at a listener that checks none. */
   readonly claimedUser: string;
   /** The client understands a basic.cancel of ours. */
   readonly cancelNotify: boolean;

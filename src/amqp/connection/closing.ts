@@ -1,4 +1,4 @@
-import type { ByteLink } from "../../doors/byte_link.ts";
+import type { ByteLink } from "../../listeners/byte_link.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { Channels } from "../channel/channels.ts";

@@ -1,4 +1,4 @@
-import type { ByteLink } from "../../doors/byte_link.ts";
+import type { ByteLink } from "../../listeners/byte_link.ts";
 import type { Timer } from "../../platform/timers.ts";
 import { BlockedPublisher } from "./blocked_publisher.ts";
 import type { Channel } from "../channel/channel.ts";

@@ -5,7 +5,7 @@ import type { Rates } from "./publish_pace.ts";
 import type { TuneOffer } from "./tuning.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 
-/** What a door gives to all of its connections. */
+/** What a listener gives to all of its connections. */
 export interface ConnectionContext {
   readonly host: VirtualHost;
   readonly publishing: Publishing;

@@ -53,7 +53,7 @@ export interface HandshakeOptions {
 export class Handshake {
   #state: "header" | "starting" | "login" | "tuning" | "opening" = "header";
   user = "";
-  /** The name it gave, whether or not the door checks it. */
+  /** The name it gave, whether or not the listener checks it. */
   givenUser = "";
   /** What the client calls itself. */
   name = "";

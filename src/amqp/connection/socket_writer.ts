@@ -1,4 +1,4 @@
-import type { ByteLink } from "../../doors/byte_link.ts";
+import type { ByteLink } from "../../listeners/byte_link.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { FrameWriter } from "../wire/frame_writer.ts";
 

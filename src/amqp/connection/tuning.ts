@@ -4,7 +4,7 @@ import type { FieldTable, FieldValue } from "../wire/table.ts";
 import { textField } from "../wire/table.ts";
 import type { MethodOf } from "../wire/methods.ts";
 
-/** What a door offers in connection.tune. */
+/** What a listener offers in connection.tune. */
 export interface TuneOffer {
   readonly channelMax: number;
   readonly frameMax: number;

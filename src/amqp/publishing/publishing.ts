@@ -18,7 +18,7 @@ import { Publication } from "./publication.ts";
 export interface Sender {
   /** The login whose rights are asked; null for an operator, who is asked none. */
   readonly user: string | null;
-  /** The name it gave, which is the login wherever the door checks names. */
+  /** The name it gave, which is the login wherever the listener checks names. */
   readonly claimedUser: string;
   /** Where direct replies reach it; undefined while it consumes none. */
   readonly replyAddress: string | undefined;

@@ -134,7 +134,7 @@ class AclReader {
 
   *#readListeners(listeners: Entry | undefined): Steps<Map<string, Assignments>> {
     const { findings } = this;
-    const names = this.world.mqtt.doors.map(({ name }) => name);
+    const names = this.world.mqtt.listeners.map(({ name }) => name);
     const wanted = "names of MQTT listeners, each with users: and anonymous:";
     const read = new Map<string, Assignments>();
     const entries = listeners && entriesOf(listeners.value, "listeners", wanted, findings);

@@ -2,7 +2,7 @@ import type { Context } from "../../broker/context.ts";
 import { greets } from "../../broker/publishing/relays.ts";
 import { Reason } from "../../broker/reason.ts";
 import type { BridgeConfiguration } from "../../config/bridges.ts";
-import type { ByteLink } from "../../doors/byte_link.ts";
+import type { ByteLink } from "../../listeners/byte_link.ts";
 import { LARGEST_PACKET_BYTES, PacketWriter } from "../../mqtt/codec/encode.ts";
 import { MalformedPacket, ReturnCode } from "../../mqtt/codec/fault.ts";
 import { PacketType } from "../../mqtt/packet.ts";

@@ -1,11 +1,11 @@
 /** From the address of a peer to a stream of bytes. */
 import { randomBytes } from "node:crypto";
 import type { Peer } from "../../config/peer.ts";
-import type { ByteLink } from "../../doors/byte_link.ts";
-import { ConnLink } from "../../doors/conn_link.ts";
-import { headEnd } from "../../doors/request_head.ts";
-import { acceptValue } from "../../mqtt/doors/upgrade.ts";
-import { WebSocketLink } from "../../mqtt/doors/web_socket_link.ts";
+import type { ByteLink } from "../../listeners/byte_link.ts";
+import { ConnLink } from "../../listeners/conn_link.ts";
+import { headEnd } from "../../listeners/request_head.ts";
+import { acceptValue } from "../../mqtt/listeners/upgrade.ts";
+import { WebSocketLink } from "../../mqtt/listeners/web_socket_link.ts";
 import type { Log } from "../../platform/log.ts";
 import type { Secrets } from "./secrets.ts";
 

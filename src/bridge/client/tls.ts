@@ -1,7 +1,7 @@
 /** A bridge's TLS connection as a link of bytes. */
 import type { TLSSocket } from "node:tls";
 import type { Peer } from "../../config/peer.ts";
-import type { ByteLink } from "../../doors/byte_link.ts";
+import type { ByteLink } from "../../listeners/byte_link.ts";
 import type { Log } from "../../platform/log.ts";
 import { connectTls } from "../../platform/tls/client.ts";
 import type { Secrets } from "./secrets.ts";

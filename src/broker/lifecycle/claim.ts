@@ -6,7 +6,7 @@ import type { Session } from "../session/session.ts";
 
 /** A CONNECT after every check that depends on the packet and the credentials alone. */
 export interface ConnectRequest {
-  /** Never empty: the door assigned one if the client sent none. */
+  /** Never empty: the listener assigned one if the client sent none. */
   readonly clientId: string;
   /** The proved identity; empty for none. */
   readonly user: string;

@@ -40,7 +40,7 @@ interface RestoredGroup {
   readonly returned: ReadonlySet<Offset>;
 }
 
-/** Brings sessions, shared groups and what the log owes them back, once, before a door opens. */
+/** Brings sessions, shared groups and what the log owes them back, once, before a listener opens. */
 export class Restoration {
   readonly #sessions = new Map<string, Restored>();
   readonly #groups: RestoredGroup[] = [];

@@ -15,7 +15,7 @@ import type { Shares } from "../share/shares.ts";
 import type { Destination } from "../destination.ts";
 import type { ValueWrites } from "./value_writes.ts";
 
-/** A publish as a front door decoded it, or as the broker itself makes one (a Will). */
+/** A publish as a listener decoded it, or as the broker itself makes one (a Will). */
 export interface PublishRequest {
   readonly topic: string;
   /** May be a view of a read buffer; whoever keeps it past the turn of the answer copies it. */

@@ -50,10 +50,10 @@ export const NOBODY_WAITS: Answerer = { answered: () => {} };
  * is answered before it is stored, and nobody else's socket is on the way to an answer.
  */
 export class Publisher implements Pipeline {
-  /** The provider that stopped accepting at the last publish; a door clears it and stops reading. */
+  /** The provider that stopped accepting at the last publish; a listener clears it and stops reading. */
   saturated: Provider | undefined;
   readonly values = new ValueWrites();
-  /** Subscribers that broadcasts had since a door last set it to 0, which looks at its clock then. */
+  /** Subscribers that broadcasts had since a listener last set it to 0, which looks at its clock then. */
   reached = 0;
   /** Whoever takes copies of what is published; where nobody does, that is all it costs. */
   readonly copying: Copying[] = [];
@@ -356,7 +356,7 @@ export class Publisher implements Pipeline {
     return channel?.provider ?? this.destinations.providerOf(store);
   }
 
-  /** Hands an entry to its provider; a door hears of one that wants no more for now. */
+  /** Hands an entry to its provider; a listener hears of one that wants no more for now. */
   submit(provider: Provider, entry: PublishEntry): void {
     provider.submit(entry);
     if (!provider.accepting) this.saturated = provider;

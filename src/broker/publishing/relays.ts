@@ -63,8 +63,10 @@ export class Relays {
     this.active = bridges.length > 0;
     // Fleets copy `broker.id`, but no two brokers can own the same session at a peer.
     const sessions = bridges.map(({ peer, clientId }) => [peer.text, clientId]);
-    const doors = mqtt.doors.map((door) => "address" in door ? door.address.text : "");
-    this.#name = createHash("sha256").update(JSON.stringify([brokerId, doors, sessions]))
+    const listeners = mqtt.listeners.map((listener) =>
+      "address" in listener ? listener.address.text : ""
+    );
+    this.#name = createHash("sha256").update(JSON.stringify([brokerId, listeners, sessions]))
       .digest("base64url").slice(0, NAME_LENGTH);
   }
 

@@ -7,7 +7,7 @@ const NOTHING_LEFT = Promise.resolve(true);
 
 /** What is told of a connection after it is gone; for operators alone. */
 export interface LastConnection {
-  /** The door's name. */
+  /** The listener's name. */
   readonly listener: string;
   readonly address: string;
   /** Seconds, as in force. */

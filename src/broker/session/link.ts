@@ -2,7 +2,7 @@ import type { Headers, Message, QoS } from "../../storage/record.ts";
 import type { ReasonCode } from "../reason.ts";
 
 /**
- * One PUBLISH towards a client, before a front door turns it into bytes. It is the same for all who are
+ * One PUBLISH towards a client, before a listener turns it into bytes. It is the same for all who are
  * owed it alike, and may be shared by them; what differs is the packet identifier.
  */
 export interface Delivery {
@@ -27,7 +27,7 @@ export interface Ending {
 
 /**
  * One connection as the broker core sees it: no socket, no bytes. All calls return at once; what is
- * sent is buffered by the door and leaves in one write a turn. After `end`, and once the door reported
+ * sent is buffered by the listener and leaves in one write a turn. After `end`, and once the listener reported
  * the connection lost, every call is a no-op.
  */
 export interface ClientLink {

@@ -2,7 +2,7 @@
 import { isLoopback, parseAddress } from "../address.ts";
 import type { Findings } from "../finding.ts";
 import type { Block, Settings } from "../settings.ts";
-import { doorsOf } from "./doors.ts";
+import { listenersOf } from "./listeners.ts";
 
 export function checkAmqp(settings: Settings, findings: Findings): void {
   const broker = settings.blocks.get("broker");
@@ -27,7 +27,7 @@ function checkStorage(amqp: Block, providers: readonly Block[], findings: Findin
 function checkAnonymous(amqp: Block, mqtt: Block | undefined, findings: Findings): void {
   const shared = mqtt?.text("password_file") !== undefined ||
     mqtt?.refused("password_file") === true;
-  for (const { block } of doorsOf(amqp.blocks.get("listen"))) {
+  for (const { block } of listenersOf(amqp.blocks.get("listen"))) {
     const setting = block.settings.get("address");
     if (setting === undefined || block.refused("allow_anonymous")) continue;
     if (shared || block.text("password_file") !== undefined || block.refused("password_file")) {

@@ -1,17 +1,17 @@
-/** The AMQP 0-9-1 door and the ingest of topics into tables. */
+/** The AMQP 0-9-1 listener and the ingest of topics into tables. */
 import { widthFault, zoneFault } from "../../platform/buckets.ts";
-import { amqpDoorKeys } from "./doors.ts";
+import { amqpListenerKeys } from "./listeners.ts";
 import { DEFAULT_PERIOD } from "./channels.ts";
 import type { Key } from "./key.ts";
-import { block, count, doors, filter, flag, optionalBlock, provider } from "./kinds.ts";
+import { block, count, filter, flag, listeners, optionalBlock, provider } from "./kinds.ts";
 import { seconds, size, text, word } from "./kinds.ts";
 import { DEFAULT_PROVIDER } from "./storage.ts";
 
 export const EXTENSION_KEYS: readonly Key[] = [
   { path: "broker.amqp", kind: optionalBlock, doc: "AMQP 0-9-1; absent, nothing listens." },
-  { path: "broker.amqp.listen", kind: block, doc: "The AMQP doors." },
-  { path: "broker.amqp.listen.tcp", kind: doors, doc: "AMQP over TCP, AMQPS with tls." },
-  ...amqpDoorKeys("broker.amqp.listen.tcp"),
+  { path: "broker.amqp.listen", kind: block, doc: "The AMQP listeners." },
+  { path: "broker.amqp.listen.tcp", kind: listeners, doc: "AMQP over TCP, AMQPS with tls." },
+  ...amqpListenerKeys("broker.amqp.listen.tcp"),
   {
     path: "broker.amqp.storage",
     kind: provider,

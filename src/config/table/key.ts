@@ -61,7 +61,7 @@ export type Kind =
   /** A mapping of keys; `optional`: its absence means something, so it is not filled in. */
   | { readonly of: "block"; readonly optional?: true }
   /** One mapping, or a list of mappings with a `name` each. */
-  | { readonly of: "doors" }
+  | { readonly of: "listeners" }
   /** A mapping of names that the operator chooses; `include`: or a list with `!include`. */
   | { readonly of: "named"; readonly noun: string; readonly include?: true }
   /** A list of mappings; `short` turns an item that is one string into its keys and values. */
@@ -91,7 +91,7 @@ export interface Derived {
 }
 
 export interface Key {
-  /** `*` stands for a chosen name; the keys of doors and rows follow directly after their own. */
+  /** `*` stands for a chosen name; the keys of listeners and rows follow directly after their own. */
   readonly path: string;
   readonly kind: Kind;
   /** Must be written: always, or where the key `type` beside it is one of these. */

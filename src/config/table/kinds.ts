@@ -15,7 +15,7 @@ export const filter: Kind = { of: "filter" };
 export const provider: Kind = { of: "provider" };
 export const block: Kind = { of: "block" };
 export const optionalBlock: Kind = { of: "block", optional: true };
-export const doors: Kind = { of: "doors" };
+export const listeners: Kind = { of: "listeners" };
 
 export function word(noun: string, ...words: readonly string[]): Kind {
   return { of: "word", noun, words };

@@ -64,7 +64,7 @@ export const LIMIT_KEYS: readonly Key[] = [
     path: "broker.limits.max_connections",
     kind: count(1),
     default: "10000",
-    doc: "Most connections over all MQTT doors together.",
+    doc: "Most connections over all MQTT listeners together.",
   },
   {
     path: "broker.limits.max_subscriptions",
@@ -137,7 +137,7 @@ export const LIMIT_KEYS: readonly Key[] = [
     path: "broker.limits.max_connect_rate",
     kind: count(1, undefined, "no bound"),
     default: "500",
-    doc: "Connections a second at one MQTT door; more wait to be accepted.",
+    doc: "Connections a second at one MQTT listener; more wait to be accepted.",
   },
   {
     path: "broker.limits.session_queue_bytes",

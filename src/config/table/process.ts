@@ -1,9 +1,9 @@
-/** The process itself and what holds for every MQTT door. */
+/** The process itself and what holds for every MQTT listener. */
 import type { Key } from "./key.ts";
 import { block, file, flag, path, seconds, text, word } from "./kinds.ts";
 
 export const PROCESS_KEYS: readonly Key[] = [
-  { path: "broker", kind: block, doc: "The process, its doors, its stores and its limits." },
+  { path: "broker", kind: block, doc: "The process, its listeners, its stores and its limits." },
   {
     path: "broker.id",
     kind: text,
@@ -28,11 +28,11 @@ export const PROCESS_KEYS: readonly Key[] = [
     doc:
       "Whether the broker waits while another one holds its storage, and takes over when that one is gone.",
   },
-  { path: "broker.mqtt", kind: block, doc: "MQTT doors and what holds for all of them." },
+  { path: "broker.mqtt", kind: block, doc: "MQTT listeners and what holds for all of them." },
   {
     path: "broker.mqtt.password_file",
     kind: file,
-    doc: "Users of every door that names no password file of its own.",
+    doc: "Users of every listener that names no password file of its own.",
   },
   {
     path: "broker.mqtt.allow_anonymous",

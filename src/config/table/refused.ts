@@ -2,11 +2,12 @@
 import type { RefusedKey } from "./key.ts";
 
 const GATE =
-  "is refused: a Unix socket is guarded by its mode; remove it, or write it on a tcp or ws door";
-const PROXY = "is refused: only a Unix socket takes the PROXY protocol; write it on a unix door";
-const WEB = "is refused: only a web page has an origin; write it on a ws door";
+  "is refused: a Unix socket is guarded by its mode; remove it, or write it on a tcp or ws listener";
+const PROXY =
+  "is refused: only a Unix socket takes the PROXY protocol; write it on a unix listener";
+const WEB = "is refused: only a web page has an origin; write it on a ws listener";
 const OPERATORS =
-  "is refused: an operations door admits operators only; write a password_file, or remove it";
+  "is refused: an operations listener admits operators only; write a password_file, or remove it";
 const BOUND = "is refused: this store is bounded by its provider; write max_bytes there";
 
 export const REFUSED_KEYS: readonly RefusedKey[] = [
@@ -28,15 +29,15 @@ export const REFUSED_KEYS: readonly RefusedKey[] = [
   { path: "broker.operations.allow_anonymous", says: OPERATORS },
   {
     path: "broker.operations.listen.ws",
-    says: "is no operations door; write tcp or unix",
+    says: "is no operations listener; write tcp or unix",
   },
   {
     path: "broker.mqtt.listen.tcp.acl_file",
-    says: "holds for every door; write it as broker.mqtt.acl_file",
+    says: "holds for every listener; write it as broker.mqtt.acl_file",
   },
   {
     path: "broker.mqtt.listen.tcp.min_protocol_version",
-    says: "holds for every door; write it as broker.mqtt.min_protocol_version",
+    says: "holds for every listener; write it as broker.mqtt.min_protocol_version",
   },
   { path: "broker.retained.max_bytes", says: BOUND },
   {

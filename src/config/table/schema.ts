@@ -1,7 +1,7 @@
 /** The one table of configuration keys, in the order of the reference and of `--output`. */
 import { BRIDGE_KEYS } from "./bridges.ts";
 import { CHANNEL_KEYS } from "./channels.ts";
-import { DOOR_KEYS } from "./doors.ts";
+import { LISTENER_KEYS } from "./listeners.ts";
 import { EXTENSION_KEYS } from "./extensions.ts";
 import type { Key } from "./key.ts";
 import { LIMIT_KEYS } from "./limits.ts";
@@ -10,7 +10,7 @@ import { STORAGE_KEYS } from "./storage.ts";
 
 export const SCHEMA: readonly Key[] = [
   ...PROCESS_KEYS,
-  ...DOOR_KEYS,
+  ...LISTENER_KEYS,
   ...STORAGE_KEYS,
   ...LIMIT_KEYS,
   ...CHANNEL_KEYS,

@@ -63,7 +63,7 @@ export function checkFirstByte(reader: Reader, first: number, level: number | un
     reader.fail(Reason.ProtocolError, "the first packet is not a CONNECT");
   }
   if (level === undefined && first === TLS_HANDSHAKE) {
-    reader.fail(Reason.MalformedPacket, "a TLS handshake came to a door without tls");
+    reader.fail(Reason.MalformedPacket, "a TLS handshake came to a listener without tls");
   }
   switch (type) {
     case PacketType.Publish:

@@ -1,4 +1,4 @@
-import type { BadRequest, RequestHead } from "../../doors/request_head.ts";
+import type { BadRequest, RequestHead } from "../../listeners/request_head.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 
 /** A request of the operations listener. */

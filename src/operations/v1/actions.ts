@@ -1,7 +1,7 @@
 /** `POST /v1/actions/<name>`: what an operator can change. */
 import { type ActionName, ACTIONS } from "../../auth/scopes.ts";
 import { forgetPosition, forgetSession } from "../../broker/lifecycle/forgetting.ts";
-import { single } from "../../doors/request_head.ts";
+import { single } from "../../listeners/request_head.ts";
 import { clientOfReader, GROUP_START, groupOfReader } from "../../storage/readers.ts";
 import type { Actions } from "../actions.ts";
 import type { Board, BoardParts } from "../board.ts";

@@ -1,7 +1,7 @@
 /** `config`: the configuration as it was resolved at the start, without what any file holds. */
 import { asJson } from "../../config/kinds.ts";
 import type { Block, Settings } from "../../config/settings.ts";
-import { DEFAULT_MQTT_ADDRESS } from "../../config/table/doors.ts";
+import { DEFAULT_MQTT_ADDRESS } from "../../config/table/listeners.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "../../config/table/schema.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../http/message.ts";
 
@@ -23,7 +23,7 @@ export class ConfigRoute {
   readonly #whole: Tree;
 
   constructor(settings: Settings) {
-    this.#whole = withDefaultDoor(blockTree(settings, SCHEMA_ROOT));
+    this.#whole = withDefaultListener(blockTree(settings, SCHEMA_ROOT));
   }
 
   answer(query: URLSearchParams): HttpResponse {
@@ -51,8 +51,8 @@ function at(tree: Tree, path: readonly string[]): unknown {
   return found;
 }
 
-/** Without a door written, one is open all the same. */
-function withDefaultDoor(tree: Tree): Tree {
+/** Without a listener written, one is open all the same. */
+function withDefaultListener(tree: Tree): Tree {
   if (Object.keys(at(tree, ["broker", "mqtt", "listen"]) as Tree).length > 0) return tree;
   const broker = at(tree, ["broker"]) as Tree;
   const mqtt = at(broker, ["mqtt"]) as Tree;
@@ -82,7 +82,7 @@ function listTree(items: readonly Block[], schema: SchemaNode): unknown {
       return [item.name, isChannels ? { ...tree, configured_in: item.place.file } : tree];
     }));
   }
-  if (kind === "doors" && items.length === 1 && items[0].text("name") === undefined) {
+  if (kind === "listeners" && items.length === 1 && items[0].text("name") === undefined) {
     return blockTree(items[0], schema);
   }
   return items.map((item) => blockTree(item, schema));

@@ -1,40 +1,43 @@
-import type { DoorAccess } from "../../auth/identity.ts";
-import type { Configuration, MqttDoor } from "../../config/configuration.ts";
+import type { ListenerAccess } from "../../auth/identity.ts";
+import type { Configuration, MqttListenerConfiguration } from "../../config/configuration.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 
 /**
  * `users`: names that may connect by MQTT, from the files as they were read last. Never an
  * operator, a hash, or who holds a certificate.
  *
- * @param doors what is in force at each MQTT door, by its name
+ * @param listeners what is in force at each MQTT listener, by its name
  */
 export function users(
   { mqtt }: Configuration,
-  doors: ReadonlyMap<string, DoorAccess>,
+  access: ReadonlyMap<string, ListenerAccess>,
 ): HttpResponse {
   const all = new Set<string>();
-  const listeners: [string, ReturnType<typeof atDoor>][] = mqtt.doors.map((door) => {
-    const answer = atDoor(door, doors.get(door.name)!);
+  const listeners: [string, ReturnType<typeof atListener>][] = mqtt.listeners.map((listener) => {
+    const answer = atListener(listener, access.get(listener.name)!);
     for (const user of answer.users) all.add(user);
-    return [door.name, answer];
+    return [listener.name, answer];
   });
   return jsonResponse(200, {
     users: [...all].sort(),
     anonymous_allowed: listeners.some(([, { anonymous_allowed }]) => anonymous_allowed),
-    // Made of entries: a door may be called anything.
+    // Made of entries: a listener may be called anything.
     listeners: Object.fromEntries(listeners),
   });
 }
 
-function atDoor(door: MqttDoor, { passwords, allowAnonymous }: DoorAccess) {
+function atListener(
+  listener: MqttListenerConfiguration,
+  { passwords, allowAnonymous }: ListenerAccess,
+) {
   return {
     users: passwords?.users.sort() ?? [],
     anonymous_allowed: allowAnonymous,
-    certificate: certificateAt(door),
+    certificate: certificateAt(listener),
   };
 }
 
-function certificateAt(door: MqttDoor): "required" | "accepted" | "none" {
-  if (door.kind === "unix" || door.tls?.clientCaFile === undefined) return "none";
-  return door.tls.requireCertificate ? "required" : "accepted";
+function certificateAt(listener: MqttListenerConfiguration): "required" | "accepted" | "none" {
+  if (listener.kind === "unix" || listener.tls?.clientCaFile === undefined) return "none";
+  return listener.tls.requireCertificate ? "required" : "accepted";
 }

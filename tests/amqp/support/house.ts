@@ -1,8 +1,8 @@
-/** A broker in the test's own process with an AMQP door, on a clock that a test moves by hand. */
+/** A broker in the test's own process with an AMQP listener, on a clock that a test moves by hand. */
 import type { Amqp } from "../../../src/amqp/amqp.ts";
-import { AmqpDoor } from "../../../src/amqp/door.ts";
+import { AmqpListener } from "../../../src/amqp/listener.ts";
 import type { Access } from "../../../src/amqp/connection/login.ts";
-import { Admission } from "../../../src/doors/admission.ts";
+import { Admission } from "../../../src/listeners/admission.ts";
 import type { Provider } from "../../../src/storage/contract.ts";
 import type { Parts } from "../../support/broker_process.ts";
 import { House } from "../../support/house.ts";
@@ -11,7 +11,7 @@ import { AmqpClient, type Connect } from "./client.ts";
 import { openDatabase } from "../../support/database.ts";
 
 export interface AmqpParts extends Parts {
-  /** The lines below `amqp:`, not indented, without its door. */
+  /** The lines below `amqp:`, not indented, without its listener. */
   readonly amqp?: string;
   readonly access?: Access;
 }
@@ -28,7 +28,7 @@ const OPEN: Access = {
 };
 
 export class AmqpHouse implements AsyncDisposable {
-  #door!: AmqpDoor;
+  #listener!: AmqpListener;
 
   private constructor(readonly house: House, private parts: AmqpParts) {}
 
@@ -40,10 +40,10 @@ export class AmqpHouse implements AsyncDisposable {
 
   #serve(): void {
     const { configuration, broker } = this.house;
-    this.#door = new AmqpDoor(configuration.amqp!.doors[0], this.parts.access ?? OPEN);
-    this.#door.bind();
+    this.#listener = new AmqpListener(configuration.amqp!.listeners[0], this.parts.access ?? OPEN);
+    this.#listener.bind();
     const admission = new Admission(configuration.limits.maxConnections);
-    this.#door.serve(this.amqp, broker.context, admission);
+    this.#listener.serve(this.amqp, broker.context, admission);
   }
 
   get amqp(): Amqp {
@@ -59,7 +59,7 @@ export class AmqpHouse implements AsyncDisposable {
   }
 
   get port(): number {
-    return Number(this.#door.address.split(":").pop());
+    return Number(this.#listener.address.split(":").pop());
   }
 
   client(options: Connect = {}): Promise<AmqpClient> {
@@ -74,8 +74,8 @@ export class AmqpHouse implements AsyncDisposable {
   }
 
   async #stop(): Promise<void> {
-    this.#door.stopAccepting();
-    const drained = this.#door.drain(100);
+    this.#listener.stopAccepting();
+    const drained = this.#listener.drain(100);
     await this.time.pass(0);
     await drained;
     await this.amqp.stop();

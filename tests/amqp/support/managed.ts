@@ -15,7 +15,7 @@ export async function managedBroker(
     const file = `${place.directory}/operators`;
     const watcher = guarded === "operations" ? `watcher:${cheapHash("w")}:/api\n` : "";
     Deno.writeTextFileSync(file, `guest:${cheapHash("guest")}\n${watcher}`, { mode: 0o600 });
-    const guard = (door: string) => door === guarded ? `, password_file: ${file}` : "";
+    const guard = (listener: string) => listener === guarded ? `, password_file: ${file}` : "";
     const operations = `operations: {${listen(http)}${guard("operations")}, actions: ${actions}}`;
     const amqp = `amqp: {${listen(port, guard("amqp"))}}`;
     return configurationText(place, { broker: `${amqp}\n${operations}` });

@@ -7,7 +7,7 @@ export const ROOT = new URL("../../../", import.meta.url).pathname;
 export const HERE = new URL("./", import.meta.url).pathname;
 const CLIENT_MS = 120_000;
 
-/** A broker with an AMQP door, and that door's port. */
+/** A broker with an AMQP listener, and that listener's port. */
 export async function amqpBroker(): Promise<{ process: BrokerProcess; port: number }> {
   const port = freePort();
   const amqp = `amqp:\n  listen:\n    tcp:\n      address: 127.0.0.1:${port}`;

@@ -1,6 +1,6 @@
 /** fixtures/plant-gateway.yaml and fixtures/fleet-broker.yaml with the clients that they name. */
 import assert from "node:assert/strict";
-import { request, upgradeRequest } from "../../mqtt/doors/clients.ts";
+import { request, upgradeRequest } from "../../mqtt/listeners/clients.ts";
 import { left, published, subscribed, taken, takenAll } from "../../support/clients.ts";
 import { text } from "../../support/house.ts";
 import { type ConnectOptions, encodePublish, join } from "../../support/mqtt_bytes.ts";

@@ -23,8 +23,8 @@ export class Started implements AsyncDisposable {
     readonly broker: BrokerProcess,
   ) {}
 
-  /** @param door the port, as the fixture has it, of the door that shows that the broker serves */
-  static async begin(name: string, door: number): Promise<Started> {
+  /** @param listener the port, as the fixture has it, of the listener that shows that the broker serves */
+  static async begin(name: string, listener: number): Promise<Started> {
     const place = temporaryPlace();
     const { directory } = place;
     const moved = (text: string) =>
@@ -54,16 +54,16 @@ export class Started implements AsyncDisposable {
     assert.ok(checked.stdout.startsWith(`${file}: ok\n`));
     const broker = await BrokerProcess.start(
       () => text,
-      { ...place, port: ports.get(door)! },
+      { ...place, port: ports.get(listener)! },
       undefined,
       accepts,
     );
     return new Started(directory, file, ports, broker);
   }
 
-  /** mosquitto_pub at QoS 1 by way of a door; the exit code is 0 only when the broker took it. */
-  async publish(door: number, topic: string, ...login: readonly string[]): Promise<number> {
-    const args = ["-V", "5", "-h", "localhost", "-p", String(this.port(door)), "-q", "1"];
+  /** mosquitto_pub at QoS 1 by way of a listener; the exit code is 0 only when the broker took it. */
+  async publish(listener: number, topic: string, ...login: readonly string[]): Promise<number> {
+    const args = ["-V", "5", "-h", "localhost", "-p", String(this.port(listener)), "-q", "1"];
     const child = new Deno.Command("mosquitto_pub", {
       args: [...args, "-t", topic, "-m", "1", ...login],
       stdin: "null",
@@ -76,7 +76,7 @@ export class Started implements AsyncDisposable {
     return code !== 0 ? code : said === "" ? 0 : 1;
   }
 
-  /** Where the door listens that the fixture has on `port`. */
+  /** Where the listener listens that the fixture has on `port`. */
   port(port: number): number {
     return this.ports.get(port)!;
   }

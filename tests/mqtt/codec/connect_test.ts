@@ -167,10 +167,10 @@ Deno.test("[MQTT-3.1.2-1] an unknown protocol name is closed bare", () => {
   }
 });
 
-Deno.test("2.1.3 a TLS handshake at a door without tls is malformed, and called what it is", () => {
+Deno.test("2.1.3 a TLS handshake at a listener without tls is malformed, and called what it is", () => {
   const { code, reason, answer } = faultInConnect(Uint8Array.of(0x16, 3, 1, 2, 0, 1));
   assert.deepEqual([code, answer], [0x81, undefined]);
-  assert.equal(reason, "a TLS handshake came to a door without tls");
+  assert.equal(reason, "a TLS handshake came to a listener without tls");
 });
 
 Deno.test("[MQTT-3.1.2-2] levels that do not go with their protocol name are refused with return code 1", () => {

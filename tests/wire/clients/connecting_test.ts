@@ -1,4 +1,4 @@
-/** Who is let in. TLS and WebSocket have tests of their own below `tests/mqtt/doors`. */
+/** Who is let in. TLS and WebSocket have tests of their own below `tests/mqtt/listeners`. */
 import assert from "node:assert/strict";
 import { Guarded } from "../../support/guarded.ts";
 import type { ConnectOptions } from "../../support/mqtt_bytes.ts";

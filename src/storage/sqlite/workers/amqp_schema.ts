@@ -35,7 +35,7 @@ const TABLES = [
   "CREATE INDEX IF NOT EXISTS amqp_bind_queue ON amqp_bind(queue_id)",
 ];
 
-/** The tables of the AMQP door: they come with its configuration. */
+/** The tables of the AMQP listener: they come with its configuration. */
 export const AMQP_TABLES: Part = {
   name: "amqp",
   knownBy: "amqp_queue",

@@ -1,0 +1,228 @@
+/** Listeners against each other: names, sockets, and who may come in. */
+import { clash, isLoopback, parseAddress } from "../address.ts";
+import { at, type Findings, quoted } from "../finding.ts";
+import type { Block, Setting, Settings } from "../settings.ts";
+import { DEFAULT_MQTT_ADDRESS } from "../table/listeners.ts";
+import { cleanPath } from "./storage.ts";
+
+export interface ListenerBlock {
+  readonly kind: "tcp" | "ws" | "unix";
+  readonly name: string;
+  readonly block: Block;
+}
+
+/** The listeners under a `listen` block; `taken` in the order tcp, ws, unix. */
+export function listenersOf(listen: Block | undefined): readonly ListenerBlock[] {
+  const listeners: ListenerBlock[] = [];
+  for (const kind of ["tcp", "ws", "unix"] as const) {
+    for (const block of listen?.list(kind) ?? []) {
+      listeners.push({ kind, name: block.text("name") ?? kind, block });
+    }
+  }
+  return listeners;
+}
+
+export function checkListeners(settings: Settings, findings: Findings): void {
+  const broker = settings.blocks.get("broker");
+  const mqtt = broker?.blocks.get("mqtt");
+  const operations = broker?.blocks.get("operations");
+  const amqp = broker?.blocks.get("amqp");
+  const mqttListeners = listenersOf(mqtt?.blocks.get("listen"));
+  const operationsListeners = listenersOf(operations?.blocks.get("listen"));
+  const amqpListeners = listenersOf(amqp?.blocks.get("listen"));
+  for (const listeners of [mqttListeners, operationsListeners, amqpListeners]) {
+    checkNames(listeners, findings);
+  }
+
+  const all = [...mqttListeners, ...operationsListeners, ...amqpListeners];
+  checkPorts(all, mqttListeners.length === 0 && !(mqtt !== undefined && isBlamed(mqtt)), findings);
+  checkSockets(all, findings);
+  for (const { block } of all) checkCertificateRule(block, findings);
+  if (mqtt !== undefined) {
+    checkAnonymous(mqtt, mqttListeners, findings);
+    checkAccess(mqtt, mqttListeners, findings);
+  }
+  if (operations !== undefined) checkOperators(operations, operationsListeners, findings);
+  if (amqp !== undefined && amqpListeners.length === 0 && !isBlamed(amqp)) {
+    findings.add(
+      amqp.place,
+      amqp.path,
+      "opens no listener; write listen: with tcp: and an address",
+    );
+  }
+}
+
+function checkNames(listeners: readonly ListenerBlock[], findings: Findings): void {
+  const taken = new Map<string, ListenerBlock>();
+  const count = (kind: string) => listeners.filter((listener) => listener.kind === kind).length;
+  for (const listener of listeners) {
+    const { block, name, kind } = listener;
+    if (block.refused("name")) continue;
+    if (block.text("name") === undefined && count(kind) > 1) {
+      const says = `has no name; each of several ${kind} listeners needs its own, write name:`;
+      findings.add(block.place, block.path, says);
+      continue;
+    }
+    const other = taken.get(name);
+    if (other === undefined) taken.set(name, listener);
+    else {
+      const says = `is also the name of ${other.block.path} at ${at(other.block.place)}; ` +
+        "give each listener its own";
+      findings.add(block.placeOf("name"), `${block.path}.name`, says, name);
+    }
+  }
+}
+
+function checkPorts(
+  listeners: readonly ListenerBlock[],
+  withDefault: boolean,
+  findings: Findings,
+): void {
+  const opened: { readonly where: string; readonly address: ReturnType<typeof parseAddress> }[] =
+    [];
+  if (withDefault) {
+    opened.push({
+      where: `the MQTT listener ${quoted(DEFAULT_MQTT_ADDRESS)} that opens when none is written`,
+      address: parseAddress(DEFAULT_MQTT_ADDRESS),
+    });
+  }
+  for (const { block } of listeners) {
+    const setting = block.settings.get("address");
+    if (setting === undefined) continue;
+    const address = parseAddress(setting.text);
+    const other = opened.find((listener) => clash(listener.address, address));
+    if (other !== undefined) {
+      const says = `wants the port of ${other.where}; give each listener its own address`;
+      findings.add(setting.place, setting.path, says, setting.text);
+    }
+    opened.push({
+      where: `${block.path} ${quoted(setting.text)} at ${at(setting.place)}`,
+      address,
+    });
+  }
+}
+
+function checkSockets(listeners: readonly ListenerBlock[], findings: Findings): void {
+  const opened = new Map<string, { readonly path: string; readonly setting: Setting }>();
+  for (const { block } of listeners) {
+    const setting = block.settings.get("path");
+    if (setting === undefined) continue;
+    const last = setting.text.slice(setting.text.lastIndexOf("/") + 1);
+    if (!setting.text.startsWith("@") && (last === "" || last === "." || last === "..")) {
+      const says = "names a directory; write the path of the socket itself";
+      findings.add(setting.place, setting.path, says, setting.text);
+      continue;
+    }
+    const path = setting.text.startsWith("@") ? setting.text : cleanPath(setting.text);
+    const other = opened.get(path);
+    if (other === undefined) opened.set(path, { path: block.path, setting });
+    else {
+      const says = `is the socket of ${other.path} ${quoted(other.setting.text)} at ` +
+        `${at(other.setting.place)}; give each listener its own`;
+      findings.add(setting.place, setting.path, says, setting.text);
+    }
+  }
+}
+
+function checkCertificateRule(listener: Block, findings: Findings): void {
+  const tls = listener.blocks.get("tls");
+  if (tls === undefined) return;
+  if (tls.text("client_ca_file") !== undefined || tls.refused("client_ca_file")) return;
+  const says = "stands without client_ca_file, so that no certificate could be checked; write both";
+  for (const key of ["require_certificate", "crl_file"]) {
+    const rule = tls.settings.get(key);
+    if (rule?.written) findings.add(rule.place, rule.path, says, rule.text);
+  }
+}
+
+/** Whether a client can prove who it is at this listener without a password. */
+function identifies(listener: Block): boolean {
+  if (listener.flag("user_from_certificate") === false) return false;
+  return listener.flag("proxy_protocol") === true ||
+    listener.blocks.get("tls")?.text("client_ca_file") !== undefined;
+}
+
+/** `allow_anonymous: false` admits somebody only where somebody can be known. */
+function checkAnonymous(
+  mqtt: Block,
+  listeners: readonly ListenerBlock[],
+  findings: Findings,
+): void {
+  const says = "admits nobody: there is no password_file to know anybody by; " +
+    "write a password_file, or leave the key out";
+  const broad = mqtt.settings.get("allow_anonymous");
+  const shared = mqtt.text("password_file") !== undefined || mqtt.refused("password_file");
+  let reported = false;
+  for (const { block } of listeners) {
+    const own = block.settings.get("allow_anonymous");
+    const known = block.text("password_file") !== undefined || block.refused("password_file") ||
+      shared || identifies(block) || block.refused("tls");
+    if (known) continue;
+    if (own?.value === false) findings.add(own.place, own.path, says, own.text);
+    else if (own === undefined && broad?.value === false && !reported) {
+      reported = true;
+      findings.add(broad.place, broad.path, says, broad.text);
+    }
+  }
+  if (listeners.length === 0 && !shared && broad?.value === false) {
+    findings.add(broad.place, broad.path, says, broad.text);
+  }
+}
+
+/** What has to hold where an ACL file decides. */
+function checkAccess(mqtt: Block, listeners: readonly ListenerBlock[], findings: Findings): void {
+  const acl = mqtt.settings.get("acl_file");
+  if (acl === undefined) return;
+  const named = mqtt.text("password_file") !== undefined || mqtt.refused("password_file") ||
+    listeners.some(({ block }) =>
+      block.text("password_file") !== undefined || block.refused("password_file") ||
+      block.blocks.get("tls")?.text("client_ca_file") !== undefined
+    );
+  const anonymous = [mqtt, ...listeners.map((listener) => listener.block)]
+    .some((block) => block.flag("allow_anonymous") === true);
+  if (!named && !anonymous) {
+    const says = "grants by user name, and no listener proves one; write a password_file, or a " +
+      "client_ca_file of a listener";
+    findings.add(acl.place, acl.path, says, acl.text);
+  }
+}
+
+/** Whether the listeners of this block may be missing because of what is reported already. */
+function isBlamed(block: Block): boolean {
+  return block.blamed || block.blocks.get("listen")?.blamed === true;
+}
+
+/** Beyond this machine only operators are answered. */
+function checkOperators(
+  operations: Block,
+  listeners: readonly ListenerBlock[],
+  findings: Findings,
+): void {
+  if (listeners.length === 0 && !isBlamed(operations)) {
+    const says = "opens no listener; write listen: with tcp: or unix:, or remove the block";
+    findings.add(operations.place, operations.path, says);
+  }
+  const actions = operations.settings.get("actions");
+  const hasFile = (block: Block) => block.settings.has("password_file") || block.blamed;
+  if (
+    actions?.value === true && !hasFile(operations) &&
+    !listeners.some(({ block }) => hasFile(block))
+  ) {
+    const says = "lets nobody act, since no listener has a password_file; " +
+      "write broker.operations.password_file";
+    findings.add(actions.place, actions.path, says, actions.text);
+  }
+  for (const { block, kind } of listeners) {
+    const setting = block.settings.get("address");
+    if (kind !== "tcp" || setting === undefined) continue;
+    const tls = block.blocks.get("tls");
+    const proves = block.text("password_file") !== undefined || block.refused("password_file") ||
+      operations.text("password_file") !== undefined || operations.refused("password_file") ||
+      block.refused("tls") ||
+      (tls?.text("client_ca_file") !== undefined && tls.flag("require_certificate") !== false);
+    if (proves || isLoopback(parseAddress(setting.text))) continue;
+    const says = "can be reached from other machines and asks nobody who they are; write a " +
+      "password_file, or a loopback address such as 127.0.0.1:9883";
+    findings.add(setting.place, setting.path, says, setting.text);
+  }
+}

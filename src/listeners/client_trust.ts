@@ -1,0 +1,122 @@
+/** Which client certificates a listener believes: asked at the handshake, and again after a reload. */
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import { type Certificate, readCertificate } from "../platform/tls/certificate.ts";
+import { expect, NotDer, SEQUENCE, type Value, valuesIn } from "../platform/tls/der.ts";
+import { verifyChain } from "../platform/tls/verifier.ts";
+
+const INTEGER = 0x02;
+const REVOCATION_LIST = /-----BEGIN X509 CRL-----([^-]+)-----END X509 CRL-----/g;
+
+/** What a verified certificate leans on: short enough to be stored with a session. */
+export interface CertificateProof {
+  /** Keys of `client_ca_file`, as digests. */
+  readonly authorities: readonly string[];
+  /** Issuer and serial number of the certificate and of those between it and its authority. */
+  readonly serials: readonly string[];
+}
+
+export interface VerifiedCertificate {
+  readonly proof: CertificateProof;
+  /** Every certificate below the authority is valid between these times, in milliseconds since 1970. */
+  readonly notBefore: number;
+  readonly notAfter: number;
+}
+
+export class ClientTrust {
+  /** Digests of the keys, so that an authority that is renewed stays the same one. */
+  readonly #keys: ReadonlySet<string>;
+
+  constructor(
+    private readonly authorities: readonly Certificate[],
+    private readonly revoked: ReadonlySet<string>,
+  ) {
+    this.#keys = new Set(authorities.map(({ der }) => fieldsOf(der).key));
+  }
+
+  /**
+   * Verifies a client's chain, which begins with its own certificate.
+   * @return for a refused chain, the end of a sentence that begins with "the certificate"
+   */
+  verify(chain: readonly Uint8Array[], nowMs: number): VerifiedCertificate | string {
+    const { authorities } = this;
+    const { path, fault } = verifyChain(chain, {
+      authorities,
+      purpose: "client",
+      host: undefined,
+      nowMs,
+    });
+    if (path === undefined) return fault;
+    // The runtime does not check that a client holds the key of such a certificate.
+    if (path[0].version < 3) return "is not of X.509 version 3";
+    // A revoked certificate that the client sent counts even where a shorter path avoids it.
+    const serials = chain.filter(readCertificate).map((der) => fieldsOf(der).serial);
+    const dated = path.length > 1 ? path.slice(0, -1) : path;
+    return {
+      proof: { authorities: [fieldsOf(path.at(-1)!.der).key], serials: [...new Set(serials)] },
+      notBefore: Math.max(...dated.map(({ notBefore }) => notBefore)),
+      notAfter: Math.min(...dated.map(({ notAfter }) => notAfter)),
+    };
+  }
+
+  /** Why the certificate is not believed any more; undefined while it is. */
+  withdrawn({ authorities, serials }: CertificateProof): string | undefined {
+    if (serials.some((serial) => this.revoked.has(serial))) {
+      return "the certificate is revoked by crl_file";
+    }
+    return authorities.every((key) => this.#keys.has(key))
+      ? undefined
+      : "the authority of the certificate is no longer in client_ca_file";
+  }
+}
+
+/**
+ * Every certificate that the revocation lists in a PEM text name; undefined when it holds none, or a
+ * damaged one. The file is the operator's own word, so neither signatures nor dates are looked at.
+ */
+export function revokedBy(pem: string): Set<string> | undefined {
+  const lists = [...pem.matchAll(REVOCATION_LIST)].map(([, text]) => Buffer.from(text, "base64"));
+  if (lists.length === 0 || lists.length < pem.split("-----BEGIN X509 CRL").length - 1) {
+    return undefined;
+  }
+  try {
+    return new Set(lists.flatMap(serialsOf));
+  } catch (error) {
+    if (error instanceof NotDer) return undefined;
+    throw error;
+  }
+}
+
+function serialsOf(list: Uint8Array): string[] {
+  const [_algorithm, issuer, entries] = signedFields(list).filter(({ tag }) => tag === SEQUENCE);
+  const by = digest(list, expect(issuer, SEQUENCE));
+  if (entries === undefined) return [];
+  return valuesIn(list, entries).map((entry) => serial(list, by, valuesIn(list, entry)[0]));
+}
+
+function fieldsOf(certificate: Uint8Array): { readonly serial: string; readonly key: string } {
+  const fields = signedFields(certificate);
+  const [_algorithm, issuer, _validity, _subject, key] = fields.filter(({ tag }) =>
+    tag === SEQUENCE
+  );
+  const number = fields.find(({ tag }) => tag === INTEGER);
+  return {
+    serial: serial(certificate, digest(certificate, issuer), number),
+    key: digest(certificate, key),
+  };
+}
+
+function signedFields(der: Uint8Array): Value[] {
+  const [whole] = valuesIn(der, { tag: SEQUENCE, from: 0, to: der.length });
+  const [signed] = valuesIn(der, expect(whole, SEQUENCE));
+  return valuesIn(der, expect(signed, SEQUENCE));
+}
+
+function serial(der: Uint8Array, issuer: string, number: Value | undefined): string {
+  const { from, to } = expect(number, INTEGER);
+  return `${issuer}:${Buffer.from(der.subarray(from, to)).toString("hex")}`;
+}
+
+function digest(der: Uint8Array, { from, to }: Value): string {
+  return createHash("sha256").update(der.subarray(from, to)).digest("base64").slice(0, 22);
+}

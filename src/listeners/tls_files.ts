@@ -1,0 +1,189 @@
+import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
+import { createSecureContext, type SecureContextOptions } from "node:tls";
+import type { Configuration, TlsConfiguration } from "../config/configuration.ts";
+import type { Findings } from "../config/finding.ts";
+import type { ReadFile } from "../config/named_files.ts";
+import { unreadable } from "../config/walk.ts";
+import { readNamedFile } from "../platform/files.ts";
+import { errorText } from "../platform/log.ts";
+import { certificatesIn } from "../platform/tls/certificate.ts";
+import { ClientTrust, revokedBy } from "./client_trust.ts";
+
+/** Certificates that were read and found to belong together, ready to be put into force. */
+export interface TlsMaterial {
+  readonly context: SecureContextOptions;
+  /** When the listener's own certificate ends. */
+  readonly expires: Date;
+  readonly trust: ClientTrust;
+}
+
+/** What is wrong with one file of a `tls` block. */
+interface TlsFault {
+  readonly key: "cert_file" | "key_file" | "client_ca_file" | "crl_file";
+  readonly file: string;
+  /** The end of a sentence that begins with the file. */
+  readonly says: string;
+}
+
+const SERVED_KEYS = "RSA of 2048 to 8192 bits, ECDSA on P-256, P-384 or P-521, or Ed25519";
+const SERVED_CURVES = ["prime256v1", "secp384r1", "secp521r1"];
+
+/** A key may share its file with certificates, or with the parameters of its curve. */
+const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]+-----END [A-Z ]*PRIVATE KEY-----/;
+const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+
+/**
+ * Reads the files of a `tls` block. The runtime takes any text for a certificate and says so at the
+ * first handshake; here it is said before a port opens.
+ *
+ * @param listener how messages call it, such as `broker.mqtt.listen.tcp`
+ * @throws Error with one sentence naming the listener, the key and the file
+ */
+export function readTlsFiles(tls: TlsConfiguration, listener: string): TlsMaterial {
+  const read = new TlsFiles(tls, readNamedFile);
+  const [fault] = read.faults;
+  if (fault !== undefined) {
+    throw new Error(`${listener}.tls.${fault.key}: ${fault.file} ${fault.says}`);
+  }
+  return read.material!;
+}
+
+/** Reads the TLS files of every listener and tells `findings` all that is wrong with them. */
+export function checkTlsFiles(
+  { mqtt, operations, amqp, files }: Configuration,
+  readFile: ReadFile,
+  findings: Findings,
+): void {
+  const told = new Set<string>();
+  for (
+    const listener of [...mqtt.listeners, ...operations?.listeners ?? [], ...amqp?.listeners ?? []]
+  ) {
+    if (!("tls" in listener) || listener.tls === undefined) continue;
+    for (const { file, says } of new TlsFiles(listener.tls, readFile).faults) {
+      // Listeners may share a file, and what is wrong with it is told at every key already.
+      if (told.has(`${file} ${says}`)) continue;
+      told.add(`${file} ${says}`);
+      files.refuse(file, says, findings);
+    }
+  }
+}
+
+/** The files of one block as they are now. */
+export class TlsFiles {
+  readonly faults: TlsFault[] = [];
+  /** Undefined when there are faults. */
+  readonly material: TlsMaterial | undefined;
+
+  constructor(tls: TlsConfiguration, private readonly readFile: ReadFile) {
+    const cert = this.#text("cert_file", tls.certFile);
+    const key = this.#text("key_file", tls.keyFile);
+    const ca = tls.clientCaFile === undefined
+      ? undefined
+      : this.#text("client_ca_file", tls.clientCaFile);
+    const own = cert !== undefined && this.#certificates("cert_file", tls.certFile, cert)?.[0];
+    const privateKey = key !== undefined && this.#key(tls.keyFile, key);
+    if (ca !== undefined) this.#certificates("client_ca_file", tls.clientCaFile!, ca);
+    const revoked = tls.crlFile === undefined ? new Set<string>() : this.#revoked(tls.crlFile);
+    if (own && privateKey && !isKeyOf(own, privateKey)) {
+      this.#fault(
+        "key_file",
+        tls.keyFile,
+        `is not the key of the first certificate in ${tls.certFile}; name the two that belong together`,
+      );
+    }
+    if (this.faults.length > 0) return;
+    const material: TlsMaterial = {
+      context: {
+        cert,
+        key,
+        minVersion: tls.minVersion === "1.3" ? "TLSv1.3" : "TLSv1.2",
+        ...ca === undefined ? {} : { ca: ca.match(CERTIFICATE)! },
+      },
+      expires: (own as X509Certificate).validToDate,
+      trust: new ClientTrust(certificatesIn(ca ?? ""), revoked!),
+    };
+    try {
+      // A reload does the same when it can no longer turn back.
+      createSecureContext(material.context);
+      this.material = material;
+    } catch (error) {
+      this.#fault("cert_file", tls.certFile, `cannot be served: ${errorText(error)}`);
+    }
+  }
+
+  #fault(key: TlsFault["key"], file: string, says: string): undefined {
+    this.faults.push({ key, file, says });
+  }
+
+  #text(key: TlsFault["key"], file: string): string | undefined {
+    try {
+      return new TextDecoder().decode(this.readFile(file));
+    } catch (error) {
+      return this.#fault(key, file, unreadable(error));
+    }
+  }
+
+  #revoked(file: string): Set<string> | undefined {
+    const text = this.#text("crl_file", file);
+    if (text === undefined) return undefined;
+    const says = "holds no whole revocation list in PEM; write one with openssl ca -gencrl";
+    return revokedBy(text) ?? this.#fault("crl_file", file, says);
+  }
+
+  /** At least one. */
+  #certificates(key: TlsFault["key"], file: string, text: string): X509Certificate[] | undefined {
+    const certificates: X509Certificate[] = [];
+    for (const block of text.match(CERTIFICATE) ?? []) {
+      try {
+        certificates.push(new X509Certificate(block));
+      } catch (error) {
+        const number = certificates.length + 1;
+        return this.#fault(key, file, `has no readable certificate ${number}: ${errorText(error)}`);
+      }
+    }
+    if (certificates.length < text.split("-----BEGIN CERTIFICATE").length - 1) {
+      return this.#fault(key, file, "ends in the middle of a certificate; write it whole");
+    }
+    if (certificates.length > 0) return certificates;
+    return this.#fault(key, file, "holds no certificate in PEM; write one, or convert the file");
+  }
+
+  #key(file: string, text: string): KeyObject | undefined {
+    try {
+      const key = createPrivateKey(PRIVATE_KEY.exec(text)?.[0] ?? text);
+      const unserved = unservedKind(key);
+      if (unserved === undefined) return key;
+      return this.#fault(
+        "key_file",
+        file,
+        `holds a key that TLS cannot be served with (${unserved}); write ${SERVED_KEYS}`,
+      );
+    } catch {
+      // What the runtime says of a key may quote from it.
+      return this.#fault(
+        "key_file",
+        file,
+        "holds no private key in PEM, or an encrypted one; write it without a passphrase",
+      );
+    }
+  }
+}
+
+/** What kind of key it is, where the runtime would fail every handshake with it. */
+function unservedKind(
+  { asymmetricKeyType: type, asymmetricKeyDetails }: KeyObject,
+): string | undefined {
+  const { modulusLength: bits = 0, namedCurve = "an unnamed curve" } = asymmetricKeyDetails ?? {};
+  if (type === "rsa") return bits >= 2048 && bits <= 8192 ? undefined : `RSA of ${bits} bits`;
+  if (type === "ec") return SERVED_CURVES.includes(namedCurve) ? undefined : namedCurve;
+  return type === "ed25519" ? undefined : String(type);
+}
+
+function isKeyOf(certificate: X509Certificate, key: KeyObject): boolean {
+  try {
+    return certificate.checkPrivateKey(key);
+  } catch {
+    // The certificate is for a kind of key that the runtime cannot read, which this one is not.
+    return false;
+  }
+}
