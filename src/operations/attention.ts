@@ -4,7 +4,7 @@ import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
 import type { Board } from "./board.ts";
 import { FAR_BEHIND, isClogged } from "./lists/clients.ts";
 import { visitAll } from "./lists/listing.ts";
-import { type Survey } from "./survey.ts";
+import { type BrokerStats } from "./stats.ts";
 import { isLosing, totalsBody } from "./v1/overview.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
 
@@ -43,11 +43,11 @@ function some(count: number, one: string, many = `${one}s`): string {
 /** The worst first. */
 export async function problems(board: Board): Promise<Problem[]> {
   const { broker, amqp, bridges } = board.parts;
-  const survey = await board.survey();
+  const stats = await board.stats();
   const all = [
     ...ofStorage(board),
     ...ofBridges(bridges?.() ?? []),
-    ...ofSurvey(survey),
+    ...ofStats(stats),
     ...amqp ? ofAmqp(amqp) : [],
     ...await ofSlowClients(broker),
     ...ofTheLastHour(broker),
@@ -114,7 +114,7 @@ function* ofBridges(bridges: readonly BridgeRow[]): Iterable<Problem> {
   }
 }
 
-function* ofSurvey({ channels, groups, counters }: Survey): Iterable<Problem> {
+function* ofStats({ channels, groups, counters }: BrokerStats): Iterable<Problem> {
   for (const channel of channels) {
     const { name } = channel;
     if (isLosing(channel)) {

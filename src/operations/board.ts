@@ -5,7 +5,7 @@ import { Pace } from "../platform/pace.ts";
 import type { Provider } from "../storage/contract.ts";
 import { Disks } from "./history/disks.ts";
 import { History, type Reading } from "./history/history.ts";
-import { type Survey, Surveyor } from "./survey.ts";
+import { type BrokerStats, StatsCollector } from "./stats.ts";
 import { channelRow, owed, providerRow, totalsBody } from "./v1/overview.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
 import { TopicsRoute } from "./topics/route.ts";
@@ -25,20 +25,20 @@ export interface BoardParts {
 }
 
 export class Board {
-  readonly surveyor: Surveyor;
+  readonly collector: StatsCollector;
   readonly history: History;
   /** Without actions nobody may see payloads, so none is copied. */
   readonly topics: TopicsRoute | undefined;
   readonly #disks: Disks;
-  #survey: Promise<Survey> | undefined;
-  #surveyedAt = 0;
+  #stats: Promise<BrokerStats> | undefined;
+  #collectedAt = 0;
   /** Rates are measured against it. */
-  #before: Survey | undefined;
+  #before: BrokerStats | undefined;
   #rates = new Map<string, number>();
 
   constructor(readonly parts: BoardParts) {
     const { broker, configuration } = parts;
-    this.surveyor = new Surveyor(broker, configuration);
+    this.collector = new StatsCollector(broker, configuration);
     this.topics = configuration.operations?.actions ? new TopicsRoute(broker) : undefined;
     this.#disks = new Disks(configuration);
     this.history = new History(broker.context, this.#mostLasting(), () => {
@@ -56,30 +56,30 @@ export class Board {
 
   /** The next survey is a new one. */
   changed(): void {
-    this.#survey = undefined;
+    this.#stats = undefined;
   }
 
-  survey(): Promise<Survey> {
+  stats(): Promise<BrokerStats> {
     const { clock } = this.parts.broker.context;
-    if (this.#survey === undefined || clock.monotonic() - this.#surveyedAt >= FRESH_MS) {
-      this.#surveyedAt = clock.monotonic();
-      this.#survey = this.surveyor.survey(new Pace(clock)).then((survey) => this.#measure(survey));
+    if (this.#stats === undefined || clock.monotonic() - this.#collectedAt >= FRESH_MS) {
+      this.#collectedAt = clock.monotonic();
+      this.#stats = this.collector.stats(new Pace(clock)).then((stats) => this.#measure(stats));
     }
-    return this.#survey;
+    return this.#stats;
   }
 
-  #measure(survey: Survey): Survey {
-    const before = this.#before ??= survey;
-    const ms = survey.takenAt - before.takenAt;
-    if (ms < FRESH_MS) return survey;
-    survey.channels.forEach(({ name, published }, i) => {
+  #measure(stats: BrokerStats): BrokerStats {
+    const before = this.#before ??= stats;
+    const ms = stats.takenAt - before.takenAt;
+    if (ms < FRESH_MS) return stats;
+    stats.channels.forEach(({ name, published }, i) => {
       this.#rates.set(name, 1_000 * (published - before.channels[i].published) / ms);
     });
-    return this.#before = survey;
+    return this.#before = stats;
   }
 
   async channels(onlyQueues: boolean): Promise<object[]> {
-    return (await this.survey()).channels.filter(({ type }) => !onlyQueues || type === "queue").map(
+    return (await this.stats()).channels.filter(({ type }) => !onlyQueues || type === "queue").map(
       (
         channel,
       ) =>
@@ -92,7 +92,7 @@ export class Board {
   }
 
   providers() {
-    return this.surveyor.providers().map((provider) => {
+    return this.collector.providers().map((provider) => {
       const disk = this.#disks.of(provider.name);
       return { ...providerRow(provider), disk_free: disk?.free, disk_size: disk?.size };
     });
@@ -100,13 +100,13 @@ export class Board {
 
   async reading(): Promise<Reading> {
     const { broker, amqp } = this.parts;
-    const survey = await this.survey();
-    const { sessions, channels } = survey;
-    const totals = totalsBody(survey.counters);
+    const stats = await this.stats();
+    const { sessions, channels } = stats;
+    const totals = totalsBody(stats.counters);
     const queues = channels.filter((channel) => channel.type === "queue");
     const logs = channels.filter((channel) => channel.type === "append");
     return {
-      takenAt: survey.takenAt,
+      takenAt: stats.takenAt,
       counters: {
         publishes: totals.publishes_received + (amqp?.counters.published ?? 0),
         deliveries: totals.deliveries_sent,
@@ -125,12 +125,12 @@ export class Board {
         dead_letters: queues.reduce((sum, { openLetters }) => sum + openLetters, 0),
         ...amqp && { amqp_ready: [...amqp.queues()].reduce((sum, { ready }) => sum + ready, 0) },
         memory: Deno.memoryUsage().rss,
-        ...this.#byName(survey),
+        ...this.#byName(stats),
       },
     };
   }
 
-  #byName({ groups }: Survey): Record<string, number> {
+  #byName({ groups }: BrokerStats): Record<string, number> {
     const gauges: Record<string, number> = {};
     for (const { provider, bytes, disk_free } of this.providers().slice(0, MOST_PLOTTED)) {
       gauges[`stored:${provider}`] = bytes;

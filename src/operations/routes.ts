@@ -53,14 +53,14 @@ export function routesOf(
   const { broker, configuration, credentials, version, startedAt, timers } = parts;
   const { extensions } = parts;
   const { clock, timers: clockwork, counters } = broker.context;
-  const { surveyor } = board;
+  const { collector } = board;
   const turn = () => broker.publishTurn();
   const scrapes = new Scrapes(
-    { surveyor, configuration, version, clock, startedAt, timers, turn, extensions },
+    { collector, configuration, version, clock, startedAt, timers, turn, extensions },
     minScrapeIntervalMs,
   );
   const overview = new Overview({
-    surveyor,
+    collector,
     brokerId: configuration.brokerId,
     version,
     clock,

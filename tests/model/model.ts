@@ -427,7 +427,7 @@ export class Model {
   // ------------------------------------------------------------------------------ floors and seeks
 
   /** What a seek to the floor and one to the end were answered. */
-  surveyed(channel: string, floor: number, next: number): void {
+  collected(channel: string, floor: number, next: number): void {
     const { floors, nexts, records } = this.facts;
     const before = floors.get(channel) ?? 1;
     if (floor < before) {

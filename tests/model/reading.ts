@@ -282,7 +282,7 @@ export class Reading {
   }
 
   /** Floors are known anew: what was stepped over below them is excused. */
-  surveyed(facts: Facts): void {
+  collected(facts: Facts): void {
     for (const { consumer, channel, offset, message } of this.#suspicions.splice(0)) {
       // A client that is not told offsets had it, as was found later.
       if (consumer.had.has(offset)) continue;

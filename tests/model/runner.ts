@@ -37,7 +37,7 @@ export class Runner {
   /** Replies that are waited for, by Response Topic. */
   readonly #replies = new Map<string, (packet: Received) => void>();
   #observer!: Peer;
-  #surveyor!: Peer;
+  #collector!: Peer;
   #stopping = false;
   #connections = 0;
   #requests = 0;
@@ -192,7 +192,7 @@ export class Runner {
     const clean = step.clean || session?.unsure === true;
     const passable = [...session?.consumers.keys() ?? []];
     if (!clean && passable.some((channel) => TRIMMED.includes(channel))) {
-      await this.#survey(TRIMMED);
+      await this.#stats(TRIMMED);
     }
     const peer = this.#peer(client, level);
     await peer.open(this.world);
@@ -267,7 +267,7 @@ export class Runner {
   #packet(peer: Peer, packet: ServerPacket): void {
     switch (packet.type) {
       case "connack":
-        if (peer === this.#observer || peer === this.#surveyor) {
+        if (peer === this.#observer || peer === this.#collector) {
           peer.connected = packet.reasonCode === 0;
           return;
         }
@@ -319,7 +319,7 @@ export class Runner {
 
   async #seek({ client, channel, to }: Of<"seek">): Promise<void> {
     if (this.#usable(client)?.level !== 5) return;
-    await this.#survey([channel]);
+    await this.#stats([channel]);
     const peer = this.#usable(client);
     const session = this.model.session(client);
     // Another connection may own the session by now.
@@ -380,20 +380,20 @@ export class Runner {
   readonly #seeks = new Map<string, { readonly peer: Peer; readonly lost: () => void }>();
 
   /** Where append channels begin and end; and everything between came to the observer. */
-  async #survey(channels: readonly string[]): Promise<void> {
+  async #stats(channels: readonly string[]): Promise<void> {
     await this.#settle();
     for (const channel of channels) {
       let floor = 0;
-      this.#ask(this.#surveyor, channel, "0", (reply) => floor = Number(reply), () => {});
-      this.#ask(this.#surveyor, channel, "-1", (reply) => {
+      this.#ask(this.#collector, channel, "0", (reply) => floor = Number(reply), () => {});
+      this.#ask(this.#collector, channel, "-1", (reply) => {
         if (!(floor > 0 && Number(reply) > 0)) {
           throw new Broken("1", `${channel} begins at ${floor} and ends at ${reply}`);
         }
-        this.model.surveyed(channel, floor, Number(reply));
+        this.model.collected(channel, floor, Number(reply));
       }, () => {});
     }
     await this.#settle();
-    this.model.reading.surveyed(this.model.facts);
+    this.model.reading.collected(this.model.facts);
     for (const channel of channels) this.hearing.whole(channel);
   }
 
@@ -405,7 +405,7 @@ export class Runner {
     const since = this.#now;
     await this.world.pass(ms);
     await this.#settle();
-    await this.#survey(TRIMMED);
+    await this.#stats(TRIMMED);
     this.model.idle(since, this.#now, (client) => this.#peers.get(client)?.outstanding.size ?? 0);
   }
 
@@ -438,10 +438,10 @@ export class Runner {
   /** The observer reads every channel from its floor, the surveyor asks where they begin and end. */
   async #watch(): Promise<void> {
     this.#observer = this.#peer("observer", 5);
-    this.#surveyor = this.#peer("surveyor", 5);
-    for (const peer of [this.#observer, this.#surveyor]) {
+    this.#collector = this.#peer("surveyor", 5);
+    for (const peer of [this.#observer, this.#collector]) {
       await peer.open(this.world);
-      const expiry = peer === this.#surveyor ? 3_600 : 0;
+      const expiry = peer === this.#collector ? 3_600 : 0;
       peer.connect({ clean: true, expiry, window: 1_000 });
     }
     await this.#settle();
@@ -449,7 +449,7 @@ export class Runner {
     for (const queue of QUEUES) filters.push(`${queue}/__dlq/#`);
     this.#observer.subscribe(this.asking.packetId("observer"), filters, 0, 0);
     await this.#settle();
-    await this.#survey(LOGS);
+    await this.#stats(LOGS);
   }
 
   // --------------------------------------------------------------------------------------- the end
@@ -469,7 +469,7 @@ export class Runner {
       await this.#settle();
       if (!moved) break;
     }
-    await this.#survey(LOGS);
+    await this.#stats(LOGS);
     await this.#settle();
     this.model.finish();
     for (const peer of this.#peers.values()) if (peer.usable) peer.disconnect(undefined);
@@ -478,7 +478,7 @@ export class Runner {
     await this.#stop(true, 0);
     await this.#drainQueues();
     await this.#readValues();
-    await this.#survey(LOGS);
+    await this.#stats(LOGS);
     this.model.finishRecords();
   }
 

@@ -4,7 +4,7 @@ import { Metrics } from "../support/metrics.ts";
 import { House } from "../support/house.ts";
 import { systemClock } from "../../src/platform/clock.ts";
 import { Scrapes } from "../../src/operations/metrics/scrape.ts";
-import { Surveyor } from "../../src/operations/survey.ts";
+import { StatsCollector } from "../../src/operations/stats.ts";
 import { Overview } from "../../src/operations/v1/overview.ts";
 import { RecordingLink } from "../broker/rig.ts";
 
@@ -78,9 +78,9 @@ Deno.test("05 8.3 a scrape of 1,000 channels and 10,000 sessions holds the event
       logOffset: 1,
     }, false);
   }
-  const surveyor = new Surveyor(broker, configuration);
+  const collector = new StatsCollector(broker, configuration);
   const on = {
-    surveyor,
+    collector,
     configuration,
     version: "1",
     clock: systemClock,

@@ -4,7 +4,7 @@ import type { AppendChannel } from "../../broker/channels/append.ts";
 import { putRight, toMilliseconds } from "../../platform/clock.ts";
 import { sessionReader } from "../../storage/contract.ts";
 import { clientOfReader } from "../../storage/readers.ts";
-import { queuedFor } from "../survey.ts";
+import { queuedFor } from "../stats.ts";
 import { visitAll } from "./listing.ts";
 import type { Session } from "../../broker/session/session.ts";
 

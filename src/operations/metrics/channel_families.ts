@@ -1,13 +1,13 @@
 /** Channels of every type: metrics 37 to 56 of the catalogue. */
-import type { AppendSurvey, ChannelSurvey, LatestSurvey, QueueSurvey } from "../survey.ts";
+import type { AppendStats, ChannelStats, LatestStats, QueueStats } from "../stats.ts";
 import type { Family } from "./exposition.ts";
 import type { Scrape, Type } from "./family.ts";
 
-function perChannel<C extends ChannelSurvey>(
+function perChannel<C extends ChannelStats>(
   name: string,
   type: Type,
   help: string,
-  has: (channel: ChannelSurvey) => channel is C,
+  has: (channel: ChannelStats) => channel is C,
   value: (channel: C, scrape: Scrape) => number | undefined,
 ): Family<Scrape> {
   return {
@@ -16,7 +16,7 @@ function perChannel<C extends ChannelSurvey>(
     labels: ["channel"],
     help,
     samples: (scrape, add) => {
-      for (const channel of scrape.survey.channels) {
+      for (const channel of scrape.stats.channels) {
         const figure = has(channel) ? value(channel, scrape) : undefined;
         if (figure !== undefined) add(figure, channel.name);
       }
@@ -24,13 +24,13 @@ function perChannel<C extends ChannelSurvey>(
   };
 }
 
-const isAny = (_channel: ChannelSurvey): _channel is ChannelSurvey => true;
-const isAppend = (channel: ChannelSurvey): channel is AppendSurvey => channel.type === "append";
-const isLatest = (channel: ChannelSurvey): channel is LatestSurvey => channel.type === "latest";
-const isQueue = (channel: ChannelSurvey): channel is QueueSurvey => channel.type === "queue";
-const isCounted = (channel: ChannelSurvey): channel is AppendSurvey | LatestSurvey =>
+const isAny = (_channel: ChannelStats): _channel is ChannelStats => true;
+const isAppend = (channel: ChannelStats): channel is AppendStats => channel.type === "append";
+const isLatest = (channel: ChannelStats): channel is LatestStats => channel.type === "latest";
+const isQueue = (channel: ChannelStats): channel is QueueStats => channel.type === "queue";
+const isCounted = (channel: ChannelStats): channel is AppendStats | LatestStats =>
   channel.type !== "queue";
-const isSized = (channel: ChannelSurvey): channel is AppendSurvey | QueueSurvey =>
+const isSized = (channel: ChannelStats): channel is AppendStats | QueueStats =>
   channel.type !== "latest";
 
 export const CHANNEL_FAMILIES: readonly Family<Scrape>[] = [
@@ -39,8 +39,8 @@ export const CHANNEL_FAMILIES: readonly Family<Scrape>[] = [
     type: "gauge",
     labels: ["channel", "filter", "type", "provider"],
     help: "Constant 1 describing a channel.",
-    samples: ({ survey }, add) => {
-      for (const { name, filter, type, provider } of survey.channels) {
+    samples: ({ stats }, add) => {
+      for (const { name, filter, type, provider } of stats.channels) {
         add(1, name, filter, type, provider);
       }
     },
@@ -99,7 +99,7 @@ export const CHANNEL_FAMILIES: readonly Family<Scrape>[] = [
     "gauge",
     "Subscribers that declared a partition slice.",
     isAny,
-    ({ name }, { survey }) => survey.partitioned.get(name) ?? 0,
+    ({ name }, { stats }) => stats.partitioned.get(name) ?? 0,
   ),
   perChannel(
     "saguin_channel_position_lost_total",
@@ -121,9 +121,9 @@ export const CHANNEL_FAMILIES: readonly Family<Scrape>[] = [
     labels: ["channel", "reader"],
     help:
       "Records that retention took from the reader furthest behind; absent while it has passed none.",
-    samples: ({ survey }, add) => {
+    samples: ({ stats }, add) => {
       for (
-        const { name, floor, lowestPosition, passedReader } of survey.channels.filter(isAppend)
+        const { name, floor, lowestPosition, passedReader } of stats.channels.filter(isAppend)
       ) {
         if (passedReader !== undefined) add(floor - lowestPosition, name, passedReader);
       }
@@ -135,7 +135,7 @@ function perQueue(
   name: string,
   type: Type,
   help: string,
-  value: (queue: QueueSurvey) => number,
+  value: (queue: QueueStats) => number,
 ): Family<Scrape> {
   return perChannel(name, type, help, isQueue, value);
 }

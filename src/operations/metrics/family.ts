@@ -1,6 +1,6 @@
 /** What families of the catalogue are made with. */
 import type { Configuration } from "../../config/configuration.ts";
-import type { Survey } from "../survey.ts";
+import type { BrokerStats } from "../stats.ts";
 import type { Add, Family } from "./exposition.ts";
 import type { RuntimeFigures } from "./runtime.ts";
 
@@ -9,7 +9,7 @@ export interface Scrape {
   readonly version: string;
   readonly configuration: Configuration;
   readonly uptimeSeconds: number;
-  readonly survey: Survey;
+  readonly stats: BrokerStats;
   readonly runtime: RuntimeFigures;
 }
 

@@ -9,8 +9,8 @@ function byGroup(name: string, help: string, value: (row: GroupRow) => number): 
     type: "gauge",
     labels: ["channel", "group", "filter"],
     help,
-    samples: ({ survey }, add) => {
-      for (const row of survey.groups.groups) {
+    samples: ({ stats }, add) => {
+      for (const row of stats.groups.groups) {
         if (row.channel !== null) add(value(row), row.channel, row.group, row.filter);
       }
     },

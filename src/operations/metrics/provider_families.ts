@@ -1,6 +1,6 @@
 /** Storage providers: metrics 57 to 63 of the catalogue. */
 import type { ClosedBy } from "../../storage/contract.ts";
-import type { ProviderSurvey } from "../survey.ts";
+import type { ProviderStats } from "../stats.ts";
 import type { Family } from "./exposition.ts";
 import type { Scrape, Type } from "./family.ts";
 
@@ -8,15 +8,15 @@ function perProvider(
   name: string,
   type: Type,
   help: string,
-  value: (provider: ProviderSurvey) => number | undefined,
+  value: (provider: ProviderStats) => number | undefined,
 ): Family<Scrape> {
   return {
     name,
     type,
     labels: ["provider"],
     help,
-    samples: ({ survey }, add) => {
-      for (const provider of survey.providers) {
+    samples: ({ stats }, add) => {
+      for (const provider of stats.providers) {
         const figure = value(provider);
         if (figure !== undefined) add(figure, provider.name);
       }
@@ -32,8 +32,8 @@ export const PROVIDER_FAMILIES: readonly Family<Scrape>[] = [
     type: "gauge",
     labels: ["provider", "type"],
     help: "Constant 1 naming a provider's kind.",
-    samples: ({ survey }, add) => {
-      for (const { name, type } of survey.providers) add(1, name, type);
+    samples: ({ stats }, add) => {
+      for (const { name, type } of stats.providers) add(1, name, type);
     },
   },
   perProvider(
@@ -65,8 +65,8 @@ export const PROVIDER_FAMILIES: readonly Family<Scrape>[] = [
     type: "counter",
     labels: ["provider", "closed_by"],
     help: "Publish transactions, by what closed them.",
-    samples: ({ survey }, add) => {
-      for (const { name, statistics: { file } } of survey.providers) {
+    samples: ({ stats }, add) => {
+      for (const { name, statistics: { file } } of stats.providers) {
         if (file === undefined) continue;
         for (const by of CLOSED_BY) add(file.publishCommits[by], name, by);
       }

@@ -3,7 +3,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { HttpResponse } from "../http/message.ts";
 import { Pace } from "../../platform/pace.ts";
-import type { Surveyor } from "../survey.ts";
+import type { StatsCollector } from "../stats.ts";
 import { CATALOGUE } from "./catalogue.ts";
 import { CONTENT_TYPE, type Family, familyText } from "./exposition.ts";
 import type { Scrape } from "./family.ts";
@@ -13,7 +13,7 @@ import { readRuntime } from "./runtime.ts";
 const ZIPPED_AT_ONCE = 64 * 1024;
 
 export interface ScrapeSurroundings {
-  readonly surveyor: Surveyor;
+  readonly collector: StatsCollector;
   readonly configuration: Configuration;
   readonly version: string;
   readonly clock: Clock;
@@ -62,12 +62,12 @@ export class Scrapes {
   }
 
   async #text(began: number, pace: Pace): Promise<Uint8Array> {
-    const { clock, surveyor, version, configuration, startedAt, timers, turn } = this.on;
+    const { clock, collector, version, configuration, startedAt, timers, turn } = this.on;
     await turn();
     const runtime = readRuntime(clock.monotonic() - began, timers);
-    const survey = await surveyor.survey(pace);
-    const uptimeSeconds = Math.round(survey.takenAt - startedAt) / 1_000;
-    const scrape = { version, configuration, uptimeSeconds, survey, runtime };
+    const stats = await collector.stats(pace);
+    const uptimeSeconds = Math.round(stats.takenAt - startedAt) / 1_000;
+    const scrape = { version, configuration, uptimeSeconds, stats, runtime };
     const pieces: Uint8Array[] = [];
     const encoder = new TextEncoder();
     for (const family of [...CATALOGUE, ...this.on.extensions ?? []]) {

@@ -13,31 +13,31 @@ export const TRAFFIC_FAMILIES: readonly Family<Scrape>[] = [
     "saguin_bytes_received_total",
     "counter",
     "Bytes read from MQTT connections.",
-    ({ survey }) => survey.counters.bytesReceived,
+    ({ stats }) => stats.counters.bytesReceived,
   ),
   single(
     "saguin_bytes_sent_total",
     "counter",
     "Bytes written to MQTT connections.",
-    ({ survey }) => survey.counters.bytesSent,
+    ({ stats }) => stats.counters.bytesSent,
   ),
   single(
     "saguin_publishes_received_total",
     "counter",
     "Publishes that arrived, refused ones included.",
-    ({ survey }) => survey.counters.publishesReceived,
+    ({ stats }) => stats.counters.publishesReceived,
   ),
   single(
     "saguin_deliveries_sent_total",
     "counter",
     "Publishes sent to subscribers.",
-    ({ survey }) => survey.counters.delivered,
+    ({ stats }) => stats.counters.delivered,
   ),
   single(
     "saguin_deliveries_refused_total",
     "counter",
     "Broadcast deliveries not sent for lack of session room or packet ids.",
-    ({ survey: { counters: { sessionDeliveriesDropped } } }) =>
+    ({ stats: { counters: { sessionDeliveriesDropped } } }) =>
       (sessionDeliveriesDropped.get("session_queue_full") ?? 0) +
       (sessionDeliveriesDropped.get("packet_ids_exhausted") ?? 0),
   ),
@@ -46,61 +46,61 @@ export const TRAFFIC_FAMILIES: readonly Family<Scrape>[] = [
     type: "counter",
     labels: ["channel"],
     help: "Publishes accepted, per channel and for broadcast.",
-    samples: ({ survey }, add) => {
-      for (const { name, published } of survey.channels) add(published, name);
-      add(survey.counters.broadcastPublished, "broadcast");
+    samples: ({ stats }, add) => {
+      for (const { name, published } of stats.channels) add(published, name);
+      add(stats.counters.broadcastPublished, "broadcast");
     },
   },
   byReason(
     "saguin_connections_refused_total",
     "Connections refused or ended by a refusal, by reason.",
-    ({ survey }) => survey.counters.connectionsRefused,
+    ({ stats }) => stats.counters.connectionsRefused,
   ),
   byReason(
     "saguin_publish_refused_total",
     "Publishes refused, by reason.",
-    ({ survey }) => survey.counters.publishRefused,
+    ({ stats }) => stats.counters.publishRefused,
   ),
   byReason(
     "saguin_subscriptions_refused_total",
     "Topic filters refused in a SUBACK, by reason.",
-    ({ survey }) => named(survey.counters.subscriptionsRefused),
+    ({ stats }) => named(stats.counters.subscriptionsRefused),
   ),
   single(
     "saguin_broadcast_unmatched_total",
     "counter",
     "Publishes matching no channel and no subscription.",
-    ({ survey }) => survey.counters.broadcastUnmatched,
+    ({ stats }) => stats.counters.broadcastUnmatched,
   ),
   single(
     "saguin_deliveries_dropped_total",
     "counter",
     "QoS 0 broadcast deliveries shed at a full outbound queue.",
-    ({ survey }) => survey.counters.deliveriesDropped,
+    ({ stats }) => stats.counters.deliveriesDropped,
   ),
   single(
     "saguin_deliveries_expired_total",
     "counter",
     "Deliveries discarded because their Message Expiry ran out.",
-    ({ survey }) => survey.counters.deliveriesExpired,
+    ({ stats }) => stats.counters.deliveriesExpired,
   ),
   single(
     "saguin_deliveries_evicted_total",
     "counter",
     "Deliveries whose stored broadcast was removed to make room at a provider's max_bytes.",
-    ({ survey }) => survey.counters.deliveriesEvicted,
+    ({ stats }) => stats.counters.deliveriesEvicted,
   ),
   single(
     "saguin_shares_held_total",
     "counter",
     "Deliveries placed on shared groups' lists.",
-    ({ survey }) => survey.counters.sharesHeld,
+    ({ stats }) => stats.counters.sharesHeld,
   ),
   single(
     "saguin_shares_drained_total",
     "counter",
     "Deliveries shared groups handed to members.",
-    ({ survey }) => survey.counters.sharesDrained,
+    ({ stats }) => stats.counters.sharesDrained,
   ),
   byCause(
     "saguin_shares_dropped_total",
@@ -113,7 +113,7 @@ export const TRAFFIC_FAMILIES: readonly Family<Scrape>[] = [
       "not_authorized",
       "storage_full",
     ],
-    ({ survey }) => survey.counters.sharesDropped,
+    ({ stats }) => stats.counters.sharesDropped,
   ),
   byCause(
     "saguin_session_deliveries_dropped_total",
@@ -125,6 +125,6 @@ export const TRAFFIC_FAMILIES: readonly Family<Scrape>[] = [
       "storage_full",
       "too_large",
     ],
-    ({ survey }) => survey.counters.sessionDeliveriesDropped,
+    ({ stats }) => stats.counters.sessionDeliveriesDropped,
   ),
 ];

@@ -7,12 +7,12 @@ import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { Pace } from "../../platform/pace.ts";
 import type {
-  ChannelSurvey,
+  ChannelStats,
   CountersCopy,
-  ProviderSurvey,
+  ProviderStats,
   SessionTotals,
-  Surveyor,
-} from "../survey.ts";
+  StatsCollector,
+} from "../stats.ts";
 import { MOST_ROWS } from "./rows.ts";
 import type { AmqpView } from "../views.ts";
 
@@ -20,7 +20,7 @@ import type { AmqpView } from "../views.ts";
 const INTERVAL_MS = 1_000;
 
 export interface OverviewSurroundings {
-  readonly surveyor: Surveyor;
+  readonly collector: StatsCollector;
   readonly brokerId: string;
   readonly version: string;
   readonly clock: Clock;
@@ -48,34 +48,34 @@ export class Overview {
   }
 
   async #make(): Promise<HttpResponse> {
-    const { surveyor, brokerId, version, clock, startedAt, amqp } = this.on;
-    const survey = await surveyor.survey(new Pace(clock));
-    const worst = new FirstFew<ChannelSurvey>(MOST_ROWS, inOrder);
-    for (const channel of survey.channels) worst.add(channel);
+    const { collector, brokerId, version, clock, startedAt, amqp } = this.on;
+    const stats = await collector.stats(new Pace(clock));
+    const worst = new FirstFew<ChannelStats>(MOST_ROWS, inOrder);
+    for (const channel of stats.channels) worst.add(channel);
     const channels = worst.values().map(channelRow);
     this.#latest = jsonResponse(200, {
       broker: {
         id: brokerId,
         version,
-        uptime_seconds: Math.floor((survey.takenAt - startedAt) / 1_000),
+        uptime_seconds: Math.floor((stats.takenAt - startedAt) / 1_000),
         // For rates: what two bodies differ by, over the time between them.
-        taken_at_ms: Math.round(survey.takenAt - startedAt),
+        taken_at_ms: Math.round(stats.takenAt - startedAt),
       },
-      sessions: sessionsBody(survey.sessions),
-      totals: totalsBody(survey.counters),
-      wills_waiting: survey.willsWaiting,
-      retained_messages: survey.retained,
+      sessions: sessionsBody(stats.sessions),
+      totals: totalsBody(stats.counters),
+      wills_waiting: stats.willsWaiting,
+      retained_messages: stats.retained,
       channels,
-      channels_total: survey.channels.length,
+      channels_total: stats.channels.length,
       returned: channels.length,
-      providers: survey.providers.map(providerRow),
-      ...survey.groups.total === 0
+      providers: stats.providers.map(providerRow),
+      ...stats.groups.total === 0
         ? {}
-        : { groups: survey.groups.groups.slice(0, MOST_ROWS), groups_total: survey.groups.total },
+        : { groups: stats.groups.groups.slice(0, MOST_ROWS), groups_total: stats.groups.total },
       ...amqp === undefined ? {} : { amqp: amqpBody(amqp) },
       bridges: this.on.bridges?.(),
     });
-    this.#madeAt = survey.takenAt;
+    this.#madeAt = stats.takenAt;
     return this.#latest;
   }
 }
@@ -138,23 +138,23 @@ export function totalsBody(counters: CountersCopy) {
 }
 
 /** What is owed to somebody: records that the reader furthest behind has not had, or jobs. */
-export function owed(channel: ChannelSurvey): number {
+export function owed(channel: ChannelStats): number {
   if (channel.type === "queue") return channel.depth;
   if (channel.type === "latest" || channel.consumers === 0) return 0;
   return channel.next - channel.lowestPosition;
 }
 
 /** Readers are losing records. */
-export function isLosing(channel: ChannelSurvey): boolean {
+export function isLosing(channel: ChannelStats): boolean {
   return channel.type === "append" && channel.consumers > 0 &&
     channel.floor > channel.lowestPosition;
 }
 
-function inOrder(a: ChannelSurvey, b: ChannelSurvey): number {
+function inOrder(a: ChannelStats, b: ChannelStats): number {
   return Number(isLosing(b)) - Number(isLosing(a)) || owed(b) - owed(a);
 }
 
-export function channelRow(channel: ChannelSurvey) {
+export function channelRow(channel: ChannelStats) {
   const { name, type, filter, provider, published, retentionRemoved } = channel;
   const base = { channel: name, type, filter, provider, published };
   switch (channel.type) {
@@ -197,7 +197,7 @@ export function channelRow(channel: ChannelSurvey) {
   }
 }
 
-export function providerRow({ name, type, maxBytes, statistics }: ProviderSurvey) {
+export function providerRow({ name, type, maxBytes, statistics }: ProviderStats) {
   const { bytes, errors, waitingEntries, waitingBytes, file } = statistics;
   return {
     provider: name,

@@ -34,7 +34,7 @@ interface ChannelBase {
   readonly retentionRemoved: number;
 }
 
-export interface AppendSurvey extends ChannelBase {
+export interface AppendStats extends ChannelBase {
   readonly type: "append";
   /** Derived from a queue. */
   readonly deadLetters: boolean;
@@ -49,13 +49,13 @@ export interface AppendSurvey extends ChannelBase {
   readonly positionsLost: number;
 }
 
-export interface LatestSurvey extends ChannelBase {
+export interface LatestStats extends ChannelBase {
   readonly type: "latest";
   readonly topics: number;
   readonly superseded: number;
 }
 
-export interface QueueSurvey extends ChannelBase {
+export interface QueueStats extends ChannelBase {
   readonly type: "queue";
   readonly bytes: number;
   readonly depth: number;
@@ -75,9 +75,9 @@ export interface QueueSurvey extends ChannelBase {
   readonly retainIgnored: number;
 }
 
-export type ChannelSurvey = AppendSurvey | LatestSurvey | QueueSurvey;
+export type ChannelStats = AppendStats | LatestStats | QueueStats;
 
-export interface ProviderSurvey {
+export interface ProviderStats {
   readonly name: string;
   readonly type: "memory" | "sqlite" | "postgresql";
   /** Undefined for no bound. */
@@ -85,7 +85,7 @@ export interface ProviderSurvey {
   readonly statistics: ProviderStatistics;
 }
 
-export interface Survey {
+export interface BrokerStats {
   /** Monotonic ms. */
   readonly takenAt: number;
   readonly sessions: SessionTotals;
@@ -95,8 +95,8 @@ export interface Survey {
   readonly willsWaiting: number;
   readonly retained: number;
   /** In ascending order of their names. */
-  readonly channels: readonly ChannelSurvey[];
-  readonly providers: readonly ProviderSurvey[];
+  readonly channels: readonly ChannelStats[];
+  readonly providers: readonly ProviderStats[];
   readonly groups: GroupRows;
 }
 
@@ -104,7 +104,7 @@ export interface Survey {
 export type CountersCopy = ReturnType<typeof copyCounters>;
 
 /** Makes surveys of one broker. */
-export class Surveyor {
+export class StatsCollector {
   readonly #channels: readonly { readonly channel: Channel; readonly settings: Settings }[];
 
   constructor(private readonly broker: Broker, private readonly configuration: Configuration) {
@@ -114,7 +114,7 @@ export class Surveyor {
       .sort((a, b) => a.channel.name < b.channel.name ? -1 : 1);
   }
 
-  async survey(pace: Pace): Promise<Survey> {
+  async stats(pace: Pace): Promise<BrokerStats> {
     const { broker } = this;
     const takenAt = broker.context.clock.monotonic();
     const counters = copyCounters(broker.context.counters);
@@ -122,10 +122,10 @@ export class Surveyor {
     const sessions = totals(broker.sessions.values(), slicing);
     const { willsWaiting } = broker;
     const retained = broker.publisher.destinations.retained.size();
-    const channels: ChannelSurvey[] = [];
+    const channels: ChannelStats[] = [];
     for (const { channel, settings } of this.#channels) {
       await pace.breathe();
-      channels.push(surveyChannel(channel, settings));
+      channels.push(collectChannelStats(channel, settings));
     }
     return {
       takenAt,
@@ -156,10 +156,10 @@ export class Surveyor {
   }
 
   /** In ascending order of their names. */
-  providers(): ProviderSurvey[] {
+  providers(): ProviderStats[] {
     const { providers } = this.configuration.storage;
     return [...this.broker.providers.values()]
-      .map((provider): ProviderSurvey => ({
+      .map((provider): ProviderStats => ({
         name: provider.name,
         type: provider.kind,
         maxBytes: providers.get(provider.name)?.maxBytes,
@@ -252,7 +252,7 @@ function reachedBySlices(
   return channels;
 }
 
-function surveyChannel(channel: Channel, settings: Settings): ChannelSurvey {
+function collectChannelStats(channel: Channel, settings: Settings): ChannelStats {
   const { name, published } = channel;
   const base = { name, published, filter: settings.filter, provider: settings.storage };
   switch (channel.kind) {
