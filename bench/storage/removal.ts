@@ -21,11 +21,16 @@ const DAY_MS = 86_400_000;
 const BOUND = 1e12;
 const REMOVALS = 100;
 
-type Pass = (store: AppendStore) => Promise<unknown>;
-const bySize: Pass = (store) => store.trim(0n, BOUND);
-const byAge: Pass = (store) => store.trim(systemClock.wall() - fromMilliseconds(DAY_MS), undefined);
+type Removal = (store: AppendStore) => Promise<unknown>;
+const bySize: Removal = (store) => store.trim(0n, BOUND);
+const byAge: Removal = (store) =>
+  store.trim(systemClock.wall() - fromMilliseconds(DAY_MS), undefined);
 
-async function timed(stores: readonly AppendStore[], pass: Pass, rounds: number): Promise<number> {
+async function timed(
+  stores: readonly AppendStore[],
+  pass: Removal,
+  rounds: number,
+): Promise<number> {
   const times: number[] = [];
   for (let round = 0; round < rounds + 2; round++) {
     const begun = performance.now();

@@ -72,9 +72,9 @@ class Inquiry implements Disposable {
 
   async last(): Promise<Answer> {
     const { by, values, skipsNull } = this.question;
-    const passes = skipsNull ? values.map((value) => [value]) : [values];
+    const scans = skipsNull ? values.map((value) => [value]) : [values];
     const groups = new Groups<ScannedRow[]>(() => []);
-    for (const [pass, some] of passes.entries()) {
+    for (const [index, some] of scans.entries()) {
       const scan = {
         columns: [...by, ...some],
         newestBy: by,
@@ -82,14 +82,14 @@ class Inquiry implements Disposable {
       };
       await this.#read({ ...this.#scan, ...scan }, (row) => {
         const newest = groups.of(this.#groupOf(row));
-        if (newest[pass] === undefined) this.#charge(row, some.length);
-        else if (inOrder(row, newest[pass]) < 0) return;
-        newest[pass] = row;
+        if (newest[index] === undefined) this.#charge(row, some.length);
+        else if (inOrder(row, newest[index]) < 0) return;
+        newest[index] = row;
       });
     }
     const rows = groups.sorted().values().map(([group, newest]) => {
       const time = Math.max(...newest.flatMap((row) => row[1]));
-      const cells = passes.flatMap((_, pass) => newest[pass]?.slice(2 + by.length) ?? null);
+      const cells = scans.flatMap((_, index) => newest[index]?.slice(2 + by.length) ?? null);
       return [time, ...group, ...cells] as const;
     });
     return { source: this.#scan.table, columns: this.#scan.columns, rows };

@@ -86,7 +86,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   #maxAttempts = Infinity;
   #backoff: Backoff = { kind: "none" };
   /** The running offer pass and those behind it. */
-  readonly #passes = new Serial();
+  readonly #scans = new Serial();
   /** Jobs of `#out` whose deletion is under way: the depth may or may not count them any more. */
   #leaving = 0;
   /** For each read under way or not used up, the jobs whose entry ended meanwhile. */
@@ -133,7 +133,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
 
   /** One pass at a time: the next one chooses against what this one marked. */
   offer(now: number): Promise<Offer | undefined> {
-    return this.#passes.run(async () => {
+    return this.#scans.run(async () => {
       // What this turn gives back is available to the pass.
       await Promise.resolve();
       return await this.#offerOne(now);

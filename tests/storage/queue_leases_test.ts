@@ -152,25 +152,25 @@ Deno.test("S20 a job resolved while a pass was reading is not offered from what 
   leases.setMaxAttempts(3);
   leases.setMaxAttempts(4);
   rows.gated = true;
-  const pass = leases.offer(0);
+  const scan = leases.offer(0);
   await turn();
   const resolved = leases.resolve(first);
   rows.gated = false;
   await rows.open();
   assert.equal(await resolved, true);
-  assert.equal((await pass)?.offset, 2);
+  assert.equal((await scan)?.offset, 2);
 });
 
 Deno.test("S20 a dead letter moved while a pass was reading is not offered from what it read", async () => {
   const rows = new GatedRows(2);
   const leases = new QueueLeases(rows);
   rows.gated = true;
-  const pass = leases.offer(0);
+  const scan = leases.offer(0);
   await turn();
   rows.gated = false;
   await leases.deadLetter(1, undefined, message("t", "x"), nowhere);
   await rows.open();
-  assert.equal((await pass)?.offset, 2);
+  assert.equal((await scan)?.offset, 2);
 });
 
 Deno.test("S21 a timeout that falls due while the job's deletion is written finds it stale", async () => {
@@ -256,11 +256,11 @@ Deno.test("a mark lowered while a pass was reading is not raised by what it read
   rows.failing = false;
   assert.equal((await take(leases)).offset, 2);
   rows.gated = true;
-  const pass = leases.offer(0);
+  const scan = leases.offer(0);
   await turn();
   await Promise.all([assert.rejects(moved, StorageFailure), rows.open()]);
   rows.gated = false;
-  assert.equal((await pass)?.offset, 3);
+  assert.equal((await scan)?.offset, 3);
   assert.equal((await take(leases)).offset, 1);
 });
 

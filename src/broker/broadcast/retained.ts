@@ -2,7 +2,7 @@ import { Fifo } from "../../platform/fifo.ts";
 import { errorText } from "../../platform/log.ts";
 import { isAtBound, type LatestStore, type Provider } from "../../storage/contract.ts";
 import { type Message, NO_HEADERS, type QoS, recordSize } from "../../storage/record.ts";
-import { Pass } from "../latest_pass.ts";
+import { LatestScan } from "../latest_scan.ts";
 import type { Context } from "../context.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
 import { QUANTUM, type Source } from "../session/outbox.ts";
@@ -28,7 +28,7 @@ export interface RetainedParts {
 
 /** What one SUBSCRIBE asked for. */
 interface Request {
-  readonly pass: Pass;
+  readonly scan: LatestScan;
   /** Its place among the session's broadcasts. */
   readonly mark: Mark;
   /** Undefined until the store has all that was published before. */
@@ -79,7 +79,7 @@ class RetainedValues implements Source {
     const { session, parts: { store, order } } = this;
     const wanted = filters.map((filter) => ({ filter, from: 0, deletions: false }));
     const request: Request = {
-      pass: new Pass("state", store, wanted, undefined),
+      scan: new LatestScan("state", store, wanted, undefined),
       mark: liveQueues.of(session)!.mark,
       wasRetained: undefined,
     };
@@ -99,7 +99,7 @@ class RetainedValues implements Source {
     const request = this.#requests.peek();
     if (this.#copies.length === 0) live.holdAt(request?.mark);
     if (request?.wasRetained !== undefined && live.hasSent(request.mark)) {
-      this.#walk(request.pass, request.wasRetained);
+      this.#walk(request.scan, request.wasRetained);
     } else if (this.#copies.length > 0) this.#write();
     else if (request !== undefined) session.outbox.park(this);
     else {
@@ -118,18 +118,18 @@ class RetainedValues implements Source {
     outbox.wait(this);
   }
 
-  #walk(pass: Pass, wasRetained: WasRetained): void {
+  #walk(scan: LatestScan, wasRetained: WasRetained): void {
     const { outbox } = this.session;
-    if (pass.reading) return;
+    if (scan.reading) return;
     for (let sent = 0; sent < QUANTUM && outbox.canSend(); sent++) {
-      const record = pass.value;
+      const record = scan.value;
       if (record === undefined) {
-        if (pass.filter !== undefined) return void this.#read(pass);
+        if (scan.filter !== undefined) return void this.#read(scan);
         this.#requests.shift();
         break;
       }
       if (wasRetained(record) && !this.#hand(record.message)) break;
-      pass.step();
+      scan.step();
       if (this.#copiedBytes >= outbox.queueBytes * COPIED_SHARE) return this.#write();
     }
     outbox.wait(this);
@@ -199,12 +199,12 @@ class RetainedValues implements Source {
     logProvider.hurry?.();
   }
 
-  async #read(pass: Pass): Promise<void> {
+  async #read(scan: LatestScan): Promise<void> {
     try {
-      await pass.read();
+      await scan.read();
     } catch (error) {
       this.#failed(error);
-      pass.drop(pass.filter!);
+      scan.drop(scan.filter!);
     }
     this.session.outbox.wake(this);
   }

@@ -17,12 +17,12 @@ import { shedForRoom } from "../session/shed.ts";
 import type { WindowEntry } from "../session/window.ts";
 import type { Arrivals } from "./arrivals.ts";
 import {
+  LatestScan,
   NOTHING,
   type OwedDeletions,
-  Pass,
-  type PassFilter,
-  type PassKind,
-} from "../latest_pass.ts";
+  type ScanFilter,
+  type ScanKind,
+} from "../latest_scan.ts";
 import { TopicsOnWire } from "./topics_on_wire.ts";
 import { ValuesAhead } from "./values_ahead.ts";
 import { WaitingValues } from "./waiting_values.ts";
@@ -47,7 +47,7 @@ interface ViewedChannel {
 export interface ViewRequest {
   readonly filter: string;
   /** Current values are wanted. */
-  readonly statePass: boolean;
+  readonly stateScan: boolean;
   /** Stored deletions are wanted among the current values. */
   readonly deletions: boolean;
 }
@@ -70,8 +70,8 @@ export class LatestView implements Source {
   /** Filters of the session that were joined here. The channel keeps them in step. */
   readonly filters = new Set<string>();
   readonly #waiting: WaitingValues;
-  #pass: Pass | undefined;
-  #nextPass: Pass | undefined;
+  #scan: LatestScan | undefined;
+  #nextScan: LatestScan | undefined;
   #spilled: Offset = NOTHING;
   #mark: Offset = NOTHING;
   /** Lowest offset that could not be delivered at all; only a served SUBSCRIBE clears it. */
@@ -126,8 +126,8 @@ export class LatestView implements Source {
     const counts = (filter: string) => (this.session.subscriptions.get(filter)?.qos ?? 0) > 0;
     return Math.min(
       this.#mark,
-      this.#pass?.lowest(counts) ?? NOTHING,
-      this.#nextPass?.lowest(counts) ?? NOTHING,
+      this.#scan?.lowest(counts) ?? NOTHING,
+      this.#nextScan?.lowest(counts) ?? NOTHING,
       this.#waiting.lowest(),
       this.#spilled,
       this.#refusedKept,
@@ -139,7 +139,7 @@ export class LatestView implements Source {
   }
 
   get #busy(): boolean {
-    return this.#resuming || this.#pass !== undefined || this.#nextPass !== undefined ||
+    return this.#resuming || this.#scan !== undefined || this.#nextScan !== undefined ||
       this.#waiting.size > 0 || this.#spilled !== NOTHING;
   }
 
@@ -147,34 +147,38 @@ export class LatestView implements Source {
 
   /** One pass over the filters that want one; the SUBACK is written. */
   join(requests: readonly ViewRequest[]): void {
-    const wanting = requests.filter(({ statePass }) => statePass);
+    const wanting = requests.filter(({ stateScan }) => stateScan);
     if (wanting.length === 0) return;
     this.#held = NOTHING;
     if (this.session.link === undefined) {
       this.#mark = FIRST_OFFSET;
       return;
     }
-    const pass = this.#passToJoin();
+    const scan = this.#scanToJoin();
     for (const { filter, deletions } of wanting) {
       // A running pass has nothing to add to the whole state of the same filter.
-      if (this.#pass?.owedDeletions === undefined) this.#pass?.drop(filter);
-      pass.add({ filter, from: FIRST_OFFSET, deletions });
+      if (this.#scan?.owedDeletions === undefined) this.#scan?.drop(filter);
+      scan.add({ filter, from: FIRST_OFFSET, deletions });
     }
     this.session.outbox.wake(this);
   }
 
   /** A state pass that has not begun, so that many SUBSCRIBEs queue one. */
-  #passToJoin(): Pass {
-    if (this.#nextPass !== undefined) return this.#nextPass;
-    if (this.#pass?.kind === "state" && !this.#pass.begun) return this.#pass;
-    const pass = this.#newPass("state", []);
-    if (this.#pass === undefined && !this.#resuming) this.#pass = pass;
-    else this.#nextPass = pass;
-    return pass;
+  #scanToJoin(): LatestScan {
+    if (this.#nextScan !== undefined) return this.#nextScan;
+    if (this.#scan?.kind === "state" && !this.#scan.begun) return this.#scan;
+    const scan = this.#newScan("state", []);
+    if (this.#scan === undefined && !this.#resuming) this.#scan = scan;
+    else this.#nextScan = scan;
+    return scan;
   }
 
-  #newPass(kind: PassKind, filters: readonly PassFilter[], owedDeletions?: OwedDeletions): Pass {
-    return new Pass(kind, this.channel.store, filters, owedDeletions);
+  #newScan(
+    kind: ScanKind,
+    filters: readonly ScanFilter[],
+    owedDeletions?: OwedDeletions,
+  ): LatestScan {
+    return new LatestScan(kind, this.channel.store, filters, owedDeletions);
   }
 
   // -------------------------------------------------------------------------------------- changes
@@ -241,11 +245,11 @@ export class LatestView implements Source {
 
   #step(): "moved" | "blocked" | "idle" {
     if (this.#resuming) this.#resume();
-    if (this.#pass === undefined) {
-      this.#pass = this.#nextPass;
-      this.#nextPass = undefined;
+    if (this.#scan === undefined) {
+      this.#scan = this.#nextScan;
+      this.#nextScan = undefined;
     }
-    if (this.#pass !== undefined) return this.#stepPass(this.#pass);
+    if (this.#scan !== undefined) return this.#stepScan(this.#scan);
     const first = this.#waiting.first();
     if (first !== undefined) {
       const handed = this.#hand(first.record, first.order, undefined, false);
@@ -258,45 +262,45 @@ export class LatestView implements Source {
     return "moved";
   }
 
-  #stepPass(pass: Pass): "moved" | "blocked" | "idle" {
-    if (pass.reading || this.#readFailed) return "idle";
-    const record = pass.value;
-    if (record !== undefined) return this.#serve(pass, record) ? "moved" : "blocked";
-    const { filter } = pass;
+  #stepScan(scan: LatestScan): "moved" | "blocked" | "idle" {
+    if (scan.reading || this.#readFailed) return "idle";
+    const record = scan.value;
+    if (record !== undefined) return this.#serve(scan, record) ? "moved" : "blocked";
+    const { filter } = scan;
     if (filter === undefined) {
-      this.#pass = undefined;
+      this.#scan = undefined;
       this.sentBeforeStart?.clear();
       return "moved";
     }
     if (!this.session.subscriptions.has(filter)) {
-      pass.drop(filter);
+      scan.drop(filter);
       return "moved";
     }
-    this.#read(pass);
+    this.#read(scan);
     return "idle";
   }
 
   /** Hands over a value of a pass, or steps over it. False: no room. */
-  #serve(pass: Pass, record: StoredRecord): boolean {
+  #serve(scan: LatestScan, record: StoredRecord): boolean {
     const { offset, message: { topic } } = record;
     const waiting = this.#waiting.get(topic);
     const newerWaits = waiting !== undefined && waiting.order > offset;
     // The session itself sends what it did not see acknowledged.
-    const sent = pass.kind === "resume" && (this.#onWire.carries(topic, offset) ||
+    const sent = scan.kind === "resume" && (this.#onWire.carries(topic, offset) ||
       (this.sentBeforeStart?.has(offset) === true &&
         this.session.mayRead(topic, this.channel.name)));
     if (!newerWaits && !sent) {
-      const handed = this.#hand(record, offset, undefined, pass.kind !== "changes");
+      const handed = this.#hand(record, offset, undefined, scan.kind !== "changes");
       if (handed === "blocked") return false;
       this.#waiting.delete(topic);
       if (handed === "sent" && !this.channel.arrivals.has(offset)) this.#ahead.sent(topic, offset);
     }
-    pass.step();
+    scan.step();
     return true;
   }
 
-  #read(pass: Pass): void {
-    pass.read().then(() => this.session.outbox.wake(this), (error) => {
+  #read(scan: LatestScan): void {
+    scan.read().then(() => this.session.outbox.wake(this), (error) => {
       this.#readFailed = true;
       logAndRetry(
         "cannot read a channel for a subscriber; it is tried again",
@@ -319,7 +323,7 @@ export class LatestView implements Source {
     const from = this.#spilled;
     this.#spilled = NOTHING;
     const filters = [...this.filters].map((filter) => ({ filter, from, deletions: true }));
-    this.#pass = this.#newPass("changes", filters, { from, below: NOTHING });
+    this.#scan = this.#newScan("changes", filters, { from, below: NOTHING });
   }
 
   /** A value that nobody here is granted any more, or that is past retention, is let go. */
@@ -447,8 +451,8 @@ export class LatestView implements Source {
   detached(): void {
     this.#owedDeletions = this.#deletionsOwed();
     this.#mark = this.#owedFrom();
-    this.#pass = undefined;
-    this.#nextPass = undefined;
+    this.#scan = undefined;
+    this.#nextScan = undefined;
     this.#waiting.clear();
     this.#spilled = NOTHING;
     this.#refused = NOTHING;
@@ -459,7 +463,7 @@ export class LatestView implements Source {
   #deletionsOwed(): OwedDeletions | undefined {
     let from = Math.min(this.#waiting.lowest(), this.#spilled);
     let below = from === NOTHING ? 0 : NOTHING;
-    for (const owed of [this.#owedDeletions, this.#pass?.owedDeletions]) {
+    for (const owed of [this.#owedDeletions, this.#scan?.owedDeletions]) {
       if (owed === undefined) continue;
       from = Math.min(from, owed.from);
       below = Math.max(below, owed.below);
@@ -479,7 +483,7 @@ export class LatestView implements Source {
     const owedDeletions = this.#owedDeletions;
     this.#mark = NOTHING;
     this.#owedDeletions = undefined;
-    const filters: PassFilter[] = [];
+    const filters: ScanFilter[] = [];
     for (const filter of this.filters) {
       const subscription = this.session.subscriptions.get(filter);
       if (subscription === undefined) continue;
@@ -488,14 +492,14 @@ export class LatestView implements Source {
         filters.push({ filter, from, deletions: owedDeletions !== undefined });
       }
     }
-    if (filters.length > 0) this.#pass = this.#newPass("resume", filters, owedDeletions);
+    if (filters.length > 0) this.#scan = this.#newScan("resume", filters, owedDeletions);
   }
 
   /** Nothing is sent any more. */
   close(): void {
     this.#closed = true;
-    this.#pass = undefined;
-    this.#nextPass = undefined;
+    this.#scan = undefined;
+    this.#nextScan = undefined;
     this.#waiting.clear();
     this.#ahead.clear();
     this.#onWire.clear();

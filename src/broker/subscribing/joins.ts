@@ -45,10 +45,10 @@ export class Joins {
     positions: ReadonlyMap<AppendChannel, Offset | undefined>,
   ): void {
     const deletions = (userProperties ?? []).some(([name]) => name === "saguin-deletions");
-    const passes: string[] = [];
+    const scans: string[] = [];
     const latest = new Map<
       LatestChannel,
-      { filter: string; statePass: boolean; deletions: boolean }[]
+      { filter: string; stateScan: boolean; deletions: boolean }[]
     >();
     for (const { subscription } of granted) this.record(session, subscription);
     for (const { subscription, request: asked, fresh } of granted) {
@@ -56,20 +56,20 @@ export class Joins {
       const wanted = asked.retainHandling === 0 || (asked.retainHandling === 1 && fresh);
       this.#queue(filter)?.join(session);
       if (!isPlain(filter)) continue;
-      if (wanted) passes.push(filter);
+      if (wanted) scans.push(filter);
       for (const channel of this.routes.touched(filter)) {
         if (channel.kind === "append") {
           this.#joinAppend(session, channel, positions.get(channel), asked.retainHandling === 2);
         } else if (channel.kind === "latest") {
           const requests = latest.get(channel) ?? [];
-          requests.push({ filter, statePass: wanted, deletions });
+          requests.push({ filter, stateScan: wanted, deletions });
           latest.set(channel, requests);
         }
       }
     }
     for (const [channel, requests] of latest) channel.join(session, requests);
-    this.system?.serve(session, passes);
-    if (passes.length > 0) serveRetained(session, passes, this.retained, this.context);
+    this.system?.serve(session, scans);
+    if (scans.length > 0) serveRetained(session, scans, this.retained, this.context);
   }
 
   #joinAppend(
@@ -161,7 +161,7 @@ export class Joins {
       for (const channel of this.routes.touched(filter)) {
         if (channel.kind === "append") this.#joinAppend(session, channel, undefined, false);
         else if (channel.kind === "latest") {
-          channel.join(session, [{ filter, statePass: true, deletions: false }]);
+          channel.join(session, [{ filter, stateScan: true, deletions: false }]);
         }
       }
     }

@@ -163,7 +163,7 @@ export type Read =
   }
   | { readonly op: "oldest"; readonly store: number }
   | { readonly op: "value"; readonly store: number; readonly topic: string }
-  | ValuePass & {
+  | ValueScanStep & {
     readonly op: "values";
     readonly filter: string;
     readonly from: Offset;
@@ -179,7 +179,7 @@ export type Read =
     readonly after: string;
     readonly max: number;
   }
-  | { readonly op: "dueValues" } & ValuePass & Due
+  | { readonly op: "dueValues" } & ValueScanStep & Due
   | {
     /** Asked of the writer alone. */
     readonly op: "valueRanges";
@@ -240,7 +240,7 @@ export interface MatchingAnswer {
 export type TimeAnswer = { readonly offset: Offset; readonly found: boolean };
 
 /** A pass over values ends in the first range that has more than `rows` of them. */
-export interface ValuePass {
+export interface ValueScanStep {
   readonly store: number;
   readonly ranges: readonly TopicRange[];
   readonly rows: number;

@@ -234,7 +234,7 @@ Deno.test("a session that unsubscribed and came back is not sent what a newer vi
   rig.channel.leave(session);
   await rig.reconnect(session);
   assert.deepEqual(taken(session), ["s/a=1"], "what was sent is completed (MQTT-3.10.4-3)");
-  rig.subscribe(session, "s/#", { statePass: false });
+  rig.subscribe(session, "s/#", { stateScan: false });
   rig.publish("s/a", "2");
   session.outbox.onPuback(2);
   taken(session);

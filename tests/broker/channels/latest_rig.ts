@@ -14,7 +14,7 @@ export interface Subscribing {
   readonly noLocal?: boolean;
   readonly retainAsPublished?: boolean;
   readonly identifier?: number;
-  readonly statePass?: boolean;
+  readonly stateScan?: boolean;
   readonly deletions?: boolean;
 }
 
@@ -63,7 +63,7 @@ export class LatestRig extends Rig {
     options: Subscribing = {},
   ): void {
     const list = typeof filters === "string" ? [filters] : filters;
-    const { statePass = true, deletions = false } = options;
+    const { stateScan = true, deletions = false } = options;
     for (const filter of list) {
       session.subscribe({
         filter,
@@ -75,7 +75,7 @@ export class LatestRig extends Rig {
         logOffset: 1,
       }, false);
     }
-    this.channel.join(session, list.map((filter) => ({ filter, statePass, deletions })));
+    this.channel.join(session, list.map((filter) => ({ filter, stateScan, deletions })));
   }
 
   /** Stores and reports; the offset taken. */

@@ -36,7 +36,7 @@ Deno.test("D13.9 without a state pass only changes are served", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
   const session = rig.client("c");
-  rig.subscribe(session, "s/#", { statePass: false });
+  rig.subscribe(session, "s/#", { stateScan: false });
   await quiet();
   rig.publish("s/a", "2");
   assert.deepEqual(taken(session), ["s/a=2"]);
@@ -130,7 +130,7 @@ Deno.test("D4.6 a topic that several filters reach comes once, at the best of th
   const rig = await LatestRig.make();
   for (const topic of ["s/a", "s/b", "t/a"]) rig.publish(topic, "1", { qos: 2 });
   const session = rig.client("c");
-  rig.subscribe(session, "s/a", { qos: 1, statePass: false });
+  rig.subscribe(session, "s/a", { qos: 1, stateScan: false });
   rig.subscribe(session, ["s/a", "s/+", "+/a", "#"], { qos: 2 });
   await quiet();
   const { deliveries } = linkOf(session);

@@ -38,8 +38,8 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     const walk = new ValueWalk(reads, this.state.index, rangesOf(filter), sought);
     const page = async (max: number): Promise<readonly StoredRecord[]> => {
       for (;;) {
-        const answer = await walk.pass((pass) =>
-          reads.read<ValuesAnswer>({ op: "values", ...pass, filter, from, deletions, max })
+        const answer = await walk.step((step) =>
+          reads.read<ValuesAnswer>({ op: "values", ...step, filter, from, deletions, max })
         );
         if (answer === undefined) return [];
         if (answer.records.rows > 0) return this.unpack(answer.records);
@@ -82,8 +82,8 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     let removed = 0;
     let freed = 0;
     while (this.size() > 0) {
-      const answer = await walk.pass((pass) =>
-        reads.read<DueAnswer>({ op: "dueValues", ...pass, ...due })
+      const answer = await walk.step((step) =>
+        reads.read<DueAnswer>({ op: "dueValues", ...step, ...due })
       );
       if (answer === undefined) break;
       const went = await this.removeMany(answer.values);

@@ -1,5 +1,5 @@
 import type { TopicRange } from "../../index/topic_ranges.ts";
-import type { RangesAnswer, Sought, ValuePass } from "../messages.ts";
+import type { RangesAnswer, Sought, ValueScanStep } from "../messages.ts";
 import type { ReadPool } from "../read_pool.ts";
 
 /** Values of a range that a pass looks at. Most walks end with their first, and never ask the writer. */
@@ -28,8 +28,8 @@ export class ValueWalk {
   }
 
   /** The answer of the next pass; undefined at the end. */
-  async pass<Answer extends { readonly left: readonly TopicRange[] }>(
-    read: (pass: ValuePass) => Promise<Answer>,
+  async step<Answer extends { readonly left: readonly TopicRange[] }>(
+    read: (step: ValueScanStep) => Promise<Answer>,
   ): Promise<Answer | undefined> {
     const { store, sought } = this;
     while (this.#ranges.length === 0) {

@@ -1,13 +1,13 @@
 /** Passes over ranges of the values of a latest store. */
 import { matches } from "../../../topics/filter.ts";
-import type { DueAnswer, Read, ValuePass, ValuesAnswer } from "../../database/messages.ts";
+import type { DueAnswer, Read, ValuesAnswer, ValueScanStep } from "../../database/messages.ts";
 import { TOPIC_COLUMN } from "../../database/packing.ts";
 import { after, type TopicRange } from "../../index/topic_ranges.ts";
 import type { Runner, Value } from "../statement.ts";
 import { cutAt, MESSAGE, packed, page } from "./messages.ts";
 import { EXPIRY } from "./value_ages.ts";
 
-const PASS_BYTES = 1024 * 1024;
+const SCAN_BYTES = 1024 * 1024;
 
 /** Past so many wildcards a LIKE pattern could cost the server more than the rows that it saves. */
 const MOST_WILDCARDS = 8;
@@ -39,7 +39,7 @@ export async function matchingValues(
     MATCHING,
     channel,
     max,
-    PASS_BYTES,
+    SCAN_BYTES,
     ...ranges[0],
     pattern,
     from,
@@ -75,7 +75,7 @@ export async function dueValues(
 }
 
 function leftAfter(
-  { ranges: [[, end], ...later] }: ValuePass,
+  { ranges: [[, end], ...later] }: ValueScanStep,
   last: string | undefined,
 ): TopicRange[] {
   return last === undefined ? later : [[after(last), end], ...later];

@@ -35,7 +35,7 @@ import { readBeyond } from "../../beyond.ts";
 import { MessageRows } from "./message_rows.ts";
 
 /** Rows of one pass over values, matching or not: what one read may take of a read worker's time. */
-const VALUES_PER_PASS = 4096;
+const VALUES_PER_SCAN = 4096;
 /** Rows of one page of positions or holds. */
 const ROWS_PER_PAGE = 1024;
 /** Records that are fetched together though fewer are wanted, since some may not match. */
@@ -292,7 +292,7 @@ export class Reads {
 
   /** As many topics as fit a page are one value here: a row each costs five times as much. */
   #readTopics({ store, outside, after, max }: Extract<Read, { op: "topics" }>): TopicsAnswer {
-    const limit = Math.min(max, VALUES_PER_PASS);
+    const limit = Math.min(max, VALUES_PER_SCAN);
     const found = this.#topics.get(this.channels[store], after, limit) as { topics: string };
     const examined: string[] = JSON.parse(found.topics);
     const topics = examined.filter((topic) => !outside.some((filter) => matches(filter, topic)));

@@ -1,7 +1,7 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { matches } from "../../../topics/filter.ts";
 import { after, type TopicRange } from "../../index/topic_ranges.ts";
-import type { DueAnswer, Read, ValuePass, ValuesAnswer } from "../../database/messages.ts";
+import type { DueAnswer, Read, ValuesAnswer, ValueScanStep } from "../../database/messages.ts";
 import {
   FLAGS_SQL,
   messageColumns,
@@ -13,7 +13,7 @@ import {
 import { arraysOf } from "./connection.ts";
 
 /** Bytes of matching values that one pass answers with. */
-const PASS_BYTES = 1024 * 1024;
+const SCAN_BYTES = 1024 * 1024;
 
 /** SQLite refuses very long patterns; the topics of such a filter are all looked at here. */
 const LONGEST_PATTERN = 1024;
@@ -56,13 +56,13 @@ export class ValueReads {
     const pattern = patternOf(filter);
     const found: MessageRow[] = [];
     let bytes = 0;
-    const left = this.#pass(channel, read, (start, end) => {
+    const left = this.#step(channel, read, (start, end) => {
       const rows = this.#matching.iterate(channel, start, end, pattern, from, deletions ? 0 : 1);
       for (const row of rows as unknown as Iterable<MessageRow>) {
         const topic = row[TOPIC_COLUMN];
         if (!matches(filter, topic)) continue;
         bytes += row[PAYLOAD_COLUMN].byteLength;
-        if (found.length > 0 && bytes > PASS_BYTES) return topic;
+        if (found.length > 0 && bytes > SCAN_BYTES) return topic;
         if (found.push(row) >= max) return after(topic);
       }
     });
@@ -72,7 +72,7 @@ export class ValueReads {
   due(channel: string, read: Extract<Read, { op: "dueValues" }>): DueAnswer {
     const { valuesBefore, deletionsBefore, expiredAt } = read;
     const values: DueAnswer["values"] = [];
-    const left = this.#pass(channel, read, (start, end) => {
+    const left = this.#step(channel, read, (start, end) => {
       const rows = this.#due.all(channel, start, end, valuesBefore, deletionsBefore, expiredAt);
       values.push(...rows as unknown as DueAnswer["values"]);
       return undefined;
@@ -81,9 +81,9 @@ export class ValueReads {
   }
 
   /** @param look answers where to go on when it has had enough @return the ranges that are left */
-  #pass(
+  #step(
     channel: string,
-    { ranges, rows }: ValuePass,
+    { ranges, rows }: ValueScanStep,
     look: (start: string, end: string | Uint8Array) => string | undefined,
   ): TopicRange[] {
     for (const [at, [start, end]] of ranges.entries()) {

@@ -11,7 +11,7 @@ const FIRST_PAGE_VALUES = 8;
 /** Higher than every offset: nothing is owed. */
 export const NOTHING: Offset = Infinity;
 
-export interface PassFilter {
+export interface ScanFilter {
   readonly filter: string;
   /** Values below are not served. */
   readonly from: Offset;
@@ -27,7 +27,7 @@ export interface OwedDeletions {
 }
 
 /** Why values are read from the store. */
-export type PassKind =
+export type ScanKind =
   /** A SUBSCRIBE asked for the current state. */
   | "state"
   /** The session came back. */
@@ -39,26 +39,26 @@ export type PassKind =
  * One walk over the stored values that a session's filters reach, a page at a time, one filter after
  * the other. A topic that several filters reach comes up once.
  */
-export class Pass {
+export class LatestScan {
   /** Filters not walked to their end, the current one included. */
-  readonly #left = new Map<string, PassFilter>();
+  readonly #left = new Map<string, ScanFilter>();
   readonly #order = this.#left.values();
-  #current: PassFilter | undefined;
-  #scan: Scan | undefined;
+  #current: ScanFilter | undefined;
+  #storeScan: Scan | undefined;
   #page: readonly StoredRecord[] = [];
   #pageAt = 0;
   #pageValues = FIRST_PAGE_VALUES;
   /** Filters walked to their end: whatever they reach was served. */
-  #walkedFilters: SubscriptionTree<PassFilter, PassFilter> | undefined;
+  #walkedFilters: SubscriptionTree<ScanFilter, ScanFilter> | undefined;
   #begun = false;
   /** A page is on its way. */
   reading = false;
 
   /** With `owedDeletions`, stored deletions outside of it are left out. */
   constructor(
-    readonly kind: PassKind,
+    readonly kind: ScanKind,
     private readonly store: LatestStore,
-    filters: readonly PassFilter[],
+    filters: readonly ScanFilter[],
     readonly owedDeletions: OwedDeletions | undefined,
   ) {
     for (const filter of filters) this.#left.set(filter.filter, filter);
@@ -87,19 +87,19 @@ export class Pass {
   }
 
   /** Adds a filter, or begins with it anew. */
-  add(added: PassFilter): void {
+  add(added: ScanFilter): void {
     this.drop(added.filter);
     this.#left.set(added.filter, added);
   }
 
   /** Leaves out what was not yet served of a filter. */
   drop(filter: string): void {
-    if (this.#left.delete(filter) && this.#current?.filter === filter) this.#endScan();
+    if (this.#left.delete(filter) && this.#current?.filter === filter) this.#endStoreScan();
   }
 
-  #endScan(): void {
+  #endStoreScan(): void {
     this.#current = undefined;
-    this.#scan = undefined;
+    this.#storeScan = undefined;
     this.#page = [];
     this.#pageAt = 0;
   }
@@ -139,12 +139,16 @@ export class Pass {
    */
   async read(): Promise<void> {
     const current = this.#current!;
-    const scan = this.#scan ??= this.store.scan(current.filter, current.from, current.deletions);
+    const scan = this.#storeScan ??= this.store.scan(
+      current.filter,
+      current.from,
+      current.deletions,
+    );
     this.#begun = true;
     this.reading = true;
     try {
       const page = await scan.next(this.#pageValues);
-      if (this.#scan !== scan) return;
+      if (this.#storeScan !== scan) return;
       if (page.length === 0) this.#walked(current);
       else this.#open(page);
     } finally {
@@ -161,9 +165,9 @@ export class Pass {
     this.#pageValues = Math.max(1, Math.min(PAGE_VALUES, Math.floor(PAGE_BYTES / mean)));
   }
 
-  #walked(current: PassFilter): void {
+  #walked(current: ScanFilter): void {
     this.#left.delete(current.filter);
     (this.#walkedFilters ??= new SubscriptionTree()).add(current.filter, current, current);
-    this.#endScan();
+    this.#endStoreScan();
   }
 }
