@@ -47,8 +47,8 @@ export const coverageOfRules: Check = (tree) => {
   const groups = new Set(rules.map(({ id }) => id.replace(/\.\d+$/, "")));
   const prefixes = new Set(rules.map(({ id }) => prefixOf(id)));
   const proved = new Set<string>();
-  const cite = (place: string, name: string, letters: ReadonlySet<string>) => {
-    for (const id of cited(name, letters)) {
+  const cite = (place: string, name: string, deadLetters: ReadonlySet<string>) => {
+    for (const id of cited(name, deadLetters)) {
       proved.add(id);
       if (!ids.has(id) && !groups.has(id)) {
         findings.push(`${place} ${id} is no rule of rfcs/rules/`);

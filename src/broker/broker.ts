@@ -202,7 +202,7 @@ export class Broker {
       }
       const broker = new Broker(context, configuration, providers, access);
       if (configuration.operations !== undefined) {
-        for (const { letters } of broker.#parts.queueChannels) await letters.load();
+        for (const { unresolved } of broker.#parts.queueChannels) await unresolved.load();
       }
       await join(broker);
       await broker.#restore(configuration.session.willGraceMs);
@@ -434,7 +434,7 @@ function placeChannels(
     } else if (channel.type === "queue") {
       const store = home.queue(channel.name);
       store.setMaxBytes(channel.maxBytes);
-      const letters = appends.get(channel.deadLetter)!;
+      const unresolved = appends.get(channel.deadLetter)!;
       const [filter] = channel.filters;
       const made = new QueueChannel(
         channel.name,
@@ -442,7 +442,7 @@ function placeChannels(
         home,
         channel,
         filter,
-        letters,
+        unresolved,
         context,
       );
       placements.push({ channel: made, filters: channel.filters, deadLetter: false });

@@ -1,7 +1,7 @@
 /** Turns settings without a finding into the configuration that the broker receives. */
 import { type PostgresqlUrl, readUrl } from "./postgresql_url.ts";
 import { expandBraces } from "../topics/braces.ts";
-import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../topics/deadletter.ts";
+import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../topics/dead_letter.ts";
 import { isFault } from "../topics/filter.ts";
 import type { LogLevel } from "../platform/log.ts";
 import { parseAddress } from "./address.ts";

@@ -179,5 +179,5 @@ export class Installation {
 
 /** mosquitto reads included files by the alphabet, with a capital just before its small letter. */
 function sortKey(name: string): string {
-  return name.replace(/./gs, (letter) => letter.toUpperCase() + letter);
+  return name.replace(/./gs, (character) => character.toUpperCase() + character);
 }

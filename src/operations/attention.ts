@@ -125,11 +125,11 @@ function* ofStats({ channels, groups, counters }: BrokerStats): Iterable<Problem
       );
     }
     if (channel.type !== "queue") continue;
-    if (channel.openLetters > 0) {
+    if (channel.unresolvedDeadLetters > 0) {
       yield warning(
         "dead_letters",
         name,
-        `Queue ${name} has ${some(channel.openLetters, "dead letter")}`,
+        `Queue ${name} has ${some(channel.unresolvedDeadLetters, "dead letter")}`,
       );
     }
     if (channel.depth > 0 && !channel.served) {

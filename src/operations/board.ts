@@ -86,7 +86,7 @@ export class Board {
         Object.assign(channelRow(channel), {
           per_second: this.#rates.get(channel.name) ?? null,
           ...channel.type === "queue" &&
-            { records: channel.depth, open_dead_letters: channel.openLetters },
+            { records: channel.depth, open_dead_letters: channel.unresolvedDeadLetters },
         }),
     );
   }
@@ -122,7 +122,10 @@ export class Board {
         queued: sessions.queuedMessages,
         behind: logs.reduce((most, log) => Math.max(most, owed(log)), 0),
         jobs: queues.reduce((sum, { depth }) => sum + depth, 0),
-        dead_letters: queues.reduce((sum, { openLetters }) => sum + openLetters, 0),
+        dead_letters: queues.reduce(
+          (sum, { unresolvedDeadLetters }) => sum + unresolvedDeadLetters,
+          0,
+        ),
         ...amqp && { amqp_ready: [...amqp.queues()].reduce((sum, { ready }) => sum + ready, 0) },
         memory: Deno.memoryUsage().rss,
         ...this.#byName(stats),

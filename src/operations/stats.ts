@@ -68,7 +68,7 @@ export interface QueueStats extends ChannelBase {
   readonly redelivered: number;
   readonly deadLettered: number;
   /** Dead letters that no operator has dealt with, those of earlier runs included. */
-  readonly openLetters: number;
+  readonly unresolvedDeadLetters: number;
   readonly expired: number;
   /** Of the expired, those that were with no worker. */
   readonly expiredWaiting: number;
@@ -293,7 +293,7 @@ function collectChannelStats(channel: Channel, settings: Settings): ChannelStats
         workers,
         served: channel.served,
         deadLettered: moves.moved,
-        openLetters: channel.letters.count(),
+        unresolvedDeadLetters: channel.unresolved.count(),
         expired: moves.expired,
         expiredWaiting: moves.expiredWaiting,
         retainIgnored,

@@ -366,13 +366,13 @@ export interface QueueStore extends RecordStore {
   /** Jobs not out with a worker: receipt time before `before`, or with no attempt left. At most `max`. */
   overdue(before: Nanoseconds, max: number): Promise<readonly Job[]>;
   /**
-   * Moves a job to its dead-letter channel as `letter`, both halves or neither, into the reserve.
+   * Moves a job to its dead-letter channel as `deadLetter`, both halves or neither, into the reserve.
    * Undefined when the job is gone or out with a worker under another lease.
    */
   deadLetter(
     offset: Offset,
     lease: Lease | undefined,
-    letter: Message,
+    deadLetter: Message,
     into: AppendStore,
   ): Promise<StoredRecord | undefined>;
 }

@@ -34,7 +34,7 @@ export interface JobRows extends RecordStore {
   /** Undefined when there is no such job. */
   deadLetter(
     offset: Offset,
-    letter: Message,
+    deadLetter: Message,
     into: AppendStore,
   ): Promise<StoredRecord | undefined>;
 }

@@ -356,10 +356,10 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   deadLetter(
     offset: Offset,
     lease: Lease | undefined,
-    letter: Message,
+    deadLetter: Message,
     into: AppendStore,
   ): Promise<StoredRecord | undefined> {
-    return this.#takeOut(offset, lease, () => this.rows.deadLetter(offset, letter, into));
+    return this.#takeOut(offset, lease, () => this.rows.deadLetter(offset, deadLetter, into));
   }
 
   async discard(offset: Offset): Promise<boolean> {

@@ -173,7 +173,7 @@ Deno.test("02b 3.6 a latest channel keeps deletions for a day, or as long as it 
 });
 
 Deno.test("02a 9 a queue brings its dead-letter channel, on its provider, under its filter", () => {
-  const [queue, letters, ...more] = accepted(load(channels(
+  const [queue, deadLetters, ...more] = accepted(load(channels(
     "welds: {type: queue, filter: shop/+/weld, storage: ram, max_bytes: 1MiB, " +
       "visibility_timeout: 1m, job_expires_after: 6h, " +
       "retry: {max_attempts: 1, backoff: exponential, backoff_base: 2s}, " +
@@ -194,7 +194,7 @@ Deno.test("02a 9 a queue brings its dead-letter channel, on its provider, under 
     backoff: { kind: "exponential", baseMs: 2_000 },
     deadLetter: "welds__dlq",
   });
-  assert.deepEqual(letters, {
+  assert.deepEqual(deadLetters, {
     name: "welds__dlq",
     filter: "shop/+/weld/__dlq",
     filters: ["shop/+/weld/__dlq"],

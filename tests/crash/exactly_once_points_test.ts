@@ -235,13 +235,13 @@ Deno.test("X13 killed after the last attempt was counted: the job is dead-letter
   using second = await worker(broker.port);
   await until("the dead letter", () => records(broker, "jobs__dlq") > 0);
   await second.expectSilence(600);
-  const letter = rows(
+  const deadLetter = rows(
     broker,
     "SELECT offset, topic, headers FROM records WHERE channel = 'jobs__dlq'",
   );
-  assert.equal(letter.length, 1);
+  assert.equal(deadLetter.length, 1);
   assert.match(
-    String(letter[0].headers),
+    String(deadLetter[0].headers),
     /"saguin-dlq-attempts","2"\],\["saguin-dlq-reason","attempts_exhausted"/,
   );
   assert.equal(rows(broker, "SELECT offset FROM queue_items").length, 0);
@@ -279,12 +279,12 @@ for (const at of ["inside", "before", "after"] as const) {
     assert.deepEqual(jobs, at === "after" ? [] : [{ attempts: 1 }]);
     assert.equal(records(broker, "jobs__dlq"), at === "after" ? 1 : 0);
     await broker.startAgain();
-    using letters = await WireClient.connected(broker.port);
-    await letters.subscribe({ subscriptions: [{ filter: "jobs/__dlq/#", qos: 1 }] });
-    await letters.expectSuback(1, [1]);
+    using deadLetters = await WireClient.connected(broker.port);
+    await deadLetters.subscribe({ subscriptions: [{ filter: "jobs/__dlq/#", qos: 1 }] });
+    await deadLetters.expectSuback(1, [1]);
     using second = await worker(broker.port);
-    const letter = await letters.expectPublish("jobs/__dlq/a");
-    assert.equal(label(letter, "saguin-offset"), "1");
+    const deadLetter = await deadLetters.expectPublish("jobs/__dlq/a");
+    assert.equal(label(deadLetter, "saguin-offset"), "1");
     await second.expectSilence(300);
     assert.equal(records(broker, "jobs__dlq"), 1);
     assert.equal(rows(broker, "SELECT offset FROM queue_items").length, 0);

@@ -176,9 +176,9 @@ export class Asking {
   }
 
   redrive({ client, pick, mark }: Of<"redrive">): void {
-    const { letters } = this.hearing;
-    if (letters.length === 0 || this.usable(client)?.level !== 5) return;
-    const { topic, id } = letters[pick % letters.length];
+    const { deadLetters } = this.hearing;
+    if (deadLetters.length === 0 || this.usable(client)?.level !== 5) return;
+    const { topic, id } = deadLetters[pick % deadLetters.length];
     this.#send(client, { topic, qos: 1, retain: false, mark: `p${mark}`, empty: false, id });
   }
 

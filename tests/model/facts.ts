@@ -155,7 +155,7 @@ export interface Job {
   /** `maybe`: an ack went whose answer was lost. */
   done: "no" | "maybe" | "resolved" | "letter";
   /** Its dead letter's offset; 0 before there is one. */
-  letter: number;
+  deadLetter: number;
   /** From this moment on it is offered to whoever is idle. */
   availableAt: number;
   /** For what it is called when something is wrong: a stale answer, a PUBACK alone, held at a stop. */

@@ -16,7 +16,7 @@ import type { Outstanding, Peer, Received } from "./peer.ts";
 import { SHARED_IDENTIFIER } from "./schedule.ts";
 
 /** A dead letter that somebody was shown. */
-export interface Letter {
+export interface DeadLetter {
   readonly topic: string;
   readonly id: string;
 }
@@ -40,7 +40,7 @@ function numberOf(packet: Received, name: string): number {
 }
 
 export class Hearing {
-  readonly letters: Letter[] = [];
+  readonly deadLetters: DeadLetter[] = [];
   /** By channel: the offsets that the observer of this life was shown. */
   observed = new Map<string, Set<number>>();
   /** QoS 2 deliveries past their PUBREC, by client, from connections that are gone. */
@@ -82,7 +82,7 @@ export class Hearing {
       if (id === undefined) throw new Broken("8", `${mark} of ${channel} came without an identity`);
       if (offset > 0) model.records.saw(model.facts, channel, offset, mark, id);
       else if (mark !== "") model.records.visible(model.facts, mark, channel);
-      if (channel.endsWith("__dlq")) this.#letter(packet, channel, mark, id);
+      if (channel.endsWith("__dlq")) this.#deadLetter(packet, channel, mark, id);
     } else if (mark !== "" && !channel.endsWith("__dlq")) {
       model.records.visible(model.facts, mark, channel);
     }
@@ -189,7 +189,7 @@ export class Hearing {
     model.working.offered(model.facts, session, peer.number, this.now(), { ...job, attempt });
   }
 
-  #letter(packet: Received, channel: string, mark: string, id: string): void {
+  #deadLetter(packet: Received, channel: string, mark: string, id: string): void {
     const { model } = this;
     const queue = channel.slice(0, -"__dlq".length);
     if (property(packet, "saguin-dlq-channel") !== queue) {
@@ -199,11 +199,11 @@ export class Hearing {
       );
     }
     const offset = numberOf(packet, "saguin-dlq-offset");
-    const letter = numberOf(packet, "saguin-offset");
+    const deadLetter = numberOf(packet, "saguin-offset");
     const attempts = numberOf(packet, "saguin-dlq-attempts");
-    model.letterSeen(queue, offset, mark, id, letter, attempts, this.now());
+    model.deadLetterSeen(queue, offset, mark, id, deadLetter, attempts, this.now());
     const topic = packet.topic.replace("/__dlq", "");
-    if (!this.letters.some((each) => each.id === id)) this.letters.push({ topic, id });
+    if (!this.deadLetters.some((each) => each.id === id)) this.deadLetters.push({ topic, id });
   }
 
   /** A delivery to the one who watches every channel. */
@@ -217,7 +217,7 @@ export class Hearing {
     const id = property(packet, "saguin-id");
     if (id === undefined) throw new Broken("8", `${mark} of ${channel} came without an identity`);
     model.records.saw(model.facts, channel, offset, mark, id);
-    if (channel.endsWith("__dlq")) this.#letter(packet, channel, mark, id);
+    if (channel.endsWith("__dlq")) this.#deadLetter(packet, channel, mark, id);
     let seen = this.observed.get(channel);
     if (seen === undefined) this.observed.set(channel, seen = new Set());
     if (isAppend(channel) && seen.has(offset)) {

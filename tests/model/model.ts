@@ -396,13 +396,13 @@ export class Model {
 
   // ------------------------------------------------------------------------- values and dead letters
 
-  /** A dead letter of job `offset`, itself record `letter` of the dead-letter channel. */
-  letterSeen(
+  /** A dead letter of job `offset`, itself record `deadLetter` of the dead-letter channel. */
+  deadLetterSeen(
     queue: string,
     offset: number,
     mark: string,
     id: string,
-    letter: number,
+    deadLetter: number,
     attempts: number,
     now: number,
   ): void {
@@ -413,7 +413,7 @@ export class Model {
         `job ${offset} of ${queue} was message ${before.id} and its letter is ${id}`,
       );
     }
-    this.working.letter(this.facts, queue, offset, mark, letter, attempts, now);
+    this.working.deadLetter(this.facts, queue, offset, mark, deadLetter, attempts, now);
   }
 
   latestDelivered(session: SessionFacts, topic: string, offset: number): void {
@@ -464,9 +464,9 @@ export class Model {
       if (consumer === undefined) continue;
       if (offset === undefined) {
         // A job that was redriven has several letters alike: it may have been any of them.
-        for (const letter of this.records.lettersOf(this.facts, channel, mark)) {
-          consumer.had.add(letter);
-          at(consumer.acked, letter, (): Ack => ({ state: "maybe", at: now }));
+        for (const deadLetter of this.records.deadLettersOf(this.facts, channel, mark)) {
+          consumer.had.add(deadLetter);
+          at(consumer.acked, deadLetter, (): Ack => ({ state: "maybe", at: now }));
         }
         continue;
       }

@@ -37,9 +37,11 @@ export class Records {
   }
 
   /** Where dead letters of a publish stand: one for each time that its job was given up. */
-  lettersOf(facts: Facts, channel: string, mark: string): number[] {
-    const letters = [...facts.records.get(channel) ?? []].filter(([, seen]) => seen.mark === mark);
-    return letters.map(([offset]) => offset);
+  deadLettersOf(facts: Facts, channel: string, mark: string): number[] {
+    const deadLetters = [...facts.records.get(channel) ?? []].filter(([, seen]) =>
+      seen.mark === mark
+    );
+    return deadLetters.map(([offset]) => offset);
   }
 
   /** One message, one identity, whatever carries it. */

@@ -85,7 +85,7 @@ export class Working {
       spentAtMost: 0,
       held: undefined,
       done: "no",
-      letter: 0,
+      deadLetter: 0,
       availableAt: 0,
       staleAnswer: false,
       heldAtStop: false,
@@ -213,12 +213,12 @@ export class Working {
   }
 
   /** A dead letter was seen. */
-  letter(
+  deadLetter(
     facts: Facts,
     queue: string,
     offset: number,
     mark: string,
-    letter: number,
+    deadLetter: number,
     attempts: number,
     now: number,
   ): void {
@@ -227,8 +227,8 @@ export class Working {
     if (job.mark !== mark) throw new Broken("8", `${what} was ${job.mark} when it was offered`);
     if (job.done === "resolved") throw new Broken("5", `${what} was resolved and is a dead letter`);
     if (job.done === "letter") {
-      if (job.letter === letter) return;
-      throw new Broken("5", `${what} is a dead letter twice: ${job.letter} and ${letter}`);
+      if (job.deadLetter === deadLetter) return;
+      throw new Broken("5", `${what} is a dead letter twice: ${job.deadLetter} and ${deadLetter}`);
     }
     this.expire(job, now);
     if (job.held !== undefined && !this.#lapsing(job, now)) {
@@ -242,7 +242,7 @@ export class Working {
       );
     }
     job.done = "letter";
-    job.letter = letter;
+    job.deadLetter = deadLetter;
     job.held = undefined;
   }
 

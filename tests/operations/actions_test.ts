@@ -10,7 +10,7 @@ import { WireClient } from "../support/wire.ts";
 import { by, Plant } from "./plant.ts";
 
 const JOBS = "queues/welds?list=jobs";
-const LETTERS = "queues/welds?list=dead-letters";
+const DEAD_LETTERS = "queues/welds?list=dead-letters";
 const ALL = { queue: "welds", all: true };
 const one = (id: unknown, queue = "welds") => ({ queue, id });
 
@@ -18,7 +18,7 @@ Deno.test("05 17.1, 05 17.2 without actions nothing changes and no payload is sh
   await using plant = await Plant.open({ actions: false, provider: "memory" });
   await plant.failJobs(1);
   assert.deepEqual(await plant.act("purge-dead-letters", ALL), [403]);
-  assert.deepEqual(await plant.column(LETTERS, "payload"), [undefined]);
+  assert.deepEqual(await plant.column(DEAD_LETTERS, "payload"), [undefined]);
   assert.deepEqual((await plant.read("me")).actions, []);
   await plant.read("topics", by("ada"), 403);
 });
@@ -58,11 +58,11 @@ Deno.test("05 17.1, 05 17.2 actions and payloads take their scopes, and are logg
   assert.deepEqual(await plant.act("purge-jobs", one(1, "state")), [404, 0]);
   assert.deepEqual(await plant.act("purge-amqp", ALL), [404, 0]);
   assert.doesNotMatch(
-    JSON.stringify(await plant.read(`${LETTERS}&id=1`, by("viewer"))),
+    JSON.stringify(await plant.read(`${DEAD_LETTERS}&id=1`, by("viewer"))),
     /seam|A-17/,
   );
-  assert.equal((await plant.read(`${LETTERS}&filter=S2`, by("viewer"))).matched, 0);
-  assert.equal((await plant.read(`${LETTERS}&filter=S2`, by("reader"))).matched, 1);
+  assert.equal((await plant.read(`${DEAD_LETTERS}&filter=S2`, by("viewer"))).matched, 0);
+  assert.equal((await plant.read(`${DEAD_LETTERS}&filter=S2`, by("reader"))).matched, 1);
   await plant.broker.line(/an operator looked at messages.*user=reader/);
   assert.deepEqual(await plant.act("purge-dead-letters", ALL), [200, 2]);
   await plant.broker.line(
@@ -83,7 +83,7 @@ for (const provider of ["sqlite", "memory"] as const) {
       assert.deepEqual(await plant.act("purge-dead-letters", one(1)), [200, 1]);
       await (provider === "sqlite" ? broker.kill() : broker.stop());
       await broker.startAgain();
-      assert.deepEqual(await plant.column(LETTERS, "id"), [2, 4, 5]);
+      assert.deepEqual(await plant.column(DEAD_LETTERS, "id"), [2, 4, 5]);
       const [job] = (await plant.read(`${JOBS}&id=6`)).rows;
       assert.deepEqual([job.topic, job.attempts, job.payload, job.properties.user_properties], [
         "shop/3",
@@ -114,7 +114,7 @@ for (const provider of ["sqlite", "memory"] as const) {
         await taken(auditor, "shop/__dlq/2");
         await left(auditor);
         assert.deepEqual(await plant.act("purge-dead-letters", ALL), [200, 3]);
-        assert.deepEqual(await plant.column(LETTERS, "id"), []);
+        assert.deepEqual(await plant.column(DEAD_LETTERS, "id"), []);
         using back = await kept(port, "auditor");
         for (const i of [3, 4, 5]) await taken(back, `shop/__dlq/${i}`);
         await fill(port, 0, 600, (i) => `shop/more/${i}`);
@@ -194,7 +194,7 @@ Deno.test("05 17.3 a bounded queue takes the dead letters that fit, and the othe
   await plant.failJobs(10);
   assert.deepEqual(await plant.act("retry-dead-letters", ALL), [503, 13]);
   await plant.has(JOBS, 13);
-  await plant.has(LETTERS, 7);
+  await plant.has(DEAD_LETTERS, 7);
 });
 
 Deno.test("05 17.6 an AMQP dead letter returns to its own queue alone, and pushes nothing out", async () => {
@@ -256,5 +256,5 @@ Deno.test("05 17.3, 05 17.9 deleted data leaves the tree, and is not offered aga
   }
   assert.deepEqual(await plant.column("topics?below=shop", "topic"), ["shop/2"]);
   assert.deepEqual(await plant.act("retry-dead-letters", ALL), [200, 1]);
-  await plant.has(LETTERS, 0);
+  await plant.has(DEAD_LETTERS, 0);
 });

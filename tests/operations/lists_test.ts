@@ -6,7 +6,7 @@ import { list } from "../../src/operations/lists/listing.ts";
 import { SeenTopics } from "../../src/operations/topics/seen.ts";
 import { systemClock } from "../../src/platform/clock.ts";
 import { OPERATIONS_NOTES } from "../../src/storage/notes.ts";
-import { deadLetterTopic, jobTopic } from "../../src/topics/deadletter.ts";
+import { deadLetterTopic, jobTopic } from "../../src/topics/dead_letter.ts";
 import { published, publishedTwice } from "../support/clients.ts";
 import { House } from "../support/house.ts";
 import { until } from "../support/wait.ts";

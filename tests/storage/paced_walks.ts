@@ -1,6 +1,6 @@
 /** Walks through a store that pause by the clock, with a pause and writes at every step. */
 import assert from "node:assert/strict";
-import { OpenLetters } from "../../src/broker/channels/open_letters.ts";
+import { UnresolvedDeadLetters } from "../../src/broker/channels/unresolved_dead_letters.ts";
 import { jobsOf } from "../../src/operations/lists/messages.ts";
 import { storeRows } from "../../src/storage/notes.ts";
 import { message } from "./conformance/subject.ts";
@@ -13,7 +13,7 @@ const clock = { monotonic: () => now += 1_000 };
 
 /** @param provider has the stores of the conformance suite */
 export async function assertPacedWalksMissNothing(provider) {
-  const [jobs, letters] = [provider.queue("jobs"), provider.append("jobs__dlq")];
+  const [jobs, deadLetters] = [provider.queue("jobs"), provider.append("jobs__dlq")];
   const add = (kind, store, length) =>
     storeRows(
       provider,
@@ -30,14 +30,14 @@ export async function assertPacedWalksMissNothing(provider) {
   }
   assert.deepEqual(listed, all);
 
-  await add("append", letters, RECORDS);
-  const open = new OpenLetters({ store: jobs }, "t", { store: letters }, clock);
+  await add("append", deadLetters, RECORDS);
+  const open = new UnresolvedDeadLetters({ store: jobs }, "t", { store: deadLetters }, clock);
   const read = [];
   for await (const batch of open.batches()) {
     const offsets = batch.map(({ offset }) => offset);
     read.push(...offsets);
-    await letters.removeMany(offsets);
-    await add("append", letters, 3);
+    await deadLetters.removeMany(offsets);
+    await add("append", deadLetters, 3);
   }
   assert.deepEqual(read, all);
 }

@@ -83,9 +83,9 @@ class GatedRows implements JobRows {
     if (!this.failing) this.jobs = this.jobs.filter((job) => job.offset !== offset);
     return this.#answer(true);
   }
-  deadLetter(offset: Offset, letter: Message): Promise<StoredRecord | undefined> {
+  deadLetter(offset: Offset, deadLetter: Message): Promise<StoredRecord | undefined> {
     if (!this.failing) this.jobs = this.jobs.filter((job) => job.offset !== offset);
-    return this.#answer({ offset: 1, message: letter });
+    return this.#answer({ offset: 1, message: deadLetter });
   }
 }
 

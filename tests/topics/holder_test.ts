@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { expandBraces } from "../../src/topics/braces.ts";
-import { deadLetterFilter } from "../../src/topics/deadletter.ts";
+import { deadLetterFilter } from "../../src/topics/dead_letter.ts";
 import { isFault } from "../../src/topics/filter.ts";
 import { TopicHolders } from "../../src/topics/holder.ts";
 import { type Random, seeded } from "../support/random.ts";

@@ -121,9 +121,9 @@ for (const kind of ["memory", "sqlite"] as const) {
     const reader = await WireClient.connected(broker.port, durable);
     await reader.subscribe({ subscriptions: [{ filter: "events/#", qos: 1 }] });
     await reader.expectSuback(1, [1]);
-    using letters = await WireClient.connected(broker.port, { clientId: "letters" });
-    await letters.subscribe({ subscriptions: [{ filter: "jobs/__dlq/#", qos: 1 }] });
-    await letters.expectSuback(1, [1]);
+    using deadLetters = await WireClient.connected(broker.port, { clientId: "letters" });
+    await deadLetters.subscribe({ subscriptions: [{ filter: "jobs/__dlq/#", qos: 1 }] });
+    await deadLetters.expectSuback(1, [1]);
     using worker = await WireClient.connected(broker.port, { clientId: "worker" });
     await worker.subscribe({ subscriptions: [{ filter: "$saguin/queue/jobs", qos: 1 }] });
     await worker.expectSuback(1, [1]);
@@ -153,7 +153,7 @@ for (const kind of ["memory", "sqlite"] as const) {
     await worker.puback(second.packetId);
     await answer(worker, second, "return");
     await worker.expectPuback(9);
-    await letters.expectPublish("jobs/__dlq/2", "2");
+    await deadLetters.expectPublish("jobs/__dlq/2", "2");
     await publisher.pubrel(6);
     await publisher.expectPubcomp(6);
     for (let i = 1; i <= 2; i++) {

@@ -73,9 +73,9 @@ function staysPermitted(
   const queues = new Set([first]);
   for (const queue of queues) {
     if (!deadLettersKeepKeys(queue)) continue;
-    const letter = { ...message, exchange: queue.policy.deadLetterExchange! };
-    if (mayGoOn(topology, letter.exchange, null, keys, trial)) {
-      for (const next of walk(topology, letter, keys, trial)) queues.add(next);
+    const deadLetter = { ...message, exchange: queue.policy.deadLetterExchange! };
+    if (mayGoOn(topology, deadLetter.exchange, null, keys, trial)) {
+      for (const next of walk(topology, deadLetter, keys, trial)) queues.add(next);
     }
     if (trial.withheld !== undefined) {
       return guard.withhold({ ...trial.withheld[0], destination: first.name });

@@ -36,7 +36,7 @@ export interface DeadLetterHost extends PublicationHost, Topology {
   readonly suspendedBindings: ReadonlyMap<Binding, string>;
 }
 
-interface Letter {
+interface PendingDeadLetter {
   readonly entry: QueueEntry;
   readonly reason: DeathReason;
 }
@@ -81,9 +81,9 @@ export class DeadLetters {
 
 /** The dead letters of one queue, in the order of their deaths, one batch at a time. */
 class Line {
-  readonly #waiting = new Fifo<Letter>();
+  readonly #waiting = new Fifo<PendingDeadLetter>();
   /** Letters that could not go. They keep their rows, and hold nobody up. */
-  #held: Letter[] = [];
+  #held: PendingDeadLetter[] = [];
   #retry: Timer | undefined;
   /** Letters added, how many that were at the last one that did not expire, and how many were tried. */
   added = 0;
@@ -101,10 +101,10 @@ class Line {
     private readonly emptied: () => void,
   ) {}
 
-  add(letter: Letter, again = false): void {
-    this.#waiting.push(letter);
+  add(deadLetter: PendingDeadLetter, again = false): void {
+    this.#waiting.push(deadLetter);
     this.added++;
-    if (letter.reason !== "expired" && !again) this.caused = this.added;
+    if (deadLetter.reason !== "expired" && !again) this.caused = this.added;
     if (this.#batch === undefined) this.#proceed();
   }
 
@@ -130,7 +130,7 @@ class Line {
     const delayMs = Math.min(RETRY_MS + this.#held.length, LONGEST_RETRY_MS);
     this.#retry ??= this.host.timers.after(delayMs, () => {
       this.#retry = undefined;
-      for (const letter of this.#held.splice(0)) this.add(letter, true);
+      for (const deadLetter of this.#held.splice(0)) this.add(deadLetter, true);
     });
   }
 
@@ -140,28 +140,28 @@ class Line {
     return new Promise((resolve) => setTimeout(resolve));
   }
 
-  #take(): Letter[] {
-    const letters: Letter[] = [];
+  #take(): PendingDeadLetter[] {
+    const deadLetters: PendingDeadLetter[] = [];
     let bytes = 0;
-    while (this.#waiting.length > 0 && letters.length < this.#most) {
-      if (!fitsBatch(letters.length + 1, bytes += this.#waiting.peek()!.entry.bytes)) break;
-      letters.push(this.#waiting.shift()!);
+    while (this.#waiting.length > 0 && deadLetters.length < this.#most) {
+      if (!fitsBatch(deadLetters.length + 1, bytes += this.#waiting.peek()!.entry.bytes)) break;
+      deadLetters.push(this.#waiting.shift()!);
     }
-    this.#sinceTurn += letters.length;
-    return letters;
+    this.#sinceTurn += deadLetters.length;
+    return deadLetters;
   }
 
   async #moveBatch(): Promise<void> {
     const { queue, host } = this;
-    const letters = this.#take();
-    const going: Letter[] = [];
+    const deadLetters = this.#take();
+    const going: PendingDeadLetter[] = [];
     const publications: Publication[] = [];
     try {
-      const missing = await queue.contents.load(letters.map(({ entry }) => entry));
+      const missing = await queue.contents.load(deadLetters.map(({ entry }) => entry));
       if (!queue.deleted) missing.forEach((entry) => queue.reportMissing(entry));
-      for (const letter of letters) {
-        if (letter.entry.message === undefined || this.#post(letter, publications)) {
-          going.push(letter);
+      for (const deadLetter of deadLetters) {
+        if (deadLetter.entry.message === undefined || this.#post(deadLetter, publications)) {
+          going.push(deadLetter);
         }
       }
       await this.#store(going, publications);
@@ -174,27 +174,29 @@ class Line {
       for (const publication of publications.splice(0)) publication.withdraw();
       going.length = 0;
       if (!(error instanceof Unstorable)) {
-        while (this.#waiting.length > 0) letters.push(this.#waiting.shift()!);
-      } else if (letters.length > 1) {
+        while (this.#waiting.length > 0) deadLetters.push(this.#waiting.shift()!);
+      } else if (deadLetters.length > 1) {
         // Smaller batches find the letter that is to blame, and only that one is held.
-        this.#waiting.unshift(letters.splice(0));
+        this.#waiting.unshift(deadLetters.splice(0));
       }
       this.#most = 1;
     }
     for (const { entry } of going) queue.buried(entry);
     for (const publication of publications) publication.enqueue();
-    for (const letter of letters) if (letter.entry.state === "dying") this.#hold(letter);
-    this.#tried += letters.length;
+    for (const deadLetter of deadLetters) {
+      if (deadLetter.entry.state === "dying") this.#hold(deadLetter);
+    }
+    this.#tried += deadLetters.length;
   }
 
-  #hold(letter: Letter): void {
-    if (this.queue.deleted) return this.queue.buried(letter.entry);
-    if (letter.entry.durable) this.queue.contents.release(letter.entry);
-    this.#held.push(letter);
+  #hold(deadLetter: PendingDeadLetter): void {
+    if (this.queue.deleted) return this.queue.buried(deadLetter.entry);
+    if (deadLetter.entry.durable) this.queue.contents.release(deadLetter.entry);
+    this.#held.push(deadLetter);
   }
 
   /** Routes a letter and takes its places. False: it has to wait. */
-  #post({ entry, reason }: Letter, publications: Publication[]): boolean {
+  #post({ entry, reason }: PendingDeadLetter, publications: Publication[]): boolean {
     const { queue, host } = this;
     const now = host.clock.wall() / 1_000_000_000n;
     const { message, keys, circle } = deadLetterOf(entry.message!, queue, reason, now);
@@ -240,8 +242,11 @@ class Line {
     return true;
   }
 
-  async #store(letters: readonly Letter[], publications: readonly Publication[]): Promise<void> {
-    const stored = letters.filter(({ entry }) => entry.durable);
+  async #store(
+    deadLetters: readonly PendingDeadLetter[],
+    publications: readonly Publication[],
+  ): Promise<void> {
+    const stored = deadLetters.filter(({ entry }) => entry.durable);
     const copies = publications.flatMap(({ rows }) => rows);
     if (stored.length + copies.length === 0) return;
     await this.host.store.settle({

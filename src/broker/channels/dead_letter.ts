@@ -9,7 +9,7 @@ import {
 import { errorText } from "../../platform/log.ts";
 import type { Job, Lease, QueueStore } from "../../storage/contract.ts";
 import type { Message, Offset } from "../../storage/record.ts";
-import { deadLetterTopic } from "../../topics/deadletter.ts";
+import { deadLetterTopic } from "../../topics/dead_letter.ts";
 import type { Context } from "../context.ts";
 import type { AppendChannel } from "./append.ts";
 import { Serial } from "../../platform/serial.ts";
@@ -133,13 +133,13 @@ export class DeadLetterMoves {
   }
 
   async #move(job: Job, lease: Lease | undefined, reason: DeadLetterReason): Promise<boolean> {
-    const letter = deadLetter(job, {
+    const moved = deadLetter(job, {
       queue: this.store.channel,
       filter: this.policy.filter,
       reason,
       at: this.context.clock.wall(),
     });
-    const record = await this.store.deadLetter(job.offset, lease, letter, this.into.store);
+    const record = await this.store.deadLetter(job.offset, lease, moved, this.into.store);
     if (record === undefined) return false;
     this.moved++;
     if (reason === "expired") this.expired++;
@@ -149,7 +149,7 @@ export class DeadLetterMoves {
       offset: job.offset,
       attempts: job.attempts,
       reason,
-      letter: record.offset,
+      moved: record.offset,
     });
     return true;
   }

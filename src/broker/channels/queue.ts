@@ -22,7 +22,7 @@ import {
   Workers,
 } from "./queue_worker.ts";
 import { JobOutcomes, type QueueStatistics } from "./queue_outcomes.ts";
-import { OpenLetters } from "./open_letters.ts";
+import { UnresolvedDeadLetters } from "./unresolved_dead_letters.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { RETRY_MS } from "../../platform/retry.ts";
 
@@ -50,7 +50,7 @@ export class QueueChannel implements WorkerEvents {
   retainIgnored = 0;
   readonly statistics: QueueStatistics;
   readonly moves: DeadLetterMoves;
-  readonly letters: OpenLetters;
+  readonly unresolved: UnresolvedDeadLetters;
   readonly #workers = new Workers();
   readonly #held = new TurnoverMap<string, LeasedJob>();
   readonly #outcomes: JobOutcomes;
@@ -76,7 +76,7 @@ export class QueueChannel implements WorkerEvents {
     store.setBackoff(policy.backoff);
     store.setMaxAttempts(policy.maxAttempts);
     this.moves = new DeadLetterMoves(store, deadLetters, { ...policy, filter }, context);
-    this.letters = new OpenLetters(this, filter, deadLetters, context.clock);
+    this.unresolved = new UnresolvedDeadLetters(this, filter, deadLetters, context.clock);
     this.#outcomes = new JobOutcomes(name, store, this.moves, context, () => this.#armTick());
     this.statistics = this.#outcomes.statistics;
   }

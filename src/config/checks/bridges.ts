@@ -1,6 +1,6 @@
 /** What the keys of a bridge say together, and its rules. */
 import { expandBraces } from "../../topics/braces.ts";
-import { deadLetterFilter } from "../../topics/deadletter.ts";
+import { deadLetterFilter } from "../../topics/dead_letter.ts";
 import { covers, filterFault, isFault, levels } from "../../topics/filter.ts";
 import { templateFault, TopicMapping } from "../../topics/template.ts";
 import { at, type Findings, quoted } from "../finding.ts";

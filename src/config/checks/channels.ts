@@ -3,7 +3,7 @@ import {
   DEAD_LETTER_LEVEL,
   DEAD_LETTER_SUFFIX,
   hasDeadLetterLevel,
-} from "../../topics/deadletter.ts";
+} from "../../topics/dead_letter.ts";
 import { expandBraces } from "../../topics/braces.ts";
 import { filterFault, isFault, levels } from "../../topics/filter.ts";
 import type { Place } from "../configuration.ts";

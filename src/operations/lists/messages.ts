@@ -138,11 +138,11 @@ export function jobsOf(queue: QueueChannel, clock: Clock): Messages {
   };
 }
 
-export function lettersOf({ letters }: QueueChannel): Retriable {
+export function deadLettersOf({ unresolved }: QueueChannel): Retriable {
   return {
-    total: letters.count(),
+    total: unresolved.count(),
     async *batches(only) {
-      for await (const records of letters.batches(only, only)) {
+      for await (const records of unresolved.batches(only, only)) {
         yield records.map(({ offset, message }) => {
           const headers = new Map(message.headers);
           return {
@@ -151,12 +151,12 @@ export function lettersOf({ letters }: QueueChannel): Retriable {
             by: "",
             attempts: Number(headers.get("saguin-dlq-attempts") ?? 0),
             atMs: Date.parse(headers.get("saguin-dlq-at") ?? ""),
-            ...contentOf(letters.jobOf(message)),
+            ...contentOf(unresolved.jobOf(message)),
           };
         });
       }
     },
-    retry: (only, done) => letters.retry(only, done),
-    purge: async (only, done) => done(await letters.purge(only)),
+    retry: (only, done) => unresolved.retry(only, done),
+    purge: async (only, done) => done(await unresolved.purge(only)),
   };
 }

@@ -13,7 +13,7 @@ import { lossRow } from "../v1/position_lost.ts";
 import { recentRows } from "../v1/refused.ts";
 import { readerRows, sessionRows } from "./clients.ts";
 import { list, type Shape, wholeNumber } from "./listing.ts";
-import { jobsOf, lettersOf, listMessages } from "./messages.ts";
+import { deadLettersOf, jobsOf, listMessages } from "./messages.ts";
 
 type Answers = Record<string, Route["answer"]>;
 
@@ -89,7 +89,7 @@ export function queueList(
   if (which !== "jobs" && which !== "dead-letters") {
     throw new Refused(400, "list is jobs or dead-letters");
   }
-  const messages = which === "jobs" ? jobsOf(queue, clock) : lettersOf(queue);
+  const messages = which === "jobs" ? jobsOf(queue, clock) : deadLettersOf(queue);
   return listMessages(messages, request.query, gate.look(request, caller), clock);
 }
 

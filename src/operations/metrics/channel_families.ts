@@ -146,7 +146,7 @@ export const QUEUE_FAMILIES: readonly Family<Scrape>[] = [
     "gauge",
     "Dead letters that are kept and that no operator has offered again or purged.",
     isQueue,
-    ({ openLetters }) => openLetters,
+    ({ unresolvedDeadLetters }) => unresolvedDeadLetters,
   ),
   perQueue("saguin_queue_depth", "gauge", "Unresolved jobs.", ({ depth }) => depth),
   perQueue(

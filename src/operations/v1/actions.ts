@@ -12,7 +12,7 @@ import {
   objectIn,
   Refused,
 } from "../http/message.ts";
-import { jobsOf, lettersOf } from "../lists/messages.ts";
+import { deadLettersOf, jobsOf } from "../lists/messages.ts";
 import type { Route } from "../router.ts";
 import type { Mending } from "../views.ts";
 
@@ -139,8 +139,8 @@ function actionsOf(parts: BoardParts): Record<ActionName, Action> {
       (channel, reader) => forgetReader(parts, channel, reader),
     ),
     "purge-jobs": onMessages((name) => jobsOf(queueNamed(parts, name), broker.context.clock).purge),
-    "retry-dead-letters": onMessages((name) => lettersOf(queueNamed(parts, name)).retry),
-    "purge-dead-letters": onMessages((name) => lettersOf(queueNamed(parts, name)).purge),
+    "retry-dead-letters": onMessages((name) => deadLettersOf(queueNamed(parts, name)).retry),
+    "purge-dead-letters": onMessages((name) => deadLettersOf(queueNamed(parts, name)).purge),
     "disconnect-amqp": onOne(
       "connection",
       ["connection"],

@@ -1,5 +1,5 @@
 import type { DatabaseSync, SQLInputValue } from "node:sqlite";
-import { DEAD_LETTER_SUFFIX } from "../../topics/deadletter.ts";
+import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { BROADCAST_LOG, RETAINED, type StoreKind } from "../contract.ts";
 import { sqliteCode } from "../lock.ts";
 import type { Offset } from "../record.ts";
@@ -9,7 +9,7 @@ import { type SizedRow, storedSize } from "../sqlite/workers/opening.ts";
 import { beyondColumn, schemaFault, schemaVersion, tableNames } from "../sqlite/workers/schema.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { partFault } from "../sqlite/workers/upgrade.ts";
-import { type CheckedChannel, letterOf, OffsetCheck } from "./entries.ts";
+import { type CheckedChannel, movedMessageOf, OffsetCheck } from "./entries.ts";
 import { checkAmqpTables } from "./amqp_tables.ts";
 import { checkIngestTables } from "./ingest_tables.ts";
 import { type Checked, type CheckReport, Findings } from "./report.ts";
@@ -220,11 +220,11 @@ class DatabaseCheck {
     for (const { name, kind, next } of channels) {
       if (kind !== "queue") continue;
       const findings = new Findings(this.report, `channel ${name}${DEAD_LETTER_SUFFIX}`);
-      const letters = this.database.prepare(
+      const deadLetters = this.database.prepare(
         "SELECT offset, headers FROM records WHERE channel = ? AND headers LIKE '%saguin-dlq-offset%'",
-      ).iterate(name + DEAD_LETTER_SUFFIX) as unknown as Iterable<LetterRow>;
-      for (const { offset, headers } of letters) {
-        const of = letterOf(parseHeaders(headers));
+      ).iterate(name + DEAD_LETTER_SUFFIX) as unknown as Iterable<DeadLetterRow>;
+      for (const { offset, headers } of deadLetters) {
+        const of = movedMessageOf(parseHeaders(headers));
         if (of === undefined) continue;
         if (of >= next) findings.add("has letters of jobs that never were", `${offset} of ${of}`);
         else if (job.get(name, of) !== undefined) {
@@ -253,7 +253,7 @@ interface PositionRow {
   readonly expiry: number;
 }
 
-interface LetterRow {
+interface DeadLetterRow {
   readonly offset: Offset;
   readonly headers: string;
 }

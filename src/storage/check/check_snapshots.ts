@@ -1,5 +1,5 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
-import { DEAD_LETTER_SUFFIX } from "../../topics/deadletter.ts";
+import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { BROADCAST_LOG, RETAINED } from "../contract.ts";
 import type { ChannelState } from "../memory/state.ts";
 import { decodeChannels, decodeManifest, decodeSessions } from "../snapshot/decode.ts";
@@ -15,7 +15,7 @@ import {
 } from "../snapshot/file_names.ts";
 import { FileKind, SnapshotFault } from "../snapshot/format.ts";
 import { contradictions, joinSessions } from "../snapshot/meaning.ts";
-import { checkWhole, letterOf } from "./entries.ts";
+import { checkWhole, movedMessageOf } from "./entries.ts";
 import { type Checked, type CheckReport, Findings } from "./report.ts";
 
 /** Holds every file of a directory of snapshots against itself and the others. Reads only. */
@@ -148,12 +148,12 @@ class SnapshotCheck {
 
   #checkDeadLetters(file: string, channels: readonly ChannelState[]): void {
     const queue = channels.find(({ kind }) => kind === "queue");
-    const letters = channels.find(({ name }) => name === queue?.name + DEAD_LETTER_SUFFIX);
-    if (queue === undefined || letters === undefined) return;
+    const deadLetters = channels.find(({ name }) => name === queue?.name + DEAD_LETTER_SUFFIX);
+    if (queue === undefined || deadLetters === undefined) return;
     const jobs = new Set(queue.jobs.map(({ offset }) => offset));
-    const findings = new Findings(this.report, `${this.#path(file)}: channel ${letters.name}`);
-    for (const { offset, message } of letters.records) {
-      const of = letterOf(message.headers);
+    const findings = new Findings(this.report, `${this.#path(file)}: channel ${deadLetters.name}`);
+    for (const { offset, message } of deadLetters.records) {
+      const of = movedMessageOf(message.headers);
       if (of === undefined) continue;
       if (of >= queue.next) {
         findings.add("has letters of jobs that never were", `${offset} of ${of}`);

@@ -64,7 +64,7 @@ export function checkWhole(
 }
 
 /** The offset a dead letter had in its queue; undefined when its headers name none. */
-export function letterOf(headers: Headers): Offset | undefined {
+export function movedMessageOf(headers: Headers): Offset | undefined {
   // A dead letter says so last; what a publisher wrote under these names was taken away.
   const value = headers.findLast(([name]) => name === "saguin-dlq-offset")?.[1];
   return value === undefined ? undefined : Number(value);

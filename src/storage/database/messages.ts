@@ -77,7 +77,7 @@ export type Write =
     readonly store: number;
     readonly offset: Offset;
     /** One row: `tag` is the dead-letter channel, `size` its record size. */
-    readonly letter: Pack;
+    readonly deadLetter: Pack;
   }
   | {
     readonly op: "trimRecords";

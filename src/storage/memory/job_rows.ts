@@ -153,7 +153,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
   /** The job leaves the queue and then enters the log, within one turn. */
   deadLetter(
     offset: Offset,
-    letter: Message,
+    deadLetter: Message,
     into: AppendStore,
   ): Promise<StoredRecord | undefined> {
     if (!(into instanceof MemoryAppendStore) || into.count !== this.count) {
@@ -163,12 +163,12 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     const job = this.#jobs.remove(offset);
     if (job === undefined) return Promise.resolve(undefined);
     const freed = recordSize(job.message);
-    const bytes = recordSize(letter);
+    const bytes = recordSize(deadLetter);
     this.#bytes -= freed;
     this.count.adjust(bytes - freed);
     this.count.track(undefined, job.message);
     this.ages.changed(offset);
-    return Promise.resolve(into.put(letter, bytes));
+    return Promise.resolve(into.put(deadLetter, bytes));
   }
 
   copy(): ChannelState {

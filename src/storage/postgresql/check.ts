@@ -1,7 +1,7 @@
 /** Holds everything a schema says against everything else it says, as of one moment. Reads only. */
 import { IN_BROADCAST_LOG } from "../in_flight.ts";
 import { quoted } from "../../config/ingest_names.ts";
-import { DEAD_LETTER_SUFFIX } from "../../topics/deadletter.ts";
+import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { beyondEnd, readBeyond } from "../beyond.ts";
 import { type CheckedChannel, OffsetCheck } from "../check/entries.ts";
 import { type Checked, type CheckReport, Findings } from "../check/report.ts";

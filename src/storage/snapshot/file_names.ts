@@ -1,4 +1,4 @@
-import { DEAD_LETTER_SUFFIX } from "../../topics/deadletter.ts";
+import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { BROADCAST_LOG, type StoreSpec } from "../contract.ts";
 
 export const MANIFEST_FILE = "saguin.manifest";

@@ -48,8 +48,8 @@ function matches(pattern: readonly string[], words: readonly string[]): boolean 
     matches(rest, words.slice(1));
 }
 
-function key(random: Random, letters: readonly string[], most: number): string {
-  return Array.from({ length: random.below(most) }, () => random.pick(letters)).join(".");
+function key(random: Random, deadLetters: readonly string[], most: number): string {
+  return Array.from({ length: random.below(most) }, () => random.pick(deadLetters)).join(".");
 }
 
 Deno.test("A32 many bindings at once match as each would alone, and removed ones do not", () => {

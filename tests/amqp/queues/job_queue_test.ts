@@ -178,10 +178,10 @@ Deno.test("nack and reject count an attempt, with requeue too; recover counts no
   }
   assert.equal((await client.get("jobs")).name, "get-empty");
   assert.equal(depth(house), 0);
-  const letters = house.rows(
+  const deadLetters = house.rows(
     "SELECT CAST(payload AS TEXT) AS payload FROM records WHERE channel = 'jobs__dlq'",
   );
-  assert.deepEqual(letters, [{ payload: "job 1" }], "dead letters of the channel apply");
+  assert.deepEqual(deadLetters, [{ payload: "job 1" }], "dead letters of the channel apply");
 });
 
 Deno.test("A76 with requeue_counts_attempt: false only a rejection without requeue counts an attempt", async () => {

@@ -34,9 +34,9 @@ function written(write: (writer: FrameWriter) => void, writer = new FrameWriter(
 }
 
 function text(random: Random, most: number): string {
-  const letters = ["a", "Z", ".", "#", "é", "€", "𝄞", "\0", " "];
+  const deadLetters = ["a", "Z", ".", "#", "é", "€", "𝄞", "\0", " "];
   let made = "";
-  for (let i = random.below(most); i > 0; i--) made += random.pick(letters);
+  for (let i = random.below(most); i > 0; i--) made += random.pick(deadLetters);
   return made;
 }
 

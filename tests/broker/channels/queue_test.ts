@@ -12,7 +12,7 @@ const TICK = 200;
 /** A queue `jobs` on `jobs/#`, its dead-letter channel, and the test's words for what happens to it. */
 class QueueRig extends Rig {
   queue!: QueueChannel;
-  letters!: AppendChannel;
+  readDeadLetters!: AppendChannel;
 
   static async open(policy: Partial<QueuePolicy> = {}, filter = "jobs/#"): Promise<QueueRig> {
     const rig = new QueueRig();
@@ -26,8 +26,8 @@ class QueueRig extends Rig {
     const { provider, context } = this;
     const store = provider.append("jobs__dlq");
     const start = { start: "floor" } as const;
-    const readers = () => [...this.letters.consumers.keys()];
-    this.letters = new AppendChannel("jobs__dlq", store, provider, start, context, readers);
+    const readers = () => [...this.readDeadLetters.consumers.keys()];
+    this.readDeadLetters = new AppendChannel("jobs__dlq", store, provider, start, context, readers);
     this.queue = new QueueChannel(
       "jobs",
       provider.queue("jobs"),
@@ -40,7 +40,7 @@ class QueueRig extends Rig {
         ...policy,
       },
       filter,
-      this.letters,
+      this.readDeadLetters,
       context,
     );
   }
@@ -84,7 +84,7 @@ class QueueRig extends Rig {
 
   async deadLetters(): Promise<readonly StoredRecord[]> {
     await this.queue.settled();
-    const window = await this.letters.store.readFrom(1, 1_000, 1e9);
+    const window = await this.readDeadLetters.store.readFrom(1, 1_000, 1e9);
     assert.ok(!window.belowFloor);
     return window.records;
   }
@@ -577,15 +577,15 @@ Deno.test("D14.15 D14.23 D14.24 the last attempt returned is dead-lettered at on
   await rig.answer(worker, last(worker), "return");
   await rig.time.pass(TICK);
   await rig.answer(worker, last(worker), "return");
-  const [letter] = await rig.deadLetters();
+  const [moved] = await rig.deadLetters();
   assert.equal(rig.queue.store.depth(), 0);
-  assert.equal(letter.message.topic, "jobs/__dlq/a");
-  assert.equal(letter.message.messageId, message.messageId);
-  assert.equal(letter.message.timestamp, message.timestamp);
-  assert.equal(letter.message.properties.contentType, "x");
-  assert.equal(text(letter.message.payload), "a");
+  assert.equal(moved.message.topic, "jobs/__dlq/a");
+  assert.equal(moved.message.messageId, message.messageId);
+  assert.equal(moved.message.timestamp, message.timestamp);
+  assert.equal(moved.message.properties.contentType, "x");
+  assert.equal(text(moved.message.payload), "a");
   const second = new Date(START + TICK + 1_000 + TICK).toISOString();
-  assert.deepEqual(letter.message.headers, [
+  assert.deepEqual(moved.message.headers, [
     ["k", "v"],
     ["saguin-dlq-channel", "jobs"],
     ["saguin-dlq-offset", "1"],
@@ -616,17 +616,17 @@ Deno.test("D14.26 a dead letter reaches a reader of its channel live, its header
     retainHandling: 0,
     logOffset: 1,
   }, false);
-  rig.letters.join(reader, undefined, false);
+  rig.readDeadLetters.join(reader, undefined, false);
   rig.publish("a");
   const worker = rig.worker("w");
   await rig.time.pass(TICK);
   await rig.answer(worker, last(worker), "return");
   await quiet();
-  const letter = last(reader);
-  assert.equal(letter.message.topic, "jobs/__dlq/a");
-  const headers = new Map(letter.message.headers);
+  const moved = last(reader);
+  assert.equal(moved.message.topic, "jobs/__dlq/a");
+  const headers = new Map(moved.message.headers);
   assert.equal(headers.get("saguin-dlq-channel"), "jobs");
-  assert.equal(labels(letter).get("saguin-offset"), "1");
+  assert.equal(labels(moved).get("saguin-offset"), "1");
 });
 
 Deno.test("D14.1 a timeout of the last attempt is dead-lettered too", async () => {
@@ -650,9 +650,9 @@ Deno.test("D14.25 the sweep moves jobs too old, attempts made or none, without a
   assert.equal((await rig.deadLetters()).length, 0, "exactly as old is not older");
   await rig.time.pass(1);
   await rig.queue.sweep(rig.time.wall());
-  const letters = await rig.deadLetters();
-  assert.deepEqual(letters.map(({ message }) => text(message.payload)), ["old"]);
-  const headers = new Map(letters[0].message.headers);
+  const readDeadLetters = await rig.deadLetters();
+  assert.deepEqual(readDeadLetters.map(({ message }) => text(message.payload)), ["old"]);
+  const headers = new Map(readDeadLetters[0].message.headers);
   assert.equal(headers.get("saguin-dlq-reason"), "expired");
   assert.equal(headers.get("saguin-dlq-attempts"), "0");
   assert.equal(headers.has("saguin-dlq-first"), false, "absent if never handed over");
@@ -666,9 +666,12 @@ Deno.test("D14.25 a sweep moves more jobs than it reads at once", async () => {
   for (let job = 0; job < 100; job++) rig.publish(`j${job}`);
   await rig.time.pass(1_001);
   await rig.queue.sweep(rig.time.wall());
-  const letters = await rig.deadLetters();
-  assert.equal(letters.length, 100);
-  assert.deepEqual(letters.map(({ offset }) => offset), letters.map((_, i) => i + 1));
+  const readDeadLetters = await rig.deadLetters();
+  assert.equal(readDeadLetters.length, 100);
+  assert.deepEqual(
+    readDeadLetters.map(({ offset }) => offset),
+    readDeadLetters.map((_, i) => i + 1),
+  );
 });
 
 Deno.test("D14.25 a job too old at hand-over is moved, and the worker gets the next", async () => {
@@ -701,8 +704,8 @@ Deno.test("D14.25 a job with a worker expires on hand-back, this attempt counted
   await rig.queue.sweep(rig.time.wall());
   assert.equal((await rig.deadLetters()).length, 0, "out with a worker");
   await rig.answer(worker, last(worker), "return");
-  const [letter] = await rig.deadLetters();
-  const headers = new Map(letter.message.headers);
+  const [moved] = await rig.deadLetters();
+  const headers = new Map(moved.message.headers);
   assert.equal(headers.get("saguin-dlq-reason"), "expired");
   assert.equal(headers.get("saguin-dlq-attempts"), "1");
   assert.equal(headers.get("saguin-dlq-first"), new Date(START + TICK + 5_000).toISOString());
@@ -750,9 +753,9 @@ Deno.test("D14.28 after a restart jobs held are available, attempts kept, exhaus
   assert.deepEqual(offered(late), ["b"], "an exhausted job is not offered");
   assert.equal(labels(last(late)).get("saguin-attempt"), "2");
   await again.queue.sweep(again.time.wall());
-  const [letter] = await again.deadLetters();
-  assert.equal(text(letter.message.payload), "a");
-  const headers = new Map(letter.message.headers);
+  const [moved] = await again.deadLetters();
+  assert.equal(text(moved.message.payload), "a");
+  const headers = new Map(moved.message.headers);
   assert.equal(headers.get("saguin-dlq-reason"), "attempts_exhausted");
   assert.equal(headers.get("saguin-dlq-attempts"), "2");
 });
@@ -780,8 +783,8 @@ Deno.test("D14.22 a move that fails leaves the job, and is tried again", async (
   );
   rows.deadLetter = deadLetter;
   await rig.time.pass(1_000);
-  const [letter] = await rig.deadLetters();
-  assert.equal(new Map(letter.message.headers).get("saguin-dlq-attempts"), "1");
+  const [moved] = await rig.deadLetters();
+  assert.equal(new Map(moved.message.headers).get("saguin-dlq-attempts"), "1");
   assert.equal(store.depth(), 0);
 });
 

@@ -54,7 +54,7 @@ class ControlRig extends Rig {
       return channel;
     };
     this.events = append("events");
-    const letters = append("work__dlq");
+    const deadLetters = append("work__dlq");
     const keep = { retentionPeriodMs: 60_000, deletionRetentionPeriodMs: undefined };
     this.state = new LatestChannel("state", provider.latest("state"), provider, keep, context);
     const policy = {
@@ -64,12 +64,12 @@ class ControlRig extends Rig {
       backoff: { kind: "none" as const },
     };
     const store = provider.queue("work");
-    this.work = new QueueChannel("work", store, provider, policy, "work/#", letters, context);
+    this.work = new QueueChannel("work", store, provider, policy, "work/#", deadLetters, context);
     const placements: Placement<Channel>[] = [
       { channel: this.events, filters: ["ev/a/#", "ev/b/#"], deadLetter: false },
       { channel: this.state, filters: ["state/#"], deadLetter: false },
       { channel: this.work, filters: ["work/#"], deadLetter: false },
-      { channel: letters, filters: ["work/__dlq/#"], deadLetter: true },
+      { channel: deadLetters, filters: ["work/__dlq/#"], deadLetter: true },
     ];
     this.#routes = new Routes(placements, context.limits);
     this.#control = new ControlTopics(

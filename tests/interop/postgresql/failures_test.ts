@@ -46,13 +46,13 @@ for (const how of ["request lost", "answer lost", "late"] as const) {
     assert.deepEqual(await all("last"), [3, 3, 3]);
     assert.equal(await window(events, 1), "1:first 2:doubtful 3:last");
     cable.breakAt("COMMIT", how);
-    const letter = await jobs.deadLetter(
+    const deadLetter = await jobs.deadLetter(
       1,
       undefined,
       message("t", "x"),
       provider.append("jobs__dlq"),
     );
-    assert.deepEqual([letter?.offset, jobs.depth(), state.size(), cable.breaks], [1, 2, 3, 2]);
+    assert.deepEqual([deadLetter?.offset, jobs.depth(), state.size(), cable.breaks], [1, 2, 3, 2]);
     assert.deepEqual(await findingsIn(server, opened.schema), []);
   });
 }

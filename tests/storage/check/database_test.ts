@@ -57,7 +57,7 @@ const FILTER = "$share/g/a";
 async function filled(path: string): Promise<void> {
   const { provider, stop } = testProvider(path);
   await provider.open(STORES);
-  const letter: Partial<Message> = { headers: [["saguin-dlq-offset", "1"]] };
+  const deadLetter: Partial<Message> = { headers: [["saguin-dlq-offset", "1"]] };
   for (let i = 1; i <= 3; i++) {
     await submit(provider, [
       appended(provider.append("events"), message("t", `e${i}`, { headers: [["k", "v"]] })),
@@ -70,7 +70,7 @@ async function filled(path: string): Promise<void> {
   await provider.queue("jobs").deadLetter(
     1,
     undefined,
-    message("t", "d", letter),
+    message("t", "d", deadLetter),
     provider.append("jobs__dlq"),
   );
   await submit(provider, [held(provider.append("events"), "c", 7, message("t", "h"))]);

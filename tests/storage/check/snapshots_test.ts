@@ -94,9 +94,9 @@ Deno.test("S29 S108 the checker finds holes in a channel, and not in the log", a
 });
 
 Deno.test("S143 D17 the checker finds jobs that are queued and dead, and empty retained values", async () => {
-  const [{ message: letter }] = records(1);
+  const [{ message: deadLetter }] = records(1);
   const dead = (offset: string) => ({
-    ...letter,
+    ...deadLetter,
     headers: [["saguin-dlq-offset", offset]] as const,
   });
   const jobs = records(2).map((job) => ({

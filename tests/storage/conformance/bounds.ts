@@ -96,7 +96,7 @@ export function boundsScript(subject: Subject): void {
     await using opened = await subject.open(subject.bound);
     const { provider } = opened;
     const queue = provider.queue("jobs");
-    const letters = provider.append("jobs__dlq");
+    const deadLetters = provider.append("jobs__dlq");
     queue.setMaxAttempts(1);
     for (const payload of ["a", "b", "c"]) {
       await submit(provider, [enqueued(queue, message("t", payload))]);
@@ -120,8 +120,8 @@ export function boundsScript(subject: Subject): void {
     assert.ok(a !== undefined && b !== undefined);
     assert.equal(await queue.lease(a, AT), true);
     assert.equal(await queue.release(a, { spend: false, at: AT, gapFrom: 0 }), "spent");
-    const letter = message("t/__dlq", "a", { headers: [["saguin-dlq-reason", "attempts"]] });
-    assert.equal((await queue.deadLetter(a.offset, a, letter, letters))?.offset, 1);
+    const deadLetter = message("t/__dlq", "a", { headers: [["saguin-dlq-reason", "attempts"]] });
+    assert.equal((await queue.deadLetter(a.offset, a, deadLetter, deadLetters))?.offset, 1);
     assert.equal(await queue.resolve(b), true);
     const position = { reader: "bridge:up", offset: 2, expiry: 0, lastSeen: 0n };
     await provider.append("events").savePosition(position, "connected");

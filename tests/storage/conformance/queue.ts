@@ -188,7 +188,7 @@ export function queueScript(subject: Subject): void {
   Deno.test(`${name}: D14.15 S143 a job without attempts left is moved with its history`, async () => {
     await using opened = await subject.open();
     const queue = await enqueue(opened.provider, "a", "b");
-    const letters = opened.provider.append("jobs__dlq");
+    const deadLetters = opened.provider.append("jobs__dlq");
     queue.setMaxAttempts(2);
     const first = await take(queue);
     await queue.lease(first, AT);
@@ -203,21 +203,24 @@ export function queueScript(subject: Subject): void {
       [job?.offset, job?.attempts, job?.firstDelivered, job?.lastDelivered],
       [1, 2, AT, AT + 5n],
     );
-    const letter = message("t/__dlq", "a, dead");
-    const moved = await queue.deadLetter(second.offset, second, letter, letters);
+    const deadLetter = message("t/__dlq", "a, dead");
+    const moved = await queue.deadLetter(second.offset, second, deadLetter, deadLetters);
     assert.equal(moved?.offset, 1);
-    assert.equal(await window(letters, 1), "1:a, dead");
+    assert.equal(await window(deadLetters, 1), "1:a, dead");
     assert.equal(counters(queue), `next=3 floor=1 bytes=${SIZE} depth=1`);
-    assert.equal(await queue.deadLetter(second.offset, second, letter, letters), undefined);
-    assert.equal(await queue.deadLetter(second.offset, undefined, letter, letters), undefined);
-    assert.equal(letters.next(), 2);
+    assert.equal(await queue.deadLetter(second.offset, second, deadLetter, deadLetters), undefined);
+    assert.equal(
+      await queue.deadLetter(second.offset, undefined, deadLetter, deadLetters),
+      undefined,
+    );
+    assert.equal(deadLetters.next(), 2);
   });
 
   Deno.test(`${name}: D14.25 overdue jobs are those too old and those spent, none out with a worker`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
     const queue = provider.queue("jobs");
-    const letters = provider.append("jobs__dlq");
+    const deadLetters = provider.append("jobs__dlq");
     queue.setMaxAttempts(1);
     for (const timestamp of [10n, 10n, 0n, 30n, 10n, 5n]) {
       await submit(provider, [enqueued(queue, message("t", `${timestamp}`, { timestamp }))]);
@@ -231,17 +234,17 @@ export function queueScript(subject: Subject): void {
     assert.equal(worker.offset, 1);
     assert.deepEqual(await overdue(20n), [2, 5, 6]);
     assert.equal(
-      await queue.deadLetter(1, undefined, message("t", "x"), letters),
+      await queue.deadLetter(1, undefined, message("t", "x"), deadLetters),
       undefined,
       "it is out with a worker",
     );
-    assert.equal((await queue.deadLetter(2, undefined, message("t", "x"), letters))?.offset, 1);
+    assert.equal((await queue.deadLetter(2, undefined, message("t", "x"), deadLetters))?.offset, 1);
     assert.equal(await shown(queue), "0#1");
     assert.equal(await queue.release(worker, { spend: true, at: 7n, gapFrom: 0 }), "spent");
     assert.deepEqual(await overdue(0n), [1]);
     const [spent] = await queue.overdue(0n, 10);
     assert.deepEqual([spent.attempts, spent.firstDelivered, spent.lastDelivered], [1, 7n, 7n]);
-    assert.equal((await queue.deadLetter(1, undefined, message("t", "y"), letters))?.offset, 2);
+    assert.equal((await queue.deadLetter(1, undefined, message("t", "y"), deadLetters))?.offset, 2);
     assert.deepEqual(await overdue(20n), [5, 6]);
     assert.equal(queue.depth(), 4);
   });

@@ -231,7 +231,7 @@ function answerDelivery(dice: Dice): readonly [string, Step] {
   const which = dice.roll(6);
   const answer = dice.one(["lease", "lease", "resolve", "return", "give back", "move", "look"]);
   const [at, time] = [BigInt(1 + dice.roll(100)), dice.roll(500)];
-  const letter = drawMessage(dice);
+  const deadLetter = drawMessage(dice);
   return [`${answer} -${which}`, async (provider, { leases }) => {
     const lease = leases[leases.length - 1 - which];
     if (lease === undefined) return "none";
@@ -244,7 +244,7 @@ function answerDelivery(dice: Dice): readonly [string, Step] {
         return `${await queue.resolve(lease)}`;
       case "move": {
         const into = provider.append("jobs__dlq");
-        return `${(await queue.deadLetter(lease.offset, lease, letter, into))?.offset}`;
+        return `${(await queue.deadLetter(lease.offset, lease, deadLetter, into))?.offset}`;
       }
       case "look": {
         const job = await queue.job(lease);
@@ -260,7 +260,7 @@ function answerDelivery(dice: Dice): readonly [string, Step] {
 function sweepQueue(dice: Dice): readonly [string, Step] {
   const [before, max] = [BigInt(dice.roll(20)), 1 + dice.roll(5)];
   const move = dice.roll(2) === 0;
-  const letter = drawMessage(dice);
+  const deadLetter = drawMessage(dice);
   return [`sweep ${before} ${max}`, async (provider) => {
     const queue = provider.queue("jobs");
     const jobs = await queue.overdue(before, max);
@@ -268,7 +268,7 @@ function sweepQueue(dice: Dice): readonly [string, Step] {
     let moved: number | undefined;
     if (move && jobs.length > 0) {
       const into = provider.append("jobs__dlq");
-      moved = (await queue.deadLetter(jobs[0].offset, undefined, letter, into))?.offset;
+      moved = (await queue.deadLetter(jobs[0].offset, undefined, deadLetter, into))?.offset;
     }
     return `${shown} | ${moved}`;
   }];

@@ -65,10 +65,10 @@ Deno.test("S177 S183 one counter for every store, and every removal gives its by
   assert.equal((await released(provider, provider.append("events"), "c", 1))?.offset, 2);
   holds(12, 1);
   const offer = await provider.queue("jobs").offer(0);
-  const letters = provider.append("jobs__dlq");
-  await provider.queue("jobs").deadLetter(1, offer, message("t", "letter"), letters);
+  const deadLetters = provider.append("jobs__dlq");
+  await provider.queue("jobs").deadLetter(1, offer, message("t", "letter"), deadLetters);
   holds(17, 0);
-  await letters.trim(0n, 0);
+  await deadLetters.trim(0n, 0);
   await provider.append("events").trim(0n, 0);
   holds(0, 0);
   await submit(provider, [held(provider.latest("state"), "c", 2, x)]);
@@ -161,8 +161,8 @@ Deno.test("D14.22 a dead letter for another provider's channel is refused, and t
   const queue = opened.provider.queue("jobs");
   await submit(opened.provider, [enqueued(queue, message("t", "a"))]);
   const foreign = other.provider.append("jobs__dlq");
-  const letter = message("t", "x");
-  assert.equal(await kindOf(queue.deadLetter(1, undefined, letter, foreign)), "failed");
+  const deadLetter = message("t", "x");
+  assert.equal(await kindOf(queue.deadLetter(1, undefined, deadLetter, foreign)), "failed");
   assert.equal(queue.depth(), 1);
   assert.equal(foreign.next(), 1);
   assert.equal((await queue.offer(0))?.offset, 1);

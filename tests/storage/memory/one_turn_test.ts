@@ -18,18 +18,18 @@ async function open(): Promise<MemoryProvider> {
 
 Deno.test("S23 a dead letter leaves its queue and enters its channel in the turn of the call", async () => {
   const provider = await open();
-  const [queue, letters] = [provider.queue("jobs"), provider.append("jobs__dlq")];
+  const [queue, deadLetters] = [provider.queue("jobs"), provider.append("jobs__dlq")];
   await submit(provider, [enqueued(queue, message("t", "job"))]);
   const offer = (await queue.offer(0))!;
   const seen: number[][] = [];
-  const moved = queue.deadLetter(offer.offset, offer, message("t", "dead"), letters);
+  const moved = queue.deadLetter(offer.offset, offer, message("t", "dead"), deadLetters);
   // Whichever turn it happens in, nobody finds the job in both places or in neither.
   for (let turn = 0; turn < 5; turn++) {
-    seen.push([queue.depth(), letters.next() - 1]);
+    seen.push([queue.depth(), deadLetters.next() - 1]);
     await Promise.resolve();
   }
   await moved;
-  seen.push([queue.depth(), letters.next() - 1]);
+  seen.push([queue.depth(), deadLetters.next() - 1]);
   assert.ok(seen.every(([jobs, dead]) => jobs + dead === 1), JSON.stringify(seen));
   assert.deepEqual(seen.at(-1), [0, 1]);
 });

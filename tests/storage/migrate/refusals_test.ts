@@ -249,11 +249,11 @@ Deno.test("S166 a queue and its dead letters arrive together or not at all", () 
   inDirectory(async (path) => {
     const state = drawState(new Dice(8), 3);
     const channels = state.channels.filter(({ name }) => name.startsWith("jobs"));
-    const letters = channels.find(({ name }) => name === "jobs__dlq")!;
+    const deadLetters = channels.find(({ name }) => name === "jobs__dlq")!;
     const first = { ...state.channels[0], name: "a", kind: "append" as const };
     await writeSnapshots(`${path}/from`, { ...state, channels: [first, ...channels] });
     // The dead letters are a file of their own too, which comes after: their name is taken by then.
-    await writeSnapshots(`${path}/alone`, { ...state, channels: [letters] });
+    await writeSnapshots(`${path}/alone`, { ...state, channels: [deadLetters] });
     Deno.renameSync(`${path}/alone/jobs__dlq.snapshot`, `${path}/from/jobs__dlq.snapshot`);
     const report = new RecordedReport();
     await snapshotsToSqlite(`${path}/from`, `${path}/new.db`, STAMP, report);

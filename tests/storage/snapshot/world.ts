@@ -91,9 +91,9 @@ export async function live(provider: Provider, run: string): Promise<void> {
   ]);
   await submit(provider, [enqueued(provider.queue("jobs"), message("t", `${run}, dead`))]);
   const next = provider.queue("jobs").next();
-  const letter = message("t/__dlq", run);
-  const letters = provider.append("jobs__dlq");
-  await provider.queue("jobs").deadLetter(next - 1, undefined, letter, letters);
+  const deadLetter = message("t/__dlq", run);
+  const deadLetters = provider.append("jobs__dlq");
+  await provider.queue("jobs").deadLetter(next - 1, undefined, deadLetter, deadLetters);
   const cursor = provider.append(BROADCAST_LOG).next();
   await provider.sessions().begin(session(`c-${run}`), cursor - 1, "answering");
   await provider.sessions().change({

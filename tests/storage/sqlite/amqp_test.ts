@@ -257,13 +257,13 @@ Deno.test("a settlement removes, counts and copies as a whole or not at all", as
   const timed = { priority: 255, ttlMs: 315_360_000_000, enqueuedAt: 1_800_000_000_123_456_789n };
   await submit(provider, copy(1, 1, "a"), { ...copy(1, 2, "b"), ...timed });
   const settled = { queues: [1, 1], seqs: [1, 2], fates: [REMOVED, 3] };
-  const letter = { ...copy(2, 3, "a"), ttlMs: 0, enqueuedAt: 5_000_000n };
+  const deadLetter = { ...copy(2, 3, "a"), ttlMs: 0, enqueuedAt: 5_000_000n };
   await assert.rejects(
-    store.settle({ ...settled, copies: [letter, letter] }, true),
+    store.settle({ ...settled, copies: [deadLetter, deadLetter] }, true),
     StorageFailure,
   );
   assert.deepEqual(await seqs(store), [[1, 1, 1], [1, 2, 1]]);
-  await store.settle({ ...settled, copies: [letter] }, true);
+  await store.settle({ ...settled, copies: [deadLetter] }, true);
   assert.deepEqual([...await store.index({ queue: 0, seq: 0 }, 10)], [
     ...[1, 2, 1, 255, timed.ttlMs, 1_800_000_000_123, 3],
     ...[2, 3, 1, 0, 0, 5, 0],

@@ -126,9 +126,14 @@ Deno.test("S186 S187 a relief write that grows the file does not lend its room t
       const offer = (await jobs.offer(0))!;
       await jobs.lease(offer, 1n);
       // The reserve takes the letter, which is larger than the job that makes room for it.
-      const letter = message("t/__dlq", new Uint8Array(18_000));
+      const deadLetter = message("t/__dlq", new Uint8Array(18_000));
       await jobs.release(offer, { spend: false, at: 1n, gapFrom: 0 });
-      const moved = await jobs.deadLetter(offer.offset, offer, letter, provider.append("alarms"));
+      const moved = await jobs.deadLetter(
+        offer.offset,
+        offer,
+        deadLetter,
+        provider.append("alarms"),
+      );
       assert.equal(moved?.offset, 1);
       assert.equal(provider.append("alarms").next(), 2);
       assert.equal((await fill())?.kind, "full");

@@ -82,7 +82,7 @@ Deno.test("S17 S16 whatever moves counters at once, they agree with the rows in 
       const { provider } = opened;
       const store = await filled(opened, 300);
       const queue: QueueStore = provider.queue("jobs");
-      const letters = provider.append("jobs__dlq");
+      const deadLetters = provider.append("jobs__dlq");
       const log = provider.append(BROADCAST_LOG);
       const work: Promise<unknown>[] = [];
       for (let i = 1; i <= 60; i++) {
@@ -96,7 +96,7 @@ Deno.test("S17 S16 whatever moves counters at once, they agree with the rows in 
         work.push(publish(provider, job));
         if (i % 5 === 0) work.push(store.trim(0n, store.bytes() - 200));
         if (i % 3 === 0) {
-          const moved = queue.deadLetter(i / 3, undefined, message("j", "dead"), letters);
+          const moved = queue.deadLetter(i / 3, undefined, message("j", "dead"), deadLetters);
           work.push(moved);
         }
         work.push(publish(provider, appendRow(log, message("t", `p${i}`))));
@@ -104,7 +104,7 @@ Deno.test("S17 S16 whatever moves counters at once, they agree with the rows in 
       }
       await Promise.all(work);
       assert.equal(store.next(), 361);
-      assert.ok(letters.next() > 1 && queue.depth() + letters.next() - 1 === 60);
+      assert.ok(deadLetters.next() > 1 && queue.depth() + deadLetters.next() - 1 === 60);
     });
     assert.deepEqual((await check(file)).findings, []);
   }));

@@ -228,12 +228,12 @@ rules("workers", { channels: CHANNELS }, {
     using reader = await house.client({ clientId: "6.9 letters" });
     await subscribed(reader, "jobs/__dlq/#");
     await answer(client, third, "return");
-    const letter = await taken(reader, "jobs/__dlq/6.9", "failing");
-    assert.deepEqual(property(letter, "saguin-dlq-reason"), ["attempts_exhausted"]);
-    assert.deepEqual(property(letter, "saguin-dlq-attempts"), ["3"]);
-    assert.deepEqual(property(letter, "saguin-id"), property(first, "saguin-id"));
+    const deadLetter = await taken(reader, "jobs/__dlq/6.9", "failing");
+    assert.deepEqual(property(deadLetter, "saguin-dlq-reason"), ["attempts_exhausted"]);
+    assert.deepEqual(property(deadLetter, "saguin-dlq-attempts"), ["3"]);
+    assert.deepEqual(property(deadLetter, "saguin-id"), property(first, "saguin-id"));
     for (const name of ["at", "first", "last"]) {
-      const [moment] = property(letter, `saguin-dlq-${name}`);
+      const [moment] = property(deadLetter, `saguin-dlq-${name}`);
       assert.match(moment, /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3}|\.\d{6})?Z$/);
     }
   },
@@ -293,9 +293,9 @@ rules("workers", { channels: CHANNELS }, {
       await answer(client, offer, "return");
       using reader = await house.client({ clientId: "6 dlq reader" });
       await subscribed(reader, "once/x/__dlq");
-      const letter = await taken(reader, "once/x/__dlq", "work");
-      assert.deepEqual(property(letter, "saguin-dlq-reason"), ["attempts_exhausted"]);
-      const [id] = property(letter, "saguin-id");
+      const deadLetter = await taken(reader, "once/x/__dlq", "work");
+      assert.deepEqual(property(deadLetter, "saguin-dlq-reason"), ["attempts_exhausted"]);
+      const [id] = property(deadLetter, "saguin-id");
       await published(writer, "once/x", "work", {
         properties: { userProperties: [["k", "v"], ["saguin-id", id]] } as never,
       });

@@ -121,9 +121,9 @@ rules("what a delivery carries", { channels: CHANNELS }, {
     });
     await worker.expectPuback(9);
     using reader = await reading(house, "d4.5r", "jobs/__dlq/#");
-    const letter = await taken(reader, "jobs/__dlq/d4.5");
-    assert.deepEqual(property(letter, "saguin-channel"), []);
-    assert.deepEqual(property(letter, "saguin-dlq-channel"), ["jobs"]);
+    const deadLetter = await taken(reader, "jobs/__dlq/d4.5");
+    assert.deepEqual(property(deadLetter, "saguin-channel"), []);
+    assert.deepEqual(property(deadLetter, "saguin-dlq-channel"), ["jobs"]);
     using all = await reading(house, "d4.5a", "+/+/d4.5");
     const again = await taken(all, "jobs/__dlq/d4.5");
     assert.deepEqual(property(again, "saguin-channel"), ["jobs__dlq"]);
@@ -189,9 +189,9 @@ rules("what a delivery carries", { channels: CHANNELS }, {
       });
       await worker.expectPuback(9);
       using reader = await reading(house, "d4.7r", "jobs/__dlq/d4.7");
-      const letter = await taken(reader);
-      assert.equal(letter.properties.responseTopic, "mine");
-      assert.deepEqual([...letter.properties.correlationData!], [1, 2]);
+      const deadLetter = await taken(reader);
+      assert.equal(deadLetter.properties.responseTopic, "mine");
+      assert.deepEqual([...deadLetter.properties.correlationData!], [1, 2]);
     },
 
   "D4.8 a 3.1.1 subscriber gets topic, payload and flags, of every kind": async (house) => {

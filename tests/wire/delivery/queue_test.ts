@@ -226,13 +226,13 @@ rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
     await client.expectPuback(packetId);
     using reader = await house.client({ clientId: "d14.27r" });
     await subscribed(reader, "once/+/__dlq");
-    const letter = await taken(reader, "once/x/__dlq", "work");
-    assert.deepEqual(property(letter, "saguin-id"), ["the-job"]);
-    assert.deepEqual(property(letter, "saguin-dlq-attempts"), ["1"]);
-    const userProperties = letter.properties.userProperties!.filter(([name]) =>
+    const deadLetter = await taken(reader, "once/x/__dlq", "work");
+    assert.deepEqual(property(deadLetter, "saguin-id"), ["the-job"]);
+    assert.deepEqual(property(deadLetter, "saguin-dlq-attempts"), ["1"]);
+    const userProperties = deadLetter.properties.userProperties!.filter(([name]) =>
       !name.startsWith("saguin-") || name === "saguin-id" || name.startsWith("saguin-dlq")
     ) as Pair[];
-    await published(reader, "once/x", text(letter), { properties: { userProperties } });
+    await published(reader, "once/x", text(deadLetter), { properties: { userProperties } });
     const again = await (async () => {
       await house.time.pass(200);
       return await taken(client, "once/x", "work");
@@ -343,9 +343,9 @@ overBoth(
     assert.deepEqual(property(again, "saguin-attempt"), ["2"]);
     await answer(client, again, "ack");
     await client.expectPuback(packetId);
-    const letters = house.broker.routes.channel("once__dlq");
-    assert.ok(letters?.kind === "append");
-    assert.equal(letters.store.next(), 2);
+    const deadLetters = house.broker.routes.channel("once__dlq");
+    assert.ok(deadLetters?.kind === "append");
+    assert.equal(deadLetters.store.next(), 2);
     await taken(reader, "log/x");
     await left(reader);
     const log = house.broker.routes.channel("log");

@@ -154,7 +154,7 @@ function messageSection(kind, queue, route, query) {
   });
 }
 
-const LETTERS = {
+const DEAD_LETTERS = {
   id: "letters",
   title: "Dead letters",
   noun: "dead letter",
@@ -207,7 +207,7 @@ export function queuesView() {
     const route = `queues/${encodeURIComponent(queue)}`;
     return [
       trail,
-      messageSection(LETTERS, queue, route, { list: "dead-letters" }),
+      messageSection(DEAD_LETTERS, queue, route, { list: "dead-letters" }),
       messageSection(JOBS, queue, route, { list: "jobs" }),
     ];
   }

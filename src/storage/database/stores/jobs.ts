@@ -55,22 +55,22 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
 
   async deadLetter(
     offset: Offset,
-    letter: Message,
+    deadLetter: Message,
     into: AppendStore,
   ): Promise<StoredRecord | undefined> {
     if (!(into instanceof DatabaseAppend)) {
       throw new TypeError(`dead letters of "${this.channel}" go to a channel of the same provider`);
     }
     const packer = new Packer();
-    packer.add(letter, 0, into.state.index, 0, recordSize(letter), 0n);
+    packer.add(deadLetter, 0, into.state.index, 0, recordSize(deadLetter), 0n);
     const taken = await this.parts.writes.write<Offset | undefined>("relief", {
       op: "deadLetter",
       store: this.state.index,
       offset,
-      letter: packer.finish(),
+      deadLetter: packer.finish(),
     });
     this.ages.changed(offset);
-    return taken === undefined ? undefined : { offset: taken, message: letter };
+    return taken === undefined ? undefined : { offset: taken, message: deadLetter };
   }
 
   #jobs(answer: JobsAnswer): Job[] {

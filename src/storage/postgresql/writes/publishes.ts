@@ -102,7 +102,7 @@ const INTO_RECORDS = `INSERT INTO records (channel, "offset", ${COLUMNS}, group_
 
 const APPEND = `${take()} ${INTO_RECORDS}`;
 
-const LETTER = `${
+const DEAD_LETTER = `${
   take("", 'AND EXISTS (SELECT FROM queue_items WHERE channel = $18 AND "offset" = $19)')
 }
   ${INTO_RECORDS} RETURNING "offset"`;
@@ -150,13 +150,13 @@ export function appendRecords(channel: string, rows: readonly PackedRow[]): Stat
 }
 
 /** Appends a dead letter if its job is there, and answers its offset. */
-export function appendLetter(
+export function appendDeadLetter(
   channel: string,
-  letter: PackedRow,
+  deadLetter: PackedRow,
   queue: string,
   job: number,
 ): Statement {
-  return [LETTER, ...logValues(channel, [letter]), queue, job];
+  return [DEAD_LETTER, ...logValues(channel, [deadLetter]), queue, job];
 }
 
 export interface PublishPlan {

@@ -3,7 +3,7 @@ import type { Write } from "../../database/messages.ts";
 import type { Statement } from "../statement.ts";
 import { planAmqp } from "./amqp.ts";
 import { type Plan, plan } from "./plan.ts";
-import { appendLetter, entriesOf } from "./publishes.ts";
+import { appendDeadLetter, entriesOf } from "./publishes.ts";
 import { erase, removeOffsets, removeValues, trim } from "./removals.ts";
 import { planLoad } from "./session_load.ts";
 import { dropPosition, savePosition, sessionStatements } from "./sessions.ts";
@@ -39,14 +39,14 @@ export function planWrite(
       return { ...removal, value: (results) => (removal.value!(results) as Removed).removed > 0 };
     }
     case "deadLetter": {
-      const [[letter]] = entriesOf(write.letter);
+      const [[deadLetter]] = entriesOf(write.deadLetter);
       const queue = states[write.store];
       return {
         statements: [
-          appendLetter(states[letter.tag].channel, letter, queue.channel, write.offset),
+          appendDeadLetter(states[deadLetter.tag].channel, deadLetter, queue.channel, write.offset),
           ...removeOffsets(queue, [write.offset]).statements,
         ],
-        stores: [write.store, letter.tag],
+        stores: [write.store, deadLetter.tag],
         value: ([appended]) => appended[0]?.[0],
       };
     }

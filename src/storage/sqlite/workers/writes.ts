@@ -168,7 +168,7 @@ export class Writes {
   /** Out of the queue and into the dead-letter channel, both or neither. */
   #deadLetter(write: Extract<Write, { op: "deadLetter" }>): Offset | undefined {
     if (!this.#removeJob(this.channels.at(write.store), write.offset)) return undefined;
-    const row = new Unpacker(write.letter);
+    const row = new Unpacker(write.deadLetter);
     row.next();
     const offset = this.rows.append(this.channels.at(row.tag), row);
     this.rows.flush();

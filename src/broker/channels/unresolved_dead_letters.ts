@@ -10,7 +10,7 @@ import {
   storeRows,
 } from "../../storage/notes.ts";
 import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
-import { jobTopic } from "../../topics/deadletter.ts";
+import { jobTopic } from "../../topics/dead_letter.ts";
 import type { AppendChannel } from "./append.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 
@@ -32,7 +32,7 @@ interface Queue {
  * The dead letters of a queue that no operator has dealt with. A log has no holes, so a note says which
  * letters are closed. They leave the log from its front, unless a reader of it still waits for them.
  */
-export class OpenLetters {
+export class UnresolvedDeadLetters {
   /** Ascending, and none touches the next. */
   #closed: readonly Range[] = [];
   readonly #changes = new Serial();
@@ -95,9 +95,9 @@ export class OpenLetters {
   }
 
   /** The job that a letter was. */
-  jobOf(letter: Message): Message {
-    const headers = letter.headers.filter(([name]) => !name.startsWith("saguin-dlq-"));
-    return { ...letter, topic: jobTopic(this.filter, letter.topic), headers };
+  jobOf(deadLetter: Message): Message {
+    const headers = deadLetter.headers.filter(([name]) => !name.startsWith("saguin-dlq-"));
+    return { ...deadLetter, topic: jobTopic(this.filter, deadLetter.topic), headers };
   }
 
   /**
@@ -106,26 +106,34 @@ export class OpenLetters {
    */
   retry(only: Offset | undefined, done: (count: number) => void): Promise<void> {
     return this.#changes.run(async () => {
-      for await (const letters of this.batches(only, only)) await this.#enqueue(letters, done);
+      for await (const deadLetters of this.batches(only, only)) {
+        await this.#enqueue(deadLetters, done);
+      }
       await this.#trim(this.#closed);
     });
   }
 
-  async #enqueue(letters: readonly StoredRecord[], done: (count: number) => void): Promise<void> {
+  async #enqueue(
+    deadLetters: readonly StoredRecord[],
+    done: (count: number) => void,
+  ): Promise<void> {
     const { store } = this.queue;
     const timestamp = this.clock.wall();
-    const whole = letters.filter(({ message }) => message.topic !== ERASED_TOPIC);
+    const whole = deadLetters.filter(({ message }) => message.topic !== ERASED_TOPIC);
     const jobs = whole.map(({ message }): MessageRow => (
       { kind: "enqueue", store, message: { ...this.jobOf(message), timestamp }, offset: 0 }
     ));
     try {
-      await this.#store(this.#closing([letters[0].offset, letters.at(-1)!.offset + 1]), jobs);
+      await this.#store(
+        this.#closing([deadLetters[0].offset, deadLetters.at(-1)!.offset + 1]),
+        jobs,
+      );
     } catch (error) {
       const full = error instanceof StorageFailure && error.kind === "full";
-      if (!full || letters.length === 1) throw error;
+      if (!full || deadLetters.length === 1) throw error;
       // A bounded queue takes as many as fit.
-      await this.#enqueue(letters.slice(0, letters.length >> 1), done);
-      return await this.#enqueue(letters.slice(letters.length >> 1), done);
+      await this.#enqueue(deadLetters.slice(0, deadLetters.length >> 1), done);
+      return await this.#enqueue(deadLetters.slice(deadLetters.length >> 1), done);
     }
     for (const { offset, message } of jobs) this.queue.recorded(offset, message);
     done(jobs.length);

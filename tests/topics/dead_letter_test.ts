@@ -3,7 +3,7 @@ import {
   deadLetterFilter,
   deadLetterTopic,
   hasDeadLetterLevel,
-} from "../../src/topics/deadletter.ts";
+} from "../../src/topics/dead_letter.ts";
 import { covers, matches } from "../../src/topics/filter.ts";
 import { seeded } from "../support/random.ts";
 import { someFilter, someTopic } from "./oracle.ts";

@@ -33,8 +33,8 @@ export function deadLetterTopic(queueFilter: string, topic: string): string {
 }
 
 /** The topic that the job of a dead letter had, also when the queue's filter has changed since. */
-export function jobTopic(queueFilter: string, letterTopic: string): string {
-  const levels = letterTopic.split("/");
+export function jobTopic(queueFilter: string, movedTopic: string): string {
+  const levels = movedTopic.split("/");
   const expected = queueFilter.split("/").indexOf("#");
   const at = levels[expected] === DEAD_LETTER_LEVEL
     ? expected
