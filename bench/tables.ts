@@ -26,7 +26,7 @@ const AT_ONCE = 64;
 const ONE = "[[device, ts, value]]";
 const THREE = "[[device, ts, value], ts, value]";
 
-const QUESTIONS = {
+const QUERIES = {
   "last value of each device": "last?by=device&values=value",
   "one device's day": "series?device=device-7&values=value&from=2026-01-02&to=2026-01-03",
   "hourly averages of one device, a month":
@@ -60,16 +60,16 @@ function fill(path: string, rows: number): void {
   database.exec(`${indexes.map(({ sql }) => sql).join(";")}; COMMIT`);
 }
 
-async function questions(rows: number): Promise<string[]> {
+async function queries(rows: number): Promise<string[]> {
   const port = freePort();
   await using broker = await BrokerProcess.start(configuration(port, ONE));
   await broker.stop();
   fill(broker.database, rows);
   await broker.startAgain();
   const cells = [];
-  for (const question of Object.values(QUESTIONS)) {
+  for (const query of Object.values(QUERIES)) {
     const ask = async () =>
-      (await fetch(`http://127.0.0.1:${port}/v1/operations/ingest/readings/${question}`)).json();
+      (await fetch(`http://127.0.0.1:${port}/v1/operations/ingest/readings/${query}`)).json();
     const { returned } = await ask();
     const [times, before] = [[] as number[], processorSeconds(broker.pid)];
     while (times.length < 21) {
@@ -164,10 +164,10 @@ async function rateOfSecond(store: (some: Reading[]) => number | Promise<number>
 }
 
 if (values.only.includes("questions")) {
-  const [tenth, all] = [await questions(ROWS / 10), await questions(ROWS)];
+  const [tenth, all] = [await queries(ROWS / 10), await queries(ROWS)];
   console.log(table(
     ["median (ms of processor)", `${whole(ROWS / 10)} readings`, `${whole(ROWS)} readings`],
-    Object.keys(QUESTIONS).map((name, i) => [name, tenth[i], all[i]]),
+    Object.keys(QUERIES).map((name, i) => [name, tenth[i], all[i]]),
   ));
 }
 if (values.only.includes("ingest")) {

@@ -9,7 +9,7 @@ import { SubscriptionTree } from "../topics/tree.ts";
 import { errorText } from "../platform/log.ts";
 import { binaryDocument } from "../storage/tables/document.ts";
 import { type Decoder, Decoders } from "./payloads/decoders.ts";
-import { Questions } from "./questions.ts";
+import { TableQueries } from "./queries.ts";
 import { IngestRetention } from "./retention.ts";
 import { TableCounts } from "./table_counts.ts";
 import { Upkeep } from "./upkeep.ts";
@@ -28,7 +28,7 @@ export class Ingest implements Copying {
   readonly tables: readonly TableCounts[];
   readonly store: IngestStore;
   readonly upkeep: Upkeep;
-  readonly questions: Questions;
+  readonly queries: TableQueries;
   readonly #retention: IngestRetention;
   readonly #routes = new SubscriptionTree<Route, number>();
 
@@ -41,7 +41,7 @@ export class Ingest implements Copying {
     this.store = provider.ingest();
     this.tables = tables.map((table) => new TableCounts(table, context.log));
     this.upkeep = new Upkeep(configuration, this.store, context);
-    this.questions = new Questions(this.store, this.upkeep.rollups, context.clock);
+    this.queries = new TableQueries(this.store, this.upkeep.rollups, context.clock);
     this.#retention = new IngestRetention(
       tables,
       this.store,

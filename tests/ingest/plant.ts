@@ -74,9 +74,9 @@ export class Plant implements AsyncDisposable {
     return { status: response.status, body: await response.text() };
   }
 
-  async ask(question: string, table = "readings"): Promise<{ source: string; rows: Row[] }> {
-    const { status, body } = await this.request(`ingest/${table}/${question}`);
-    assert.equal(status, 200, `${question}: ${body}`);
+  async ask(query: string, table = "readings"): Promise<{ source: string; rows: Row[] }> {
+    const { status, body } = await this.request(`ingest/${table}/${query}`);
+    assert.equal(status, 200, `${query}: ${body}`);
     return JSON.parse(body);
   }
 

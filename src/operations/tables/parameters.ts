@@ -7,7 +7,7 @@ import {
   typesOf,
 } from "../../config/ingest_table.ts";
 import { list } from "../../config/reading.ts";
-import { FIGURES, type Question } from "../../ingest/question.ts";
+import { FIGURES, type TableQuery } from "../../ingest/query.ts";
 import { EARLIEST, LATEST, widthFault, Zone, zoneFault } from "../../platform/buckets.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import { readMoment } from "../../platform/moment.ts";
@@ -33,13 +33,13 @@ const OF_SERIES = [...OF_LAST, "every", "figures"];
 const SPAN_MS: Readonly<Record<string, number>> = { s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
 
 /** @param now epoch ms */
-export function readQuestion(
-  kind: Question["kind"],
+export function readTableQuery(
+  kind: TableQuery["kind"],
   place: number,
   table: IngestTable,
   parameters: URLSearchParams,
   now: number,
-): Question {
+): TableQuery {
   const types = typesOf(table);
   const ofType = (...wanted: ColumnType[]) =>
     [...types.keys()].filter((name) => wanted.includes(types.get(name)!));

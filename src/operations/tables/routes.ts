@@ -4,7 +4,7 @@ import type { Broker } from "../../broker/broker.ts";
 import { eraseTopics } from "../../broker/channels/erasing.ts";
 import { typesOf } from "../../config/ingest_table.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
-import { BeyondBounds } from "../../ingest/question.ts";
+import { BeyondBounds } from "../../ingest/query.ts";
 import { EVERY_ROW } from "../../ingest/removal.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
@@ -18,7 +18,7 @@ import {
 } from "../http/message.ts";
 import type { Route } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
-import { BadParameter, readChoice, readFilter, readQuestion, single } from "./parameters.ts";
+import { BadParameter, readChoice, readFilter, readTableQuery, single } from "./parameters.ts";
 import { readQuery, rowsResponse } from "./rows.ts";
 import type { TopicsRoute } from "../topics/route.ts";
 
@@ -80,7 +80,7 @@ export class TableRoutes {
     if (kind !== "last" && kind !== "series") {
       return textResponse(404, "a table is asked for last or series\n");
     }
-    const question = readQuestion(kind, place, table, query, now);
+    const tableQuery = readTableQuery(kind, place, table, query, now);
     const format = single(
       query,
       "format",
@@ -89,10 +89,10 @@ export class TableRoutes {
     const presentation = {
       table: name,
       types: typesOf(table),
-      zone: question.zone,
+      zone: tableQuery.zone,
       csv: format === "csv",
     };
-    return await ingest.questions.ask(question, (answer) => answerResponse(answer, presentation));
+    return await ingest.queries.ask(tableQuery, (answer) => answerResponse(answer, presentation));
   }
 
   #eraseTopics(request: HttpRequest, operator: string | undefined): Promise<HttpResponse> {

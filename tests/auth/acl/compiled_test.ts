@@ -103,10 +103,10 @@ Deno.test("02b 7 compiled rules answer as every rule read one by one", () => {
       const name = random.pick(USERS);
       const id = random.pick(CLIENT_IDS);
       const rules = acl.rules(name, id);
-      const same = (question: string, answer: boolean, wanted: boolean) => {
+      const same = (query: string, answer: boolean, wanted: boolean) => {
         asked++;
         if (wanted) granted++;
-        assert.equal(answer, wanted, `${question} as ${name} ${id}: ${text}`);
+        assert.equal(answer, wanted, `${query} as ${name} ${id}: ${text}`);
       };
       same("admits", acl.admits(name, id), oracle.admits(name, id));
       for (const feature of FEATURES) {

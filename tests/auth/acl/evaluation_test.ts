@@ -10,12 +10,12 @@ function rules(...written: readonly string[]): ClientRules {
   return everybody(...written).rules("u1", "c1");
 }
 
-type Question =
+type TableQuery =
   | readonly ["publish" | "delete" | "read", topic: string, channel: string | undefined]
   | readonly ["subscribe", filter: string]
   | readonly ["consume" | "seek", channel: string];
 
-function ask(of: ClientRules, [act, name, channel]: Question): boolean {
+function ask(of: ClientRules, [act, name, channel]: TableQuery): boolean {
   switch (act) {
     case "publish":
       return of.mayPublish(name, channel, false);
@@ -35,8 +35,8 @@ function ask(of: ClientRules, [act, name, channel]: Question): boolean {
 type Case = readonly [
   says: string,
   rules: readonly string[],
-  granted: readonly Question[],
-  refused: readonly Question[],
+  granted: readonly TableQuery[],
+  refused: readonly TableQuery[],
 ];
 
 const BROADCAST = undefined;
@@ -284,8 +284,8 @@ const CASES: readonly Case[] = [
 for (const [says, written, granted, refused] of CASES) {
   Deno.test(`02b ${says}`, () => {
     const of = rules(...written);
-    for (const question of granted) assert.equal(ask(of, question), true, question.join(" "));
-    for (const question of refused) assert.equal(ask(of, question), false, question.join(" "));
+    for (const query of granted) assert.equal(ask(of, query), true, query.join(" "));
+    for (const query of refused) assert.equal(ask(of, query), false, query.join(" "));
   });
 }
 

@@ -32,7 +32,7 @@ import { SqliteIngest } from "./ingest_store.ts";
 const ENTRIES_WITH_INDEXES = 2048;
 
 /** Each is started when a question has to wait. */
-const QUESTION_WORKERS = 2;
+const QUERY_WORKERS = 2;
 
 export interface SqliteProviderOptions extends FileAccess {
   readonly name: string;
@@ -77,7 +77,7 @@ interface Open extends OpenDatabase {
   readonly spaceWatch: SpaceWatch;
   readonly logKeeper: LogKeeper;
   /** Reads ingest tables, so that no client waits behind a dashboard. */
-  readonly questions: ReadPool;
+  readonly queryPool: ReadPool;
 }
 
 /**
@@ -185,13 +185,13 @@ export class SqliteProvider extends DatabaseProvider<Open> {
         log.warn("cannot start another read worker", { provider, error: errorText(error) }),
     };
     const reads = new ReadPool({ ...reading, most: options.readConnections, reader });
-    const questions = new ReadPool({ ...reading, most: QUESTION_WORKERS, reader: undefined });
+    const queryPool = new ReadPool({ ...reading, most: QUERY_WORKERS, reader: undefined });
     const resetLog = (answered: (answer: Answer | undefined) => void) => {
       reads.pause();
-      questions.pause();
+      queryPool.pause();
       writes.resetLog((answer) => {
         reads.resume();
-        questions.resume();
+        queryPool.resume();
         answered(answer);
       });
     };
@@ -265,9 +265,9 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     const { ingest: tables = [] } = options;
     const ingest = tables.length === 0
       ? undefined
-      : new SqliteIngest(tables, writes, questions, options.clock);
+      : new SqliteIngest(tables, writes, queryPool, options.clock);
     const kept = makeStores(parts, states, opened, ingest, options);
-    return { lock, writer, flusher, watch, spaceWatch, logKeeper, questions, ...kept };
+    return { lock, writer, flusher, watch, spaceWatch, logKeeper, queryPool, ...kept };
   }
 
   /** A provider at its bound is no error. */
@@ -301,7 +301,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
   /** Transactions, reads and flushes that failed since the start (`saguin_storage_errors_total`). */
   override get errors(): number {
     return super.errors + (this.parts?.flusher.failures ?? 0) +
-      (this.parts?.questions.failures ?? 0);
+      (this.parts?.queryPool.failures ?? 0);
   }
 
   protected measure(): Measured {
@@ -337,7 +337,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     await open.writes.drain(closed);
     open.logKeeper.close();
     await open.reads.drain(closed);
-    await open.questions.drain(closed);
+    await open.queryPool.drain(closed);
     open.watch.close();
     try {
       const whole = await this.#threads.close();

@@ -10,7 +10,7 @@ import type {
   ScannedRow,
 } from "../storage/ingest.ts";
 import { BUCKET, figureColumns, type Figures, readFigures } from "../storage/tables/figures.ts";
-import { type Answer, BeyondBounds, type Figure, type Question } from "./question.ts";
+import { type Answer, BeyondBounds, type Figure, type TableQuery } from "./query.ts";
 import type { KeptRollup } from "./rollup.ts";
 import { Groups, Tally } from "./tally.ts";
 
@@ -21,7 +21,7 @@ const MOST_POINTS = 200_000;
 const MOST_POINTS_OF_ALL = 600_000;
 const CHARACTERS_OF_A_POINT = 128;
 
-export class Questions {
+export class TableQueries {
   readonly #held = { points: 0 };
 
   constructor(
@@ -34,9 +34,9 @@ export class Questions {
    * The answer counts against the room of all questions until `use` has ended.
    * @throws BeyondBounds, StorageFailure
    */
-  async ask<T>(question: Question, use: (answer: Answer) => Promise<T>): Promise<T> {
-    using inquiry = new Inquiry(question, this.store, this.clock, this.#held);
-    const { kind, every, table, zone } = question;
+  async ask<T>(query: TableQuery, use: (answer: Answer) => Promise<T>): Promise<T> {
+    using inquiry = new Inquiry(query, this.store, this.clock, this.#held);
+    const { kind, every, table, zone } = query;
     if (kind === "last") return await use(await inquiry.last());
     if (every === undefined) return await use(await inquiry.readings());
     return await use(await inquiry.figures(new Buckets(every, zone), this.rollups[table]));
@@ -49,12 +49,12 @@ class Inquiry implements Disposable {
   #points = 0;
 
   constructor(
-    private readonly question: Question,
+    private readonly query: TableQuery,
     private readonly store: IngestStore,
     private readonly clock: Pick<Clock, "monotonic">,
     private readonly held: { points: number },
   ) {
-    const { choice, table, time, from, to, by, values } = question;
+    const { choice, table, time, from, to, by, values } = query;
     this.#scan = {
       ...choice,
       table: store.tables[table].name,
@@ -71,7 +71,7 @@ class Inquiry implements Disposable {
   }
 
   async last(): Promise<Answer> {
-    const { by, values, skipsNull } = this.question;
+    const { by, values, skipsNull } = this.query;
     const scans = skipsNull ? values.map((value) => [value]) : [values];
     const groups = new Groups<ScannedRow[]>(() => []);
     for (const [index, some] of scans.entries()) {
@@ -108,10 +108,10 @@ class Inquiry implements Disposable {
   }
 
   async figures(buckets: Buckets, rollups: readonly KeptRollup[]): Promise<Answer> {
-    const { time, by, values, from, to } = this.question;
+    const { time, by, values, from, to } = this.query;
     for (const kept of rollups.toSorted((a, b) => b.buckets.widthMs - a.buckets.widthMs)) {
       const { rollup } = kept;
-      const choice = kept.translate(this.question.choice);
+      const choice = kept.translate(this.query.choice);
       const serves = rollup.time === time && kept.buckets.widthMs <= buckets.widthMs &&
         by.every((column) => rollup.by.includes(column)) &&
         values.every((column) => rollup.values.includes(column));
@@ -135,7 +135,7 @@ class Inquiry implements Disposable {
     choice: RowChoice,
     { upTo, since = EARLIEST }: RollupState,
   ): Promise<Tally | undefined> {
-    const { time, by, values, from: first = EARLIEST, to: end = LATEST } = this.question;
+    const { time, by, values, from: first = EARLIEST, to: end = LATEST } = this.query;
     const from = first <= since ? since : stored.end(first - 1);
     const to = end >= LATEST ? LATEST : stored.start(end);
     if (from >= to) return undefined;
@@ -170,7 +170,7 @@ class Inquiry implements Disposable {
   }
 
   #adding(tally: Tally, buckets: Buckets): (row: ScannedRow) => void {
-    const valuesAt = 2 + this.question.by.length;
+    const valuesAt = 2 + this.query.by.length;
     return (row) => {
       if (row[1] < EARLIEST || row[1] >= LATEST) return;
       tally.addRow(this.#groupOf(row), buckets.start(row[1]), row[0], row[1], row.slice(valuesAt));
@@ -178,7 +178,7 @@ class Inquiry implements Disposable {
   }
 
   #answerOf(source: string, tally: Tally): Answer {
-    const { by, values, figures: wanted } = this.question;
+    const { by, values, figures: wanted } = this.query;
     return {
       source,
       columns: [...by, ...values.flatMap((value) => wanted.map((figure) => `${value}_${figure}`))],
@@ -193,7 +193,7 @@ class Inquiry implements Disposable {
   }
 
   #groupOf(row: ScannedRow): Cell[] {
-    return row.slice(2, 2 + this.question.by.length);
+    return row.slice(2, 2 + this.query.by.length);
   }
 
   async #read(scan: IngestScan, take: (row: ScannedRow) => void): Promise<void> {
@@ -203,7 +203,7 @@ class Inquiry implements Disposable {
   async *#pieces(scan: IngestScan): AsyncIterable<readonly ScannedRow[]> {
     for await (const rows of this.store.scan(scan)) {
       if (this.clock.monotonic() > this.#deadline) {
-        const { choice, by, time, values } = this.question;
+        const { choice, by, time, values } = this.query;
         const index = [...new Set([...choice.among.keys(), ...by, time, ...values])].join(", ");
         throw new BeyondBounds(
           "time",
@@ -216,7 +216,7 @@ class Inquiry implements Disposable {
     }
   }
 
-  #charge(cells: readonly Cell[], values = this.question.values.length): void {
+  #charge(cells: readonly Cell[], values = this.query.values.length): void {
     let points = values || 1;
     for (const cell of cells) {
       if (typeof cell === "string") points += Math.floor(cell.length / CHARACTERS_OF_A_POINT);

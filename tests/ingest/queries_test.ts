@@ -61,7 +61,7 @@ Deno.test("N17 answers are those of SQL, whichever indexes the table has", async
     const ranked = (also: string) =>
       `SELECT *, row_number() OVER (PARTITION BY device ORDER BY ts DESC, _id DESC) AS n FROM readings WHERE ts NOTNULL AND ${where} ${also}`;
     for (
-      const [question, sql] of Object.entries({
+      const [query, sql] of Object.entries({
         "last?by=device": `SELECT ${iso("ts")}, device, site, value, note FROM (${
           ranked("")
         }) WHERE n = 1`,
@@ -78,9 +78,9 @@ Deno.test("N17 answers are those of SQL, whichever indexes the table has", async
       assert.ok(expected.length > 0);
       for (const [i, index] of indexes.entries()) {
         assert.deepEqual(
-          (await plant.ask(`${question}&${choice}`, `t${i}`)).rows,
+          (await plant.ask(`${query}&${choice}`, `t${i}`)).rows,
           expected,
-          `${question}&${choice} by ${index}`,
+          `${query}&${choice} by ${index}`,
         );
       }
     }
@@ -194,7 +194,7 @@ Deno.test("N18 text stays text in CSV, a bound ends a question by name, and twen
   assert.equal((await plant.ask("last?by=note")).rows.length, 8);
   plant.fill(30_000);
   for (
-    const [question, says] of [
+    const [query, says] of [
       [
         "series?values=site,device,ts,value,note,topic,received_at",
         /more than 200000 points; ask for/,
@@ -207,8 +207,8 @@ Deno.test("N18 text stays text in CSV, a bound ends a question by name, and twen
       ["last?from=2026-02-30", /from is no moment/],
     ] as const
   ) {
-    const { status, body } = await plant.request(`ingest/readings/${question}`);
-    assert.equal(status, 400, question);
+    const { status, body } = await plant.request(`ingest/readings/${query}`);
+    assert.equal(status, 400, query);
     assert.match(body, says);
   }
   const panels = await Promise.all(

@@ -6,7 +6,7 @@ import { until } from "../../support/wait.ts";
 import { Server } from "./support/server.ts";
 import { findingsIn, openProvider } from "./support/subject.ts";
 
-const QUESTIONS = [
+const QUERIES = [
   "last?by=device",
   "last",
   "series?by=device&every=1h&device=d2",
@@ -39,8 +39,7 @@ Deno.test("Q1 questions, rollups and a deletion over HTTP come to the same as on
       undefined,
       200,
     );
-    const ask = () =>
-      Promise.all(QUESTIONS.map(async (question) => (await plant.ask(question)).rows));
+    const ask = () => Promise.all(QUERIES.map(async (query) => (await plant.ask(query)).rows));
     const [before, deleted, after] = [
       await ask(),
       await plant.request("data?topic=plant/%2B/d1", "DELETE"),

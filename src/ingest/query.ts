@@ -5,7 +5,7 @@ import type { Cell, RowChoice } from "../storage/ingest.ts";
 export const FIGURES = ["count", "avg", "min", "max", "first", "last", "sum"] as const;
 export type Figure = typeof FIGURES[number];
 
-export interface Question {
+export interface TableQuery {
   readonly kind: "last" | "series";
   readonly table: number;
   readonly choice: RowChoice;
