@@ -1,5 +1,5 @@
 import type { Copies } from "../../broker/publishing/copies.ts";
-import type { Answerer } from "../../broker/publishing/publish.ts";
+import type { PublishCallback } from "../../broker/publishing/publish.ts";
 import type { Refusal as MqttRefusal } from "../../broker/reason.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Log } from "../../platform/log.ts";
@@ -40,7 +40,7 @@ export interface PublicationHost {
  * One message on its way into the queues it was routed to: stored first where it has to be, then ready
  * in memory, or nothing of it at all.
  */
-export class Publication implements PublishEntry, Copies, Answerer {
+export class Publication implements PublishEntry, Copies, PublishCallback {
   /** Without `BCC`. */
   readonly message: AmqpMessage;
   /** Empty when nothing has to be stored. */

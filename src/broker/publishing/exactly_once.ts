@@ -4,7 +4,12 @@ import { type HoldStore, type Provider, StorageFailure } from "../../storage/con
 import { type Message, ownedMessage, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Rights } from "./copies.ts";
-import { type Answerer, type Publisher, type PublishRequest, storageRefusal } from "./publish.ts";
+import {
+  type PublishCallback,
+  type Publisher,
+  type PublishRequest,
+  storageRefusal,
+} from "./publish.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import type { Session } from "../session/session.ts";
 import { SessionSlot } from "../session/slot.ts";
@@ -140,15 +145,15 @@ export class ExactlyOnce {
     session: Session,
     packetId: number,
     request: PublishRequest,
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
   ): void {
     const { publisher } = this;
     const { clientId } = session;
     const { topic } = request;
     const answer = (failure: StorageFailure | undefined) => {
-      if (failure === undefined) answerer.answered(token, undefined);
-      else publisher.failed(topic, clientId, answerer, token, failure);
+      if (failure === undefined) callback.answered(token, undefined);
+      else publisher.failed(topic, clientId, callback, token, failure);
     };
     const exchanges = exchangesOf(session);
     const repeated = exchanges.held.get(packetId);
@@ -159,7 +164,7 @@ export class ExactlyOnce {
     const full = exchanges.held.size >= this.receiveMaximum && exchanges.bytes >= MOST_HELD_BYTES;
     const refusal = publisher.refusal(request, route, session.access?.rules) ??
       (full ? this.tooMany : publisher.noRoom(request, route, rightsOf(session)));
-    if (refusal !== undefined) return publisher.refuse(request, clientId, answerer, token, refusal);
+    if (refusal !== undefined) return publisher.refuse(request, clientId, callback, token, refusal);
     const channel = route.kind === "channel" ? route.channel : undefined;
     const message = channel === undefined
       ? publisher.broadcastMessage(request, clientId)

@@ -29,7 +29,7 @@ export interface PublishRequest {
 }
 
 /** Who is answered once a publish is stored or refused. One object for many publishes. */
-export interface Answerer {
+export interface PublishCallback {
   /** It was accepted long ago and cannot be sent again, so a full AMQP queue does not refuse it. */
   readonly promised?: true;
   /** An earlier attempt was passed on unstored, so this one is delivered only if it is stored. */
@@ -61,13 +61,13 @@ export interface Pipeline {
   stored(
     channel: Destination | undefined,
     message: Pick<PublishRequest, "topic" | "payload">,
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
   ): void;
   failed(
     topic: string,
     clientId: string,
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
     failure: StorageFailure,
     passedOn?: boolean,

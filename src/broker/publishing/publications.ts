@@ -12,7 +12,7 @@ import { type Message, type Offset, ownedMessage, recordSize } from "../../stora
 import type { Audience } from "../broadcast/broadcast.ts";
 import type { Copies, Release } from "./copies.ts";
 import type { BroadcastLog, Debt } from "../broadcast/log.ts";
-import type { Answerer, Pipeline } from "./pipeline.ts";
+import type { Pipeline, PublishCallback } from "./pipeline.ts";
 import { SENT_AT_ONCE } from "./reach.ts";
 import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
@@ -64,7 +64,7 @@ export class ChannelPublication implements PublishEntry {
     private readonly publisher: Pipeline,
     private readonly channel: Destination,
     message: Message,
-    private readonly answerer: Answerer,
+    private readonly callback: PublishCallback,
     private readonly token: number,
   ) {
     this.rows = [channelRow(channel, message)];
@@ -84,10 +84,10 @@ export class ChannelPublication implements PublishEntry {
     const [row] = this.rows;
     if (failure !== undefined) {
       const { topic, clientId } = row.message;
-      this.publisher.failed(topic, clientId, this.answerer, this.token, failure);
+      this.publisher.failed(topic, clientId, this.callback, this.token, failure);
       return;
     }
-    this.publisher.stored(this.channel, row.message, this.answerer, this.token);
+    this.publisher.stored(this.channel, row.message, this.callback, this.token);
     reportRecord(this.channel, row.offset, row.message);
   }
 }
@@ -116,7 +116,7 @@ abstract class LoggedPublication {
   constructor(
     protected readonly publisher: Pipeline,
     protected readonly message: Message,
-    protected readonly answerer: Answerer,
+    protected readonly callback: PublishCallback,
     private readonly token: number,
   ) {}
 
@@ -273,7 +273,7 @@ abstract class LoggedPublication {
         if (passedOn && (written || copies.rows.length === 0)) copies.accepted();
         else copies.refused(written);
       }
-      publisher.failed(topic, clientId, this.answerer, this.token, this.#failure, passedOn);
+      publisher.failed(topic, clientId, this.callback, this.token, this.#failure, passedOn);
       // Another provider may have logged it all the same: nobody is owed that row.
       const { logRow } = this;
       if (logRow !== undefined && logRow.offset > 0) {
@@ -283,7 +283,7 @@ abstract class LoggedPublication {
       return;
     }
     for (const copies of this.copies) copies.accepted();
-    publisher.stored(this.destination, this.message, this.answerer, this.token);
+    publisher.stored(this.destination, this.message, this.callback, this.token);
     this.answered((this.logRow?.offset ?? 0) > 0);
   }
 }
@@ -312,11 +312,11 @@ export class BroadcastPublication extends LoggedPublication {
     message: Message,
     private readonly subscribers: readonly Session[],
     groups: readonly ShareGroup[],
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
     protected readonly copies: readonly Copies[],
   ) {
-    super(publisher, message, answerer, token);
+    super(publisher, message, callback, token);
     const { broadcast, broadcastLog, retained } = publisher.destinations;
     this.#audience = broadcast.audience(message, subscribers);
     this.#unmatched = subscribers.length === 0 && groups.length === 0;
@@ -342,7 +342,7 @@ export class BroadcastPublication extends LoggedPublication {
       super.submit(release);
       if (this.message.retain && this.onceSubmitted(() => order.liftBar())) order.bar();
     };
-    if (!order.goesAhead(this.message) || this.answerer.retrying) return order.handOver(submit);
+    if (!order.goesAhead(this.message) || this.callback.retrying) return order.handOver(submit);
     this.#ahead = true;
     if (this.message.retain) this.#valueWritten = order.writing();
     const owned = ownedMessage(this.message);
@@ -371,7 +371,7 @@ export class BroadcastPublication extends LoggedPublication {
   }
 
   protected override passesOn(failure: StorageFailure): boolean {
-    if (this.message.qos > 0 || this.answerer.retrying || !isOutage(failure)) return false;
+    if (this.message.qos > 0 || this.callback.retrying || !isOutage(failure)) return false;
     // Any other failure may be a table's own refusal of this row, which refuses the whole publish.
     return failure instanceof DiskFull || this.copies.every(({ rows }) => rows.length === 0);
   }
@@ -412,11 +412,11 @@ export class GroupedPublication extends LoggedPublication {
     channel: Destination,
     message: Message,
     private readonly groups: readonly ShareGroup[],
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
     protected readonly copies: readonly Copies[],
   ) {
-    super(publisher, message, answerer, token);
+    super(publisher, message, callback, token);
     this.destination = channel;
     this.required = channelRow(channel, message);
     this.reach = channelReach(channel, message);

@@ -25,9 +25,9 @@ import { refusedPublish } from "../refusing.ts";
 import { DROPPED, type Route } from "../routes.ts";
 import type { ShareGroup } from "../share/group.ts";
 import type { Destination } from "../destination.ts";
-import type { Answerer, Destinations, Pipeline, PublishRequest } from "./pipeline.ts";
+import type { Destinations, Pipeline, PublishCallback, PublishRequest } from "./pipeline.ts";
 
-export type { Answerer, PublishRequest };
+export type { PublishCallback, PublishRequest };
 
 /** The topic is valid, but the client may not write there. */
 export const NO_GRANT: Refusal = {
@@ -43,7 +43,7 @@ const REQUESTS_ONLY: Refusal = {
 const NO_GROUPS: readonly ShareGroup[] = [];
 
 /** An answer nobody waits for: QoS 0. */
-export const NOBODY_WAITS: Answerer = { answered: () => {} };
+export const NOBODY_WAITS: PublishCallback = { answered: () => {} };
 
 /**
  * The one pipeline of a publish: admit, route, store, acknowledge, deliver. Nothing
@@ -198,31 +198,31 @@ export class Publisher implements Pipeline {
   publish(
     request: PublishRequest,
     clientId: string,
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
     rules?: ClientRules,
     copies?: Copies,
   ): void {
     const arrival = request.arrival ?? (copies === undefined ? arrivalOf(request) : undefined);
     if (arrival === undefined) {
-      return this.#publish(request, clientId, answerer, token, rules, copies);
+      return this.#publish(request, clientId, callback, token, rules, copies);
     }
     const { topic, payload, retain, properties } = request;
     // A link between two of these brokers carries QoS 2 as QoS 1, and knows repeats by their id.
     const qos = arrival.qos === 2 && request.qos === 1 && !rules?.denies("qos2") ? 2 : request.qos;
     const relayed = { topic, payload, qos, retain, properties, arrival };
     const refusal = this.refusal(relayed, this.destinations.routes.route(topic), rules);
-    if (refusal !== undefined) return this.refuse(relayed, clientId, answerer, token, refusal);
+    if (refusal !== undefined) return this.refuse(relayed, clientId, callback, token, refusal);
     this.relays.take(
-      answerer,
+      callback,
       relayed,
       arrival,
-      (refusal) => answerer.answered(token, refusal),
+      (refusal) => callback.answered(token, refusal),
       (answer) =>
         this.#publish(
           relayed,
           clientId,
-          { user: answerer.user, answered: (_, refusal) => answer(refusal) },
+          { user: callback.user, answered: (_, refusal) => answer(refusal) },
           0,
           rules,
         ),
@@ -232,31 +232,31 @@ export class Publisher implements Pipeline {
   #publish(
     request: PublishRequest,
     clientId: string,
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
     rules?: ClientRules,
     copies?: Copies,
   ): void {
     const route = this.destinations.routes.route(request.topic);
     const rights = rules && this.copying.length > 0
-      ? { user: answerer.user ?? "", rules }
+      ? { user: callback.user ?? "", rules }
       : undefined;
     const refusal = this.refusal(request, route, rules) ??
-      (copies !== undefined || answerer.promised ? undefined : this.noRoom(request, route, rights));
+      (copies !== undefined || callback.promised ? undefined : this.noRoom(request, route, rights));
     if (refusal !== undefined) {
       copies?.refused(false);
-      return this.refuse(request, clientId, answerer, token, refusal);
+      return this.refuse(request, clientId, callback, token, refusal);
     }
     if (route.kind === "channel") {
-      this.#toChannel(route.channel, request, clientId, answerer, token, copies, rights);
-    } else this.#toBroadcast(request, clientId, answerer, token, copies, rights);
+      this.#toChannel(route.channel, request, clientId, callback, token, copies, rights);
+    } else this.#toBroadcast(request, clientId, callback, token, copies, rights);
   }
 
   #toChannel(
     channel: Destination,
     request: PublishRequest,
     clientId: string,
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
     given: Copies | undefined,
     rights: Rights | undefined,
@@ -266,8 +266,8 @@ export class Publisher implements Pipeline {
     const copies = this.copies(message, channel, rights, given);
     const plain = groups.length === 0 && copies.length === 0 && !this.values.follows(message.topic);
     const publication = plain
-      ? new ChannelPublication(this, channel, message, answerer, token)
-      : new GroupedPublication(this, channel, message, groups, answerer, token, copies);
+      ? new ChannelPublication(this, channel, message, callback, token)
+      : new GroupedPublication(this, channel, message, groups, callback, token, copies);
     publication.submit();
   }
 
@@ -280,7 +280,7 @@ export class Publisher implements Pipeline {
   #toBroadcast(
     request: PublishRequest,
     clientId: string,
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
     given: Copies | undefined,
     rights: Rights | undefined,
@@ -293,7 +293,7 @@ export class Publisher implements Pipeline {
         "failed",
         "the lease on the storage of sessions has run out",
       );
-      return this.failed(request.topic, clientId, answerer, token, failure);
+      return this.failed(request.topic, clientId, callback, token, failure);
     }
     const subscribers = broadcast.subscribers(request.topic);
     this.reached += subscribers.length;
@@ -301,11 +301,11 @@ export class Publisher implements Pipeline {
     const unmatched = subscribers.length === 0 && groups.length === 0 && !request.retain;
     if (unmatched && given === undefined && this.copying.length === 0) {
       this.countUnmatched();
-      return this.stored(undefined, request, answerer, token);
+      return this.stored(undefined, request, callback, token);
     }
     const message = this.broadcastMessage(request, clientId);
     const copies = this.copies(message, undefined, rights, given);
-    new BroadcastPublication(this, message, subscribers, groups, answerer, token, copies).submit();
+    new BroadcastPublication(this, message, subscribers, groups, callback, token, copies).submit();
   }
 
   /** The copies of a message: `given` where it came over from AMQP, and those of whoever takes some. */
@@ -332,7 +332,7 @@ export class Publisher implements Pipeline {
     channel: Destination | undefined,
     message: Message,
     release: Release,
-    answerer: Answerer,
+    callback: PublishCallback,
     rights: Rights | undefined,
   ): void {
     const { broadcast, shares } = this.destinations;
@@ -341,12 +341,12 @@ export class Publisher implements Pipeline {
     if (channel === undefined) {
       const subscribers = broadcast.subscribers(topic);
       const groups = shares.matching(topic);
-      new BroadcastPublication(this, message, subscribers, groups, answerer, 0, copies).submit(
+      new BroadcastPublication(this, message, subscribers, groups, callback, 0, copies).submit(
         release,
       );
     } else {
       const groups = this.#groupsOver(channel, topic);
-      new GroupedPublication(this, channel, message, groups, answerer, 0, copies).submit(release);
+      new GroupedPublication(this, channel, message, groups, callback, 0, copies).submit(release);
     }
   }
 
@@ -367,13 +367,13 @@ export class Publisher implements Pipeline {
   refuse(
     request: { readonly topic: string },
     clientId: string,
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
     refusal: Refusal,
   ): void {
-    const refused = { clientId, user: answerer.user ?? "", topic: request.topic };
+    const refused = { clientId, user: callback.user ?? "", topic: request.topic };
     if (refusal !== DROPPED) refusedPublish(this.context, refused, refusal);
-    answerer.answered(token, refusal);
+    callback.answered(token, refusal);
   }
 
   /** A publish into `channel`, or a broadcast, was accepted. */
@@ -391,24 +391,24 @@ export class Publisher implements Pipeline {
   stored(
     channel: Destination | undefined,
     message: Pick<PublishRequest, "topic" | "payload">,
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
   ): void {
     this.countStored(channel);
     this.witness?.published(message.topic, message.payload);
-    answerer.answered(token, undefined);
+    callback.answered(token, undefined);
   }
 
   failed(
     topic: string,
     clientId: string,
-    answerer: Answerer,
+    callback: PublishCallback,
     token: number,
     failure: StorageFailure,
     passedOn = false,
   ) {
     const refusal = { ...storageRefusal(failure), ...passedOn && { passedOn } };
-    this.refuse({ topic }, clientId, answerer, token, refusal);
+    this.refuse({ topic }, clientId, callback, token, refusal);
   }
 }
 
