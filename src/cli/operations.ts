@@ -7,14 +7,14 @@ import { Router, type Routes } from "../operations/router.ts";
 import { type RouteParts, routesOf } from "../operations/routes.ts";
 import type { Identities } from "./identities.ts";
 import type { Change } from "./reload.ts";
-import { Board } from "../operations/board.ts";
+import { Dashboard } from "../operations/dashboard.ts";
 
 export class OperationsService {
   readonly #listeners: readonly OperationsListener[];
   #router: Router | undefined;
   /** Of its own: whoever looks at a broker under a storm of logins does not queue behind it. */
   readonly #checker = new PasswordChecker();
-  #board: Board | undefined;
+  #dashboard: Dashboard | undefined;
 
   /**
    * Reads the certificate files of every listener.
@@ -39,12 +39,12 @@ export class OperationsService {
   serve(parts: Omit<RouteParts, "credentials">): void {
     const { identities } = this;
     const credentials = () => identities.credentials;
-    const board = this.#board = new Board(parts);
-    board.history.start();
+    const dashboard = this.#dashboard = new Dashboard(parts);
+    dashboard.history.start();
     const routes = routesOf(
       { ...parts, credentials },
       this.configuration.minScrapeIntervalMs,
-      board,
+      dashboard,
     );
     this.#answerWith(routes);
   }
@@ -97,7 +97,7 @@ export class OperationsService {
 
   /** Before the providers close. */
   async keepHistory(): Promise<void> {
-    await this.#board?.history.stop();
+    await this.#dashboard?.history.stop();
   }
 
   stop(): void {

@@ -1,7 +1,7 @@
 /** What needs attention, over everything. No client is named, since the overview's scope shows none. */
 import type { Broker } from "../broker/broker.ts";
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
-import type { Board } from "./board.ts";
+import type { Dashboard } from "./dashboard.ts";
 import { FAR_BEHIND, isClogged } from "./lists/clients.ts";
 import { visitAll } from "./lists/listing.ts";
 import { type BrokerStats } from "./stats.ts";
@@ -41,11 +41,11 @@ function some(count: number, one: string, many = `${one}s`): string {
 }
 
 /** The worst first. */
-export async function problems(board: Board): Promise<Problem[]> {
-  const { broker, amqp, bridges } = board.parts;
-  const stats = await board.stats();
+export async function problems(dashboard: Dashboard): Promise<Problem[]> {
+  const { broker, amqp, bridges } = dashboard.parts;
+  const stats = await dashboard.stats();
   const all = [
-    ...ofStorage(board),
+    ...ofStorage(dashboard),
     ...ofBridges(bridges?.() ?? []),
     ...ofStats(stats),
     ...amqp ? ofAmqp(amqp) : [],
@@ -59,13 +59,13 @@ export async function problems(board: Board): Promise<Problem[]> {
   });
 }
 
-function* ofStorage(board: Board): Iterable<Problem> {
-  for (const { name, unconfirmed } of board.parts.broker.providers.values()) {
+function* ofStorage(dashboard: Dashboard): Iterable<Problem> {
+  for (const { name, unconfirmed } of dashboard.parts.broker.providers.values()) {
     if (unconfirmed) {
       yield critical("storage", name, `The database of storage ${name} does not answer`);
     }
   }
-  for (const row of board.providers()) {
+  for (const row of dashboard.providers()) {
     const {
       provider: name,
       bytes,

@@ -23,11 +23,11 @@ import { refused } from "./v1/refused.ts";
 import { sessions } from "./v1/sessions.ts";
 import { users } from "./v1/users.ts";
 import { groups } from "./v1/groups.ts";
-import { Board, type BoardParts } from "./board.ts";
+import { Dashboard, type DashboardParts } from "./dashboard.ts";
 import { pageAnswers, queueList } from "./lists/routes.ts";
 import { actionRoutes } from "./v1/actions.ts";
 
-export interface RouteParts extends BoardParts {
+export interface RouteParts extends DashboardParts {
   readonly settings: Settings;
   /** As read last, at the start or by a reload. */
   readonly credentials: () => Credentials;
@@ -48,12 +48,12 @@ export interface RouteParts extends BoardParts {
 export function routesOf(
   parts: RouteParts,
   minScrapeIntervalMs: number,
-  board = new Board(parts),
+  dashboard = new Dashboard(parts),
 ): Routes {
   const { broker, configuration, credentials, version, startedAt, timers } = parts;
   const { extensions } = parts;
   const { clock, timers: clockwork, counters } = broker.context;
-  const { collector } = board;
+  const { collector } = dashboard;
   const turn = () => broker.publishTurn();
   const scrapes = new Scrapes(
     { collector, configuration, version, clock, startedAt, timers, turn, extensions },
@@ -75,7 +75,7 @@ export function routesOf(
     broker.context.log,
     clock,
   );
-  const { tables, data } = new TableRoutes(broker, parts.ingest, actions, board.topics);
+  const { tables, data } = new TableRoutes(broker, parts.ingest, actions, dashboard.topics);
   const unguarded = () =>
     credentials().acl === undefined &&
     configuration.amqp!.listeners.some((listener) =>
@@ -102,7 +102,9 @@ export function routesOf(
     listing("overview", () => overview.answer()),
     listing("position-lost", () => positionLost(counters.positionLosses)),
     listing("queues/", (request, rest, _operator, caller) => {
-      if (request.query.has("list")) return queueList(board, actions, named(rest), request, caller);
+      if (request.query.has("list")) {
+        return queueList(dashboard, actions, named(rest), request, caller);
+      }
       const channel = broker.routes.channel(named(rest));
       if (channel?.kind !== "queue") return textResponse(404, "there is no such queue\n");
       return queue(channel, clock);
@@ -110,10 +112,10 @@ export function routesOf(
     listing("refused", () => refused(counters)),
     listing("sessions", () => sessions(broker.sessions.values())),
     listing("users", () => users(configuration, credentials().listeners)),
-    ...Object.entries(pageAnswers(board, actions, version, startedAt)).map(([name, answer]) =>
+    ...Object.entries(pageAnswers(dashboard, actions, version, startedAt)).map(([name, answer]) =>
       listing(name, answer)
     ),
-    ...actionRoutes(board, actions),
+    ...actionRoutes(dashboard, actions),
   ]);
 }
 

@@ -4,7 +4,7 @@ import { toMilliseconds } from "../../platform/clock.ts";
 import type { Caller } from "../access.ts";
 import type { Actions } from "../actions.ts";
 import { problems } from "../attention.ts";
-import type { Board } from "../board.ts";
+import type { Dashboard } from "../dashboard.ts";
 import { type HttpRequest, jsonResponse, Refused } from "../http/message.ts";
 import type { Route } from "../router.ts";
 import { amqpQueueNamed, queueNamed } from "../v1/actions.ts";
@@ -19,15 +19,15 @@ type Answers = Record<string, Route["answer"]>;
 
 /** By path below `/v1/operations/`. @param startedAt monotonic ms */
 export function pageAnswers(
-  board: Board,
+  dashboard: Dashboard,
   gate: Actions,
   version: string,
   startedAt: number,
 ): Answers {
-  const { broker, configuration, amqp, bridges } = board.parts;
+  const { broker, configuration, amqp, bridges } = dashboard.parts;
   const { clock } = broker.context;
   return {
-    ...lists(board),
+    ...lists(dashboard),
     "me": (_request, _rest, _operator, caller) =>
       jsonResponse(200, {
         name: caller?.name ?? null,
@@ -42,12 +42,12 @@ export function pageAnswers(
       }),
     "overview/status": async () => {
       const began = clock.monotonic();
-      const { takenAt, counters, gauges } = await board.reading();
+      const { takenAt, counters, gauges } = await dashboard.reading();
       return jsonResponse(200, {
         id: configuration.brokerId,
         version,
         uptime_ms: Math.round(takenAt - startedAt),
-        problems: await problems(board),
+        problems: await problems(dashboard),
         counters,
         gauges,
         took_ms: Math.round(clock.monotonic() - began),
@@ -58,18 +58,18 @@ export function pageAnswers(
       const wanted = (name: string) => kinds?.includes(name.split(":", 1)[0]) ?? true;
       return jsonResponse(
         200,
-        await board.history.body(wholeNumber(query, "hours", 24) ?? 24, wanted),
+        await dashboard.history.body(wholeNumber(query, "hours", 24) ?? 24, wanted),
       );
     },
     "topics": (request, _rest, _operator, caller) => {
-      if (gate.look(request, caller)) return board.topics!.answer(request.query);
+      if (gate.look(request, caller)) return dashboard.topics!.answer(request.query);
       throw new Refused(
         403,
         "topics and their values need broker.operations.actions: true and a password",
       );
     },
     "amqp-messages": (request, _rest, _operator, caller) => {
-      const messages = amqpQueueNamed(board.parts, request.query.get("queue") ?? "");
+      const messages = amqpQueueNamed(dashboard.parts, request.query.get("queue") ?? "");
       return listMessages(messages, request.query, gate.look(request, caller), clock);
     },
   };
@@ -77,7 +77,7 @@ export function pageAnswers(
 
 /** `queues/<name>?list=`. */
 export function queueList(
-  { parts }: Board,
+  { parts }: Dashboard,
   gate: Actions,
   name: string,
   request: HttpRequest,
@@ -93,18 +93,18 @@ export function queueList(
   return listMessages(messages, request.query, gate.look(request, caller), clock);
 }
 
-function lists(board: Board): Answers {
-  const { broker, amqp, bridges } = board.parts;
+function lists(dashboard: Dashboard): Answers {
+  const { broker, amqp, bridges } = dashboard.parts;
   const { clock, counters } = broker.context;
   const of = (rows: Parameters<typeof list>[3], shape: Shape): Route["answer"] => ({ query }) =>
     list(query, shape, clock, rows);
   return {
-    "overview/channels": of(() => board.channels(false), {
+    "overview/channels": of(() => dashboard.channels(false), {
       texts: ["channel", "filter", "type", "provider"],
       figures: ["per_second", "records", "bytes", "floor_offset", "consumers", "behind"],
       order: ["channel"],
     }),
-    "overview/queues": of(() => board.channels(true), {
+    "overview/queues": of(() => dashboard.channels(true), {
       texts: ["channel", "filter", "provider"],
       figures: [
         "per_second",
@@ -138,7 +138,7 @@ function lists(board: Board): Answers {
       figures: ["lag_records", "lag_seconds", "sent", "received", "retries"],
       order: ["name"],
     }),
-    "overview/providers": of(() => board.providers(), {
+    "overview/providers": of(() => dashboard.providers(), {
       texts: ["provider", "type"],
       figures: ["bytes", "disk_free", "commits", "waiting", "unflushed_seconds", "errors"],
       order: ["provider"],

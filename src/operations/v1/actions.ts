@@ -4,7 +4,7 @@ import { forgetPosition, forgetSession } from "../../broker/lifecycle/forgetting
 import { single } from "../../listeners/request_head.ts";
 import { clientOfReader, GROUP_START, groupOfReader } from "../../storage/readers.ts";
 import type { Actions } from "../actions.ts";
-import type { Board, BoardParts } from "../board.ts";
+import type { Dashboard, DashboardParts } from "../dashboard.ts";
 import {
   failureResponse,
   type HttpRequest,
@@ -27,8 +27,8 @@ interface Action {
   run(body: Body, done: (count: number) => void): Promise<void>;
 }
 
-export function actionRoutes(board: Board, gate: Actions): [string, Route][] {
-  return Object.entries(actionsOf(board.parts)).map(([name, action]) => {
+export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Route][] {
+  return Object.entries(actionsOf(dashboard.parts)).map(([name, action]) => {
     const answer: Route["answer"] = (request, _rest, operator) => {
       let done = 0;
       const work = gate.run(request, operator, async (logged) => {
@@ -41,11 +41,11 @@ export function actionRoutes(board: Board, gate: Actions): [string, Route][] {
           return failureResponse(error, { done });
         } finally {
           logged.done = done;
-          board.changed();
+          dashboard.changed();
         }
       });
       return new Promise((resolve, reject) => {
-        const timer = board.parts.broker.context.timers.after(
+        const timer = dashboard.parts.broker.context.timers.after(
           ANSWER_WITHIN_MS,
           () => resolve(jsonResponse(202, { done, running: true })),
         );
@@ -116,19 +116,19 @@ function onMessages(mendingOf: (queue: string) => Mending): Action {
   };
 }
 
-export function queueNamed({ broker }: BoardParts, name: string) {
+export function queueNamed({ broker }: DashboardParts, name: string) {
   const channel = broker.routes.channel(name);
   if (channel?.kind === "queue") return channel;
   throw new Refused(404, "there is no such queue");
 }
 
-export function amqpQueueNamed({ amqp }: BoardParts, name: string) {
+export function amqpQueueNamed({ amqp }: DashboardParts, name: string) {
   const messages = amqp?.messages(name);
   if (messages !== undefined) return messages;
   throw new Refused(404, "there is no such AMQP queue");
 }
 
-function actionsOf(parts: BoardParts): Record<ActionName, Action> {
+function actionsOf(parts: DashboardParts): Record<ActionName, Action> {
   const { broker, amqp } = parts;
   return {
     "disconnect": onOne("connected client", ["client_id"], (id) => broker.hangUp(id)),
@@ -153,7 +153,7 @@ function actionsOf(parts: BoardParts): Record<ActionName, Action> {
 
 /** A reader that is at work would only write its position again. */
 async function forgetReader(
-  { broker, bridges }: BoardParts,
+  { broker, bridges }: DashboardParts,
   name: string,
   reader: string,
 ): Promise<boolean> {

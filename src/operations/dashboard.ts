@@ -15,7 +15,7 @@ const FRESH_MS = 1_000;
 /** Bridges, groups and providers that have plots of their own. */
 const MOST_PLOTTED = 12;
 
-export interface BoardParts {
+export interface DashboardParts {
   readonly broker: Broker;
   readonly configuration: Configuration;
   /** Undefined where AMQP is not configured. */
@@ -24,7 +24,7 @@ export interface BoardParts {
   readonly bridges?: () => readonly BridgeRow[];
 }
 
-export class Board {
+export class Dashboard {
   readonly collector: StatsCollector;
   readonly history: History;
   /** Without actions nobody may see payloads, so none is copied. */
@@ -36,7 +36,7 @@ export class Board {
   #before: BrokerStats | undefined;
   #rates = new Map<string, number>();
 
-  constructor(readonly parts: BoardParts) {
+  constructor(readonly parts: DashboardParts) {
     const { broker, configuration } = parts;
     this.collector = new StatsCollector(broker, configuration);
     this.topics = configuration.operations?.actions ? new TopicsRoute(broker) : undefined;
