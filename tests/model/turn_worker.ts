@@ -1,5 +1,5 @@
 /** The writer and the keeper of a SQLite provider, without their threads. */
-import { Keeper } from "../../src/storage/sqlite/workers/keeper.ts";
+import { Checkpointer } from "../../src/storage/sqlite/workers/checkpointer.ts";
 import { roleOf } from "../../src/storage/sqlite/worker_name.ts";
 import { Writer } from "../../src/storage/sqlite/workers/writer.ts";
 
@@ -15,7 +15,7 @@ export class TurnWorker {
   #answers: unknown[] = [];
 
   constructor(name: string) {
-    this.#part = roleOf(name) === "writer" ? new Writer() : new Keeper();
+    this.#part = roleOf(name) === "writer" ? new Writer() : new Checkpointer();
   }
 
   postMessage(request: { ask: string }, transfer: Transferable[]): void {

@@ -20,7 +20,7 @@ import { QueueLeases } from "../queue_leases.ts";
 import { readerEnded } from "../readers.ts";
 import { ProviderLock } from "../lock.ts";
 import { LOCK_FILE } from "../snapshot/file_names.ts";
-import { SnapshotKeeper, type SnapshotSettings } from "../snapshot/keeper.ts";
+import { type SnapshotSettings, SnapshotStore } from "../snapshot/snapshot_store.ts";
 import { MemoryAppendStore } from "./append_store.ts";
 import { ByteCount } from "./byte_count.ts";
 import { MemoryJobRows } from "./job_rows.ts";
@@ -58,7 +58,7 @@ export class MemoryProvider implements Provider {
   #queues = new Map<string, QueueLeases<MemoryJobRows>>();
   #sessions: MemorySessionStore;
   #entries = 0;
-  #snapshots: SnapshotKeeper | undefined;
+  #snapshots: SnapshotStore | undefined;
   /** Holds that the snapshots had lost, until they are counted. */
   #abandonedHolds = 0;
 
@@ -98,11 +98,11 @@ export class MemoryProvider implements Provider {
     }
     const { snapshots, clock, log } = this.options;
     if (snapshots !== undefined) {
-      const keeper = new SnapshotKeeper(this.name, snapshots, clock, log);
-      const loaded = await keeper.open(stores, (state) => this.#restore(state));
+      const snapshotStore = new SnapshotStore(this.name, snapshots, clock, log);
+      const loaded = await snapshotStore.open(stores, (state) => this.#restore(state));
       this.#sessions.restore(loaded.sessions, loaded.groups);
       this.#abandonedHolds = loaded.abandonedHolds;
-      this.#snapshots = keeper;
+      this.#snapshots = snapshotStore;
     }
     this.#sayBound();
   }
@@ -325,13 +325,13 @@ export class MemoryProvider implements Provider {
 
   /** Writes the snapshots, if there are any. @throws StorageFailure when one did not land */
   async close(): Promise<void> {
-    const keeper = this.#snapshots;
+    const snapshotStore = this.#snapshots;
     this.#snapshots = undefined;
-    if (keeper === undefined) return;
+    if (snapshotStore === undefined) return;
     const state = this.copy();
     const saving = this.saving = { written: 0, stores: state.channels.length };
     try {
-      await keeper.close(state, ({ channels }) => saving.written += channels.length);
+      await snapshotStore.close(state, ({ channels }) => saving.written += channels.length);
     } finally {
       this.saving = undefined;
     }

@@ -60,7 +60,7 @@ export type WriterRequest =
   | MeasureDisk
   | Close;
 export type ReaderRequest = OpenReader | ReadRequest | Close;
-export type KeeperRequest = OpenReader | Checkpoint | Close;
+export type CheckpointerRequest = OpenReader | Checkpoint | Close;
 
 export interface Opened extends Found {
   readonly pageSize: number;

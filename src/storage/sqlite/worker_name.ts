@@ -1,5 +1,5 @@
 /** A storage worker's part: the one write connection, one of the read connections, or upkeep. */
-export type WorkerRole = "writer" | "reader" | "keeper";
+export type WorkerRole = "writer" | "reader" | "checkpointer";
 
 const PREFIX = "saguin-storage-";
 
@@ -14,7 +14,7 @@ export function isStorageWorker(name: string): boolean {
 
 /** @throws Error for a name that `workerName` did not make */
 export function roleOf(name: string): WorkerRole {
-  for (const role of ["writer", "reader", "keeper"] as const) {
+  for (const role of ["writer", "reader", "checkpointer"] as const) {
     if (name.startsWith(`${PREFIX}${role}:`)) return role;
   }
   throw new Error(`${name} is not the name of a storage worker`);

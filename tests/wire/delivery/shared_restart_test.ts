@@ -176,8 +176,8 @@ overBoth(
     house,
   ) => {
     using writer = await house.client({ clientId: "w" });
-    const keeper = await durableMember(house, "k", "$share/g/t", { qos: 2 });
-    keeper.close();
+    const stayingMember = await durableMember(house, "k", "$share/g/t", { qos: 2 });
+    stayingMember.close();
     await house.away("k");
     using guest = await member(house, "guest", "$share/g/t", 2);
     await published(writer, "t", "acknowledged");
@@ -269,8 +269,8 @@ overBoth(
 
 /** Two members of one group, and somebody else for whom the log keeps everything. */
 async function twoMembers(house: House): Promise<[WireClient, WireClient, WireClient]> {
-  const keeper = await durableMember(house, "keeper", "t");
-  keeper.close();
+  const stayingMember = await durableMember(house, "keeper", "t");
+  stayingMember.close();
   await house.away("keeper");
   return [
     await durableMember(house, "a", "$share/g/t"),

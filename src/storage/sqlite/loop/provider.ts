@@ -15,7 +15,7 @@ import { ProviderLock } from "../../lock.ts";
 import { applyCounters, ChannelState } from "../../database/channel_state.ts";
 import { FileWatch } from "./file_watch.ts";
 import { LogFlusher, type SyncedFile } from "./log_flusher.ts";
-import { LogKeeper } from "./log_keeper.ts";
+import { CheckpointScheduler } from "./checkpoint_scheduler.ts";
 import type { Answer, Failure } from "../../database/messages.ts";
 import type { Opened, ReaderRequest, WriterRequest } from "../file_messages.ts";
 import { ReadPool } from "../../database/read_pool.ts";
@@ -75,7 +75,7 @@ interface Open extends OpenDatabase {
   readonly flusher: LogFlusher;
   readonly watch: FileWatch;
   readonly spaceWatch: SpaceWatch;
-  readonly logKeeper: LogKeeper;
+  readonly checkpoints: CheckpointScheduler;
   /** Reads ingest tables, so that no client waits behind a dashboard. */
   readonly queryPool: ReadPool;
 }
@@ -229,10 +229,10 @@ export class SqliteProvider extends DatabaseProvider<Open> {
         );
       },
     });
-    const logKeeper = new LogKeeper({
+    const checkpoints = new CheckpointScheduler({
       provider,
       pageSize: opened.pageSize,
-      keeper: () => this.#threads.keeper(),
+      checkpointer: () => this.#threads.checkpointer(),
       log,
       holdWrites: (held) => writes.hold(held),
       resetLog,
@@ -257,7 +257,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
         : undefined,
       looked: (sizes) => {
         this.#pages = sizes.pages;
-        logKeeper.looked(sizes);
+        checkpoints.looked(sizes);
       },
       thrown: (error) => this.untold(error),
     });
@@ -267,7 +267,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
       ? undefined
       : new SqliteIngest(tables, writes, queryPool, options.clock);
     const kept = makeStores(parts, states, opened, ingest, options);
-    return { lock, writer, flusher, watch, spaceWatch, logKeeper, queryPool, ...kept };
+    return { lock, writer, flusher, watch, spaceWatch, checkpoints, queryPool, ...kept };
   }
 
   /** A provider at its bound is no error. */
@@ -335,7 +335,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     open.spaceWatch.close();
     await open.restamping.close();
     await open.writes.drain(closed);
-    open.logKeeper.close();
+    open.checkpoints.close();
     await open.reads.drain(closed);
     await open.queryPool.drain(closed);
     open.watch.close();

@@ -1,7 +1,7 @@
 import type { Log } from "../../../platform/log.ts";
 import { StorageFailure } from "../../contract.ts";
 import type { Answer } from "../../database/messages.ts";
-import type { KeeperRequest, ReaderRequest } from "../file_messages.ts";
+import type { CheckpointerRequest, ReaderRequest } from "../file_messages.ts";
 import { workerName, type WorkerRole } from "../worker_name.ts";
 import { WorkerLink } from "./worker_link.ts";
 
@@ -16,7 +16,7 @@ interface ThreadsOptions {
 export class Threads {
   /** The writer first. */
   readonly #links: WorkerLink<unknown>[] = [];
-  #keeper: Promise<WorkerLink<KeeperRequest>> | undefined;
+  #checkpointer: Promise<WorkerLink<CheckpointerRequest>> | undefined;
 
   constructor(
     private readonly options: ThreadsOptions,
@@ -41,21 +41,21 @@ export class Threads {
 
   /** Starts a worker beside the writer and opens its connection. */
   async another(
-    role: "reader" | "keeper",
+    role: "reader" | "checkpointer",
     channels: readonly string[],
-  ): Promise<WorkerLink<ReaderRequest | KeeperRequest>> {
+  ): Promise<WorkerLink<ReaderRequest | CheckpointerRequest>> {
     const { filePath } = this.options;
     // It would create what it does not find.
     if (this.fileIsMissing()) throw new Error(`there is no file at ${filePath} any more`);
-    const link = this.start<ReaderRequest | KeeperRequest>(role);
+    const link = this.start<ReaderRequest | CheckpointerRequest>(role);
     await this.ask(link, { ask: "open", filePath, channels });
     return link;
   }
 
   /** Started when it is first needed; where that fails, when it is needed again. */
-  keeper(): Promise<WorkerLink<KeeperRequest>> {
-    return this.#keeper ??= this.another("keeper", []).catch((error) => {
-      this.#keeper = undefined;
+  checkpointer(): Promise<WorkerLink<CheckpointerRequest>> {
+    return this.#checkpointer ??= this.another("checkpointer", []).catch((error) => {
+      this.#checkpointer = undefined;
       throw error;
     });
   }

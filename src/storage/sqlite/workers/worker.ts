@@ -1,4 +1,4 @@
-import { Keeper } from "./keeper.ts";
+import { Checkpointer } from "./checkpointer.ts";
 import { Reader } from "./reader.ts";
 import type { Say } from "../file_messages.ts";
 import { Mailbox } from "../mailbox.ts";
@@ -31,7 +31,7 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
     ? new Writer(undefined, say)
     : role === "reader"
     ? new Reader()
-    : new Keeper();
+    : new Checkpointer();
   const handle = (request: unknown) => part.handle(request as never);
   let mailbox: Mailbox | undefined;
   let received = 0;

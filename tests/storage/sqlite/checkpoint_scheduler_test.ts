@@ -11,7 +11,7 @@ Deno.test("S182 writes wait for a disk that copies the log too slowly, and none 
       const entry = new URL("./support/worker_entry.ts", import.meta.url);
       const worker = new Worker(entry, { type: "module", name });
       const post = worker.postMessage.bind(worker);
-      if (name.includes("keeper")) {
+      if (name.includes("checkpointer")) {
         worker.postMessage = (request) => void disk.promise.then(() => post(request));
       }
       return worker;

@@ -19,7 +19,7 @@ export interface SnapshotSettings {
  * A memory provider's `snapshot_dir` for the life of the provider: its lock, what a start reads and what
  * the one graceful stop writes. Nothing is written in between.
  */
-export class SnapshotKeeper {
+export class SnapshotStore {
   #lock: ProviderLock | undefined;
   #lastStop: Nanoseconds = 0n;
 

@@ -1,17 +1,17 @@
 import type { DatabaseSync } from "node:sqlite";
 import { failureOf, openForKeeping, pragma } from "./connection.ts";
 import type { Answer } from "../../database/messages.ts";
-import type { Copied, KeeperRequest } from "../file_messages.ts";
+import type { CheckpointerRequest, Copied } from "../file_messages.ts";
 
 /**
  * Copies the log into the file beside the writer, so that no commit waits for it. PASSIVE: takes what
  * it can without holding anybody up.
  */
-export class Keeper {
+export class Checkpointer {
   #filePath = "";
   #database: DatabaseSync | undefined;
 
-  handle(request: KeeperRequest): Answer {
+  handle(request: CheckpointerRequest): Answer {
     try {
       return { value: this.#run(request) };
     } catch (error) {
@@ -19,7 +19,7 @@ export class Keeper {
     }
   }
 
-  #run(request: KeeperRequest): Copied | undefined {
+  #run(request: CheckpointerRequest): Copied | undefined {
     switch (request.ask) {
       case "checkpoint": {
         const { log, checkpointed } = pragma(this.#database!, "wal_checkpoint(PASSIVE)");

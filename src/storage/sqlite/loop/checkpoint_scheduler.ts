@@ -1,6 +1,6 @@
 import { errorText, type Log } from "../../../platform/log.ts";
 import type { Answer, Sizes } from "../../database/messages.ts";
-import type { Copied, KeeperRequest } from "../file_messages.ts";
+import type { CheckpointerRequest, Copied } from "../file_messages.ts";
 import type { WorkerLink } from "./worker_link.ts";
 
 const MIB = 1024 * 1024;
@@ -17,11 +17,11 @@ const RETRY_AFTER_BYTES = 16 * MIB;
 const LEFT_FOR_WRITER_BYTES = 4 * MIB;
 const MOST_PASSES = 3;
 
-export interface LogKeeperOptions {
+export interface CheckpointSchedulerOptions {
   readonly provider: string;
   readonly pageSize: number;
   /** The worker that copies, started and opened when it is first needed. */
-  keeper(): Promise<WorkerLink<KeeperRequest>>;
+  checkpointer(): Promise<WorkerLink<CheckpointerRequest>>;
   readonly log: Log;
   /** The writer is given nothing new while this says true. */
   holdWrites(held: boolean): void;
@@ -35,7 +35,7 @@ export interface LogKeeperOptions {
  * bound the writer gets one turn for the little that is left. On a disk that is low on space the writer
  * checkpoints sooner by itself (`workers/disk_space.ts`).
  */
-export class LogKeeper {
+export class CheckpointScheduler {
   #copiedAtFrames = 0;
   /** As the writer last saw them. The keeper knows only those that were there when its pass began. */
   #frames = 0;
@@ -45,7 +45,7 @@ export class LogKeeper {
   #holding = false;
   #closed = false;
 
-  constructor(private readonly options: LogKeeperOptions) {
+  constructor(private readonly options: CheckpointSchedulerOptions) {
     this.#resetAfterFrames = RESET_AFTER_BYTES / options.pageSize;
   }
 
@@ -73,9 +73,9 @@ export class LogKeeper {
 
   #copy(pass: number, thenReset: boolean): void {
     this.#busy = true;
-    this.options.keeper().then(
-      (keeper) =>
-        keeper.ask<Answer>({ ask: "checkpoint" }, [], (answer, death) => {
+    this.options.checkpointer().then(
+      (checkpointer) =>
+        checkpointer.ask<Answer>({ ask: "checkpoint" }, [], (answer, death) => {
           const held = this.#done();
           if (death !== undefined || this.#closed) return;
           if ("failure" in answer) this.#notCopied(answer.failure.text);
