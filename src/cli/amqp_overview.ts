@@ -9,7 +9,7 @@ import {
   type Found,
   purge,
   sendBack,
-} from "../amqp/management/mending.ts";
+} from "../amqp/management/queue_actions.ts";
 import { propertiesKey } from "../amqp/management/views.ts";
 import { bodyOf } from "../amqp/message.ts";
 import { refuse, Reply } from "../amqp/reply.ts";

@@ -16,7 +16,7 @@ export interface Waiting {
 }
 
 /** Acts on one message or on all, tells `done` as it goes, and answers why some were left. */
-export type Mending = (
+export type QueueAction = (
   only: number | undefined,
   done: (count: number) => void,
 ) => Promise<string | void>;
@@ -25,10 +25,10 @@ export interface Messages {
   readonly total: number;
   /** In the order of delivery. The caller stops after `most`. */
   batches(only: number | undefined, most: number): AsyncIterable<readonly Waiting[]>;
-  readonly purge: Mending;
+  readonly purge: QueueAction;
 }
 
-export type Retriable = Messages & { readonly retry: Mending };
+export type Retriable = Messages & { readonly retry: QueueAction };
 
 export interface AmqpQueueRow {
   readonly queue: string;

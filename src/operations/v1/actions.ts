@@ -14,7 +14,7 @@ import {
 } from "../http/message.ts";
 import { deadLettersOf, jobsOf } from "../lists/messages.ts";
 import type { Route } from "../router.ts";
-import type { Mending } from "../views.ts";
+import type { QueueAction } from "../views.ts";
 
 /** The listener would cut a longer request, and a browser then sends it again. */
 const ANSWER_WITHIN_MS = 20_000;
@@ -95,7 +95,7 @@ function onOne(
 }
 
 /** `all` has to be written, so that a forgotten id empties no queue. */
-function onMessages(mendingOf: (queue: string) => Mending): Action {
+function onMessages(queueActionOf: (queue: string) => QueueAction): Action {
   return {
     keys: ["queue", "id", "all"],
     async run(body, done) {
@@ -106,7 +106,7 @@ function onMessages(mendingOf: (queue: string) => Mending): Action {
         throw new Refused(400, 'the body needs either id as a number, or "all": true');
       }
       let found = id === undefined;
-      const why = await mendingOf(textIn(body, "queue"))(id, (count) => {
+      const why = await queueActionOf(textIn(body, "queue"))(id, (count) => {
         found ||= count > 0;
         done(count);
       });

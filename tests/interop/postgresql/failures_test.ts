@@ -112,7 +112,7 @@ Deno.test("Q6 a database that has lost commits ends the provider", async () => {
 Deno.test("Q7 a timeout, a lost permission and a full disk are one line each, and leave nothing", async () => {
   await using opened = await openProvider(server, { statementTimeoutMs: SOON_MS });
   const admin = await server.session(opened.schema);
-  const fails = async (cause: string[], mend: string, outcome: string, line: RegExp) => {
+  const fails = async (cause: string[], fix: string, outcome: string, line: RegExp) => {
     await admin.run(cause.map((text) => [text]));
     const next = opened.provider.append("events").next();
     assert.deepEqual(await Promise.all([publish(opened, "a"), publish(opened, "b")]), [
@@ -121,7 +121,7 @@ Deno.test("Q7 a timeout, a lost permission and a full disk are one line each, an
     ]);
     assert.equal(opened.lines.length, 1);
     assert.match(opened.lines.pop()!, line);
-    await admin.run([[mend]]);
+    await admin.run([[fix]]);
     assert.deepEqual(await publish(opened, "c"), [next]);
   };
   await fails(
