@@ -18,7 +18,7 @@ import {
   type YAMLParseError,
 } from "yaml";
 import type { Findings, Place } from "./finding.ts";
-import { blankFault } from "./slips.ts";
+import { blankFault } from "./typos.ts";
 import { mosquittoFault } from "../mosquitto/keys.ts";
 
 /** Largest file that is read; a hundred thousand channels take about half of it. */

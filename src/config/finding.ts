@@ -1,4 +1,4 @@
-import { slipsIn } from "./slips.ts";
+import { typosIn } from "./typos.ts";
 import { visible } from "../platform/visible.ts";
 
 /**
@@ -53,9 +53,9 @@ export class Findings {
   #causes(file: string, found: Finding[]): Finding[] {
     const unreadable = found.some(({ key }) => key === undefined);
     const lines = new Set(found.map(({ place }) => place.line));
-    const slips = slipsIn(this.#texts.get(file) ?? "", (line) => unreadable || lines.has(line));
-    if (slips.length === 0) return found;
-    return slips.map(({ message, ...at }) => ({ place: { file, ...at }, key: undefined, message }));
+    const typos = typosIn(this.#texts.get(file) ?? "", (line) => unreadable || lines.has(line));
+    if (typos.length === 0) return found;
+    return typos.map(({ message, ...at }) => ({ place: { file, ...at }, key: undefined, message }));
   }
 
   get all(): readonly Finding[] {

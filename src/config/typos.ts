@@ -3,7 +3,7 @@
  * misleads. They are looked for only in a file that has findings.
  */
 
-export interface Slip {
+export interface Typo {
   readonly line: number;
   readonly column: number;
   readonly message: string;
@@ -27,7 +27,7 @@ function saysOfBlank(character: string): string {
 }
 
 /** The first group of each pattern is the place of the slip. */
-const SLIPS: readonly (readonly [RegExp, (found: string) => string])[] = [
+const TYPOS: readonly (readonly [RegExp, (found: string) => string])[] = [
   [new RegExp(`((?<![\\p{L}\\d])${BLANK}|${BLANK}(?![\\p{L}\\d]))`, "du"), saysOfBlank],
   [
     /(?:^ *|[{,] *)([a-z_]\w*):(?!\/\/|\s|$|[,}]|[\w:]*:(?: |$))/d,
@@ -46,13 +46,13 @@ const FREE_TEXT = /"[^"]*"|'[^']*'|\[[^[\]{]*\]|(?<=^| )#[^\r]*/g;
 const LONGEST_LINE = 2_000;
 
 /** The first slip of each kind among the lines that `suspect` accepts, by their numbers. */
-export function slipsIn(text: string, suspect: (line: number) => boolean): Slip[] {
+export function typosIn(text: string, suspect: (line: number) => boolean): Typo[] {
   const lines = text.split(/\r?\n/).map((line, i) =>
     suspect(i + 1)
       ? line.slice(0, LONGEST_LINE).replace(FREE_TEXT, (free) => "~".repeat(free.length))
       : ""
   );
-  return SLIPS.flatMap(([pattern, says]) => {
+  return TYPOS.flatMap(([pattern, says]) => {
     const [first, ...others] = lines.flatMap((line, i) => pattern.test(line) ? [i] : []);
     if (first === undefined) return [];
     const found = pattern.exec(lines[first])!;
