@@ -58,7 +58,7 @@ export class Publisher implements Pipeline {
   /** Whoever takes copies of what is published; where nobody does, that is all it costs. */
   readonly copying: Copying[] = [];
   /** Sees each accepted publish. The payload is valid during the call only. */
-  witness: { published(topic: string, payload: Uint8Array): void } | undefined;
+  onPublish: { published(topic: string, payload: Uint8Array): void } | undefined;
   readonly #utf8 = new TextDecoder("utf-8", { fatal: true });
   #sessionHome: Provider | undefined;
 
@@ -395,7 +395,7 @@ export class Publisher implements Pipeline {
     token: number,
   ): void {
     this.countStored(channel);
-    this.witness?.published(message.topic, message.payload);
+    this.onPublish?.published(message.topic, message.payload);
     callback.answered(token, undefined);
   }
 

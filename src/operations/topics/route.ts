@@ -49,7 +49,7 @@ export class TopicsRoute {
 
   /** From now on every accepted publish is noted. */
   constructor(private readonly broker: Broker) {
-    broker.publisher.witness = this.#seen = new SeenTopics(broker.context);
+    broker.publisher.onPublish = this.#seen = new SeenTopics(broker.context);
   }
 
   async answer(query: URLSearchParams): Promise<HttpResponse> {
