@@ -41,7 +41,7 @@ export interface Loss {
 export class PositionLosses {
   readonly #losses = new Map<string, Loss>();
   /** Passings of readers that are not, or no more, among the rows. */
-  beyond = 0;
+  untracked = 0;
 
   constructor(private readonly most = MOST_LOSSES) {}
 
@@ -86,7 +86,7 @@ export class PositionLosses {
 
   /** False: the newcomer lost no more than whoever lost least. */
   #makeRoom(missed: number): boolean {
-    this.beyond++;
+    this.untracked++;
     let least: string | undefined;
     let leastMissed = missed;
     for (const [key, { recordsMissed }] of this.#losses) {

@@ -23,7 +23,7 @@ export class RefusedClients {
   /** Those refused exactly once. */
   readonly #once = new Set<string>();
   /** Refusals of clients that are not, or no more, among the rows. */
-  beyond = 0;
+  untracked = 0;
 
   constructor(private readonly most = MOST_REFUSED) {}
 
@@ -54,7 +54,7 @@ export class RefusedClients {
   }
 
   #makeRoom(): boolean {
-    this.beyond++;
+    this.untracked++;
     for (const id of this.#once) {
       this.#once.delete(id);
       return this.#clients.delete(id);

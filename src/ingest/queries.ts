@@ -10,7 +10,7 @@ import type {
   ScannedRow,
 } from "../storage/ingest.ts";
 import { BUCKET, figureColumns, type Figures, readFigures } from "../storage/tables/figures.ts";
-import { type Answer, BeyondBounds, type Figure, type TableQuery } from "./query.ts";
+import { type Answer, type Figure, QueryLimitExceeded, type TableQuery } from "./query.ts";
 import type { KeptRollup } from "./rollup.ts";
 import { Groups, Tally } from "./tally.ts";
 
@@ -205,7 +205,7 @@ class Inquiry implements Disposable {
       if (this.clock.monotonic() > this.#deadline) {
         const { choice, by, time, values } = this.query;
         const index = [...new Set([...choice.among.keys(), ...by, time, ...values])].join(", ");
-        throw new BeyondBounds(
+        throw new QueryLimitExceeded(
           "time",
           `the question was given up after ${
             LONGEST_MS / 1000
@@ -224,13 +224,16 @@ class Inquiry implements Disposable {
     this.#points += points;
     this.held.points += points;
     if (this.#points > MOST_POINTS) {
-      throw new BeyondBounds(
+      throw new QueryLimitExceeded(
         "size",
         `the answer has more than ${MOST_POINTS} points; ask for a shorter span, fewer series, or wider buckets with every`,
       );
     }
     if (this.held.points > MOST_POINTS_OF_ALL) {
-      throw new BeyondBounds("room", "too many large answers are being made at once; ask again");
+      throw new QueryLimitExceeded(
+        "room",
+        "too many large answers are being made at once; ask again",
+      );
     }
   }
 

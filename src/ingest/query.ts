@@ -33,7 +33,7 @@ export interface Answer {
 }
 
 /** A question ran into a bound. No part of an answer is given, because it would look like the whole. */
-export class BeyondBounds extends Error {
+export class QueryLimitExceeded extends Error {
   constructor(readonly bound: "size" | "time" | "room", message: string) {
     super(message);
   }

@@ -14,7 +14,7 @@ import type { IngestRow, IngestStore } from "./ingest.ts";
 import type { SessionStore } from "./contract/sessions.ts";
 import type { Urgency } from "./contract/urgency.ts";
 import type { Message, Offset, StoredRecord } from "./record.ts";
-import type { Beyond } from "./beyond.ts";
+import type { AcknowledgedRanges } from "./acknowledged_ranges.ts";
 
 export type * from "./contract/sessions.ts";
 export type * from "./contract/transfer.ts";
@@ -157,7 +157,7 @@ export interface Position {
   readonly reader: string;
   /** Lowest offset not acknowledged. */
   readonly offset: Offset;
-  readonly beyond?: Beyond;
+  readonly acknowledgedRanges?: AcknowledgedRanges;
   /** Session expiry in seconds, after the cap; 0 for a bridge. */
   readonly expiry: number;
   readonly lastSeen: Nanoseconds;

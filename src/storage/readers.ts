@@ -67,10 +67,10 @@ export function withSessionCursors<Channel extends ChannelImage>(
   sessions: readonly SessionImage[],
 ): Channel {
   if (channel.name !== BROADCAST_LOG) return channel;
-  const cursors = sessions.map(({ record, cursor, beyond }) => ({
+  const cursors = sessions.map(({ record, cursor, acknowledgedRanges }) => ({
     reader: sessionReader(record.clientId),
     offset: cursor,
-    beyond,
+    acknowledgedRanges,
     expiry: record.expiry,
     lastSeen: record.awaySince,
   }));

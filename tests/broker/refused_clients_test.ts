@@ -12,7 +12,7 @@ Deno.test("05 7.6 a client has one row: refusals add up, the rest is of the late
     { clientId: "c", count: 2, user: "", reason: "not authorized", lastSeen: 2n },
     { clientId: "", count: 1, user: "ada", reason: "malformed packet", lastSeen: 3n },
   ]);
-  assert.equal(refused.beyond, 0);
+  assert.equal(refused.untracked, 0);
 });
 
 Deno.test("05 7.6 a full record takes a newcomer in place of one refused once, and counts what it lost", () => {
@@ -21,10 +21,10 @@ Deno.test("05 7.6 a full record takes a newcomer in place of one refused once, a
   for (const id of ["a", "b", "c", "b"]) add(id);
   add("d");
   assert.deepEqual([...refused.values()].map(({ clientId }) => clientId), ["b", "c", "d"]);
-  assert.equal(refused.beyond, 1);
+  assert.equal(refused.untracked, 1);
   for (const id of ["c", "d", "e"]) add(id);
   assert.deepEqual([...refused.values()].map(({ clientId }) => clientId), ["b", "c", "d"]);
-  assert.equal(refused.beyond, 2, "nobody was refused only once, so the newcomer is not kept");
+  assert.equal(refused.untracked, 2, "nobody was refused only once, so the newcomer is not kept");
 });
 
 Deno.test("05 7.6 names are cut to the bytes given, at a whole character", () => {
@@ -79,7 +79,7 @@ Deno.test("05 7.4 a full record takes a newcomer that lost more than whoever los
   assert.deepEqual([...losses.values()].map(({ reader }) => reader), ["a", "b"]);
   losses.add(passing("d", 1, 7), 100);
   assert.deepEqual([...losses.values()].map(({ reader }) => reader), ["a", "d"]);
-  assert.equal(losses.beyond, 2);
+  assert.equal(losses.untracked, 2);
 });
 
 Deno.test("05 10.3 every code of refusal has a name, in lower case", () => {

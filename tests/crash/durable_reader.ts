@@ -60,10 +60,15 @@ export class DurableReader {
 
   /**
    * Reads until the connection dies, `halt`, or the record `last`. The first record must be the one at
-   * `from`, each further one the next that is not `beyond`: stored as acknowledged, which it must have been.
+   * `from`, each further one the next that is not `acknowledgedRanges`: stored as acknowledged, which it must have been.
    */
-  read(from: number, manner: Manner, last = Infinity, beyond = new Set<number>()): void {
-    for (const offset of beyond) {
+  read(
+    from: number,
+    manner: Manner,
+    last = Infinity,
+    acknowledgedRanges = new Set<number>(),
+  ): void {
+    for (const offset of acknowledgedRanges) {
       assert.ok(
         offset < this.#lowest || this.#acknowledged.has(offset),
         `${offset} was not acknowledged`,
@@ -72,8 +77,8 @@ export class DurableReader {
     this.#stopped = false;
     this.#lowest = from;
     this.#acknowledged.clear();
-    for (const offset of beyond) this.#acknowledged.add(offset);
-    this.#work = this.#readOn(from, beyond, manner, last);
+    for (const offset of acknowledgedRanges) this.#acknowledged.add(offset);
+    this.#work = this.#readOn(from, acknowledgedRanges, manner, last);
     // Heard of in `done`, which may be waited for only later.
     this.#work.catch(() => {});
   }
@@ -98,7 +103,12 @@ export class DurableReader {
     this.#client = undefined;
   }
 
-  async #readOn(from: number, beyond: Set<number>, manner: Manner, last: number): Promise<void> {
+  async #readOn(
+    from: number,
+    acknowledgedRanges: Set<number>,
+    manner: Manner,
+    last: number,
+  ): Promise<void> {
     const client = this.#client!;
     let next = from;
     /** In this life of the broker the record that stays unacknowledged, under "all but one". */
@@ -112,7 +122,7 @@ export class DurableReader {
           if (packet.type !== "publish") return;
           const offset = this.#take(packet);
           assert.equal(offset, next, next === from ? "resumed at" : "a gap in the replay");
-          do next++; while (beyond.has(next));
+          do next++; while (acknowledgedRanges.has(next));
           if (manner === "nothing") continue;
           if (manner === "all but one" && held < 0 && offset >= from + WINDOW / 2) held = offset;
           if (offset === held) continue;

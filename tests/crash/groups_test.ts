@@ -104,13 +104,15 @@ class Team {
 
   stored(): Uint8Array {
     using database = openDatabase(this.broker.database, { readOnly: true });
-    const { offset, beyond } = database.prepare(
+    const { offset, acknowledgedRanges } = database.prepare(
       "SELECT offset, beyond FROM positions WHERE reader = ?",
     )
-      .get(`group:${this.name}/log/#`) as { offset: number; beyond: string | null };
+      .get(`group:${this.name}/log/#`) as { offset: number; acknowledgedRanges: string | null };
     let at = offset - 1;
     const done = new Uint8Array(RECORDS).fill(1, 0, at);
-    beyond?.split(" ").forEach((length, i) => done.fill(i % 2, at, at += Number(length)));
+    acknowledgedRanges?.split(" ").forEach((length, i) =>
+      done.fill(i % 2, at, at += Number(length))
+    );
     return done;
   }
 }

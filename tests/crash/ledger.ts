@@ -83,7 +83,7 @@ export class Ledger {
   }
 
   /** The offsets above its position that a session is stored to have acknowledged. */
-  beyond(clientId: string): Set<number> {
+  acknowledgedRanges(clientId: string): Set<number> {
     const row = this.#read((database) =>
       database.prepare(`SELECT "offset", beyond FROM positions WHERE channel = ? AND reader = ?`)
         .get(this.channel, `mqtt:${clientId}`)

@@ -48,7 +48,7 @@ Deno.test("X3 X17 every acknowledged publish survives kill -9, once, in order, a
   /** Where the reader must be resumed; undefined: wherever its stored position says. */
   let exactly: number | undefined;
   let stored = 1;
-  let beyond = new Set<number>();
+  let acknowledgedRanges = new Set<number>();
 
   for (let round = 1; round <= KILLS; round++) {
     await reader.connect(broker.port, round > 1);
@@ -56,7 +56,7 @@ Deno.test("X3 X17 every acknowledged publish survives kill -9, once, in order, a
       stored,
       random.pick<Manner>(["all", "all", "all but one", "nothing"]),
       Infinity,
-      beyond,
+      acknowledgedRanges,
     );
 
     const window = random.pick([1, 8, 64]);
@@ -105,7 +105,7 @@ Deno.test("X3 X17 every acknowledged publish survives kill -9, once, in order, a
     );
     if (exactly !== undefined) assert.equal(position, exactly, "the settled position");
     stored = position;
-    beyond = ledger.beyond(reader.clientId);
+    acknowledgedRanges = ledger.acknowledgedRanges(reader.clientId);
   }
 
   const acknowledged = publishers.reduce((sum, publisher) => sum + publisher.total, 0);
@@ -118,7 +118,7 @@ Deno.test("X3 X17 every acknowledged publish survives kill -9, once, in order, a
   for (const publisher of publishers) publisher.first = publisher.acknowledged = publisher.sent;
   ledger.check(publishers);
   await reader.connect(broker.port, true);
-  reader.read(stored, "all", ledger.last, beyond);
+  reader.read(stored, "all", ledger.last, acknowledgedRanges);
   await reader.done();
   reader.close();
   assert.equal(reader.lowestUnacknowledged, ledger.last + 1);

@@ -14,7 +14,7 @@ import { Reason } from "../reason.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 import { Serial } from "../../platform/serial.ts";
-import type { Beyond } from "../../storage/beyond.ts";
+import type { AcknowledgedRanges } from "../../storage/acknowledged_ranges.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { ChannelRows, type RowOrigin, type RowWriter } from "../session/channel_rows.ts";
 import { Changes, type Receipt } from "./window_changes.ts";
@@ -300,7 +300,7 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /** What has left above `cursor` is acknowledged unless it has a row, so a start does not send it again. */
-  #beyond(cursor: Offset): Beyond | undefined {
+  #acknowledgedRanges(cursor: Offset): AcknowledgedRanges | undefined {
     let end = this.#unsent;
     for (const [packetId, { entry, group }] of this.#out) {
       const hasRow = this.#rows.has(packetId) || this.#changes.put.has(packetId);
@@ -404,7 +404,7 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
       put: [...this.#changes.put.values()],
       drop: this.#changes.drop,
       cursor,
-      beyond: this.#beyond(cursor),
+      acknowledgedRanges: this.#acknowledgedRanges(cursor),
       groups: [...cursors].map(([{ name }, cursor]) => ({ name, cursor })),
       taken: this.#changes.handOvers.filter(({ group, returned }) => returned && group.kept)
         .map(({ group, offset }) => ({ group: group.name, offset })),

@@ -1,41 +1,47 @@
-import { type Beyond, beyondField, MOST_STRETCHES } from "../../storage/beyond.ts";
+import {
+  type AcknowledgedRanges,
+  MOST_STRETCHES,
+  rangesField,
+} from "../../storage/acknowledged_ranges.ts";
 import type { Offset } from "../../storage/record.ts";
 
 /** Where a reader stands, as it is stored. */
 export interface Standing {
   readonly offset: Offset;
-  readonly beyond?: Beyond;
+  readonly acknowledgedRanges?: AcknowledgedRanges;
 }
 
 export function sameStanding(a: Standing, b: Standing): boolean {
-  return a.offset === b.offset && String(a.beyond ?? "") === String(b.beyond ?? "");
+  return a.offset === b.offset &&
+    String(a.acknowledgedRanges ?? "") === String(b.acknowledgedRanges ?? "");
 }
 
 /** Returns `standing` with the records at `offsets` done as well. */
 export function withDone(standing: Standing, offsets: readonly Offset[]): Standing {
   const done = [...doneStretches(standing), ...offsets.map((at): Stretch => [at, at + 1])]
     .sort(([a], [b]) => a - b);
-  const beyond: number[] = [];
+  const acknowledgedRanges: number[] = [];
   let { offset } = standing;
   let end = offset;
   for (const [from, to] of done) {
     if (to <= end) continue;
-    if (from > end) beyond.push(from - end, to - from);
-    else if (beyond.length > 0) beyond[beyond.length - 1] += to - end;
-    else offset = to;
+    if (from > end) acknowledgedRanges.push(from - end, to - from);
+    else if (acknowledgedRanges.length > 0) {
+      acknowledgedRanges[acknowledgedRanges.length - 1] += to - end;
+    } else offset = to;
     end = to;
   }
-  return { offset, ...beyondField(beyond) };
+  return { offset, ...rangesField(acknowledgedRanges) };
 }
 
 /** The offsets from `from` up to, and without, `to`. */
 type Stretch = readonly [from: Offset, to: Offset];
 
-function doneStretches({ offset, beyond = [] }: Standing): Stretch[] {
+function doneStretches({ offset, acknowledgedRanges = [] }: Standing): Stretch[] {
   const stretches: Stretch[] = [];
-  for (let i = 0; i < beyond.length; i += 2) {
-    const from = offset + beyond[i];
-    offset = from + beyond[i + 1];
+  for (let i = 0; i < acknowledgedRanges.length; i += 2) {
+    const from = offset + acknowledgedRanges[i];
+    offset = from + acknowledgedRanges[i + 1];
     stretches.push([from, offset]);
   }
   return stretches;
@@ -95,7 +101,9 @@ export class Acknowledged {
       edge(Math.max(from, next));
       edge(to);
     }
-    const beyond = edges.slice(1, 2 * most + 1).map((at, i) => at - edges[i]);
-    return beyond.length === 0 ? { offset: edges[0] } : { offset: edges[0], beyond };
+    const acknowledgedRanges = edges.slice(1, 2 * most + 1).map((at, i) => at - edges[i]);
+    return acknowledgedRanges.length === 0
+      ? { offset: edges[0] }
+      : { offset: edges[0], acknowledgedRanges };
   }
 }

@@ -2,7 +2,7 @@ import type { ShareConfiguration } from "../../config/configuration.ts";
 import { ageOf, toMilliseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
-import { beyondEnd } from "../../storage/beyond.ts";
+import { rangesEnd } from "../../storage/acknowledged_ranges.ts";
 import { groupOfReader, groupReader } from "../../storage/readers.ts";
 import type { Context } from "../context.ts";
 import type { Routes } from "../routes.ts";
@@ -160,10 +160,10 @@ export class ConsumerGroups {
       const { store } = channel;
       if (store.positionCount() === 0) continue;
       for (const position of await store.lowestPositions(store.positionCount())) {
-        const { reader, offset, beyond, lastSeen } = position;
+        const { reader, offset, acknowledgedRanges, lastSeen } = position;
         const name = groupOfReader(reader);
         if (name === undefined || sharedInner(name) === undefined) continue;
-        const sound = beyondEnd(offset, beyond) <= store.next();
+        const sound = rangesEnd(offset, acknowledgedRanges) <= store.next();
         this.#add(name, channel, sound ? position : { offset: Math.min(offset, store.next()) });
         const ageMs = toMilliseconds(ageOf(lastSeen, clock.wall()));
         ages.set(name, Math.min(ages.get(name) ?? Infinity, ageMs));

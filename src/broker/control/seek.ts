@@ -144,7 +144,7 @@ async function resolve(
       return store.next();
     case "offset":
       if (target.offset < store.floor()) return belowFloor(store);
-      return target.offset > store.next() ? beyondEnd(store) : target.offset;
+      return target.offset > store.next() ? rangesEnd(store) : target.offset;
     case "time":
       return await atOrAfter(store, target.time, now, clock);
   }
@@ -178,7 +178,7 @@ function belowFloor(store: AppendStore): Refused {
   };
 }
 
-function beyondEnd(store: AppendStore): Refused {
+function rangesEnd(store: AppendStore): Refused {
   const next = store.next();
   return {
     word: "beyond-end",

@@ -14,7 +14,7 @@ import type { Session } from "../session/session.ts";
 import type { Sessions } from "./sessions.ts";
 import type { ShareGroup } from "../share/group.ts";
 import { restoredEntry } from "../session/window.ts";
-import { beyondEnd } from "../../storage/beyond.ts";
+import { rangesEnd } from "../../storage/acknowledged_ranges.ts";
 import { restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
 
@@ -295,7 +295,7 @@ function willGraceMs(configuredMs: number | undefined, keepAlive: number): numbe
 
 /** True when the session is owed the record beyond its wire. */
 function owed({ session, image }: Restored, { offset, message }: StoredRecord): boolean {
-  if (offset < beyondEnd(image.cursor, image.beyond) || message.groupCopy) return false;
+  if (offset < rangesEnd(image.cursor, image.acknowledgedRanges) || message.groupCopy) return false;
   if (message.onlyFor !== "") return message.onlyFor === session.clientId;
   if (message.qos === 0) return false;
   return image.record.subscriptions.some((subscription) =>

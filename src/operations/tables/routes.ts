@@ -4,7 +4,7 @@ import type { Broker } from "../../broker/broker.ts";
 import { eraseTopics } from "../../broker/channels/erasing.ts";
 import { typesOf } from "../../config/ingest_table.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
-import { BeyondBounds } from "../../ingest/query.ts";
+import { QueryLimitExceeded } from "../../ingest/query.ts";
 import { EVERY_ROW } from "../../ingest/removal.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
@@ -149,7 +149,7 @@ async function answered(answer: () => Promise<HttpResponse>): Promise<HttpRespon
       return textResponse(503, `the table cannot be read: ${error.message}\n`);
     }
     if (error instanceof BadParameter) return textResponse(400, `${error.message}\n`);
-    if (!(error instanceof BeyondBounds)) throw error;
+    if (!(error instanceof QueryLimitExceeded)) throw error;
     const again = error.bound === "room" ? [["Retry-After", "1"] as const] : [];
     return textResponse(error.bound === "size" ? 400 : 503, `${error.message}\n`, again);
   }

@@ -12,7 +12,7 @@ export function positionLost(losses: PositionLosses): HttpResponse {
     readers: rows,
     returned: rows.length,
     tracked: losses.size,
-    beyond: losses.beyond,
+    beyond: losses.untracked,
   });
 }
 

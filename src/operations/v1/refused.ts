@@ -25,7 +25,7 @@ function mostOften(clients: RefusedClients) {
     count,
     last_seen: timestamp(lastSeen),
   }));
-  return { clients: rows, returned: rows.length, tracked: clients.size, beyond: clients.beyond };
+  return { clients: rows, returned: rows.length, tracked: clients.size, beyond: clients.untracked };
 }
 
 export function recentRows(recentRefusals: Counters["recentRefusals"]) {

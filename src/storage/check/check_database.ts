@@ -6,7 +6,7 @@ import type { Offset } from "../record.ts";
 import { openToLook } from "../sqlite/workers/connection.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";
 import { type SizedRow, storedSize } from "../sqlite/workers/opening.ts";
-import { beyondColumn, schemaFault, schemaVersion, tableNames } from "../sqlite/workers/schema.ts";
+import { rangesColumn, schemaFault, schemaVersion, tableNames } from "../sqlite/workers/schema.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { partFault } from "../sqlite/workers/upgrade.ts";
 import { type CheckedChannel, movedMessageOf, OffsetCheck } from "./entries.ts";
@@ -15,7 +15,7 @@ import { checkIngestTables } from "./ingest_tables.ts";
 import { type Checked, type CheckReport, Findings } from "./report.ts";
 import { checkSegments } from "./segment_rows.ts";
 import { checkSessionRows } from "./session_rows.ts";
-import { beyondEnd, readBeyond } from "../beyond.ts";
+import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
 
 const SQLITE_NOTADB = 26;
 /** Faults of the file itself that are listed. */
@@ -181,7 +181,7 @@ class DatabaseCheck {
   #checkPositions({ name, kind, next }: CheckedChannel, findings: Findings): void {
     const rows = this.#all(
       `SELECT reader, offset, expiry, ${
-        beyondColumn(this.database)
+        rangesColumn(this.database)
       } FROM positions WHERE channel = ?`,
       name,
     );
@@ -193,8 +193,11 @@ class DatabaseCheck {
         findings.add(`has positions past its end ${next}`, `${reader} at ${offset}`);
       }
       if (!/^(mqtt|bridge|group):/.test(reader)) findings.add("has a reader of no scheme", reader);
-      const { beyond } = readBeyond(text);
-      if (text !== null && (beyond === undefined || beyondEnd(offset, beyond) > next)) {
+      const { acknowledgedRanges } = readRanges(text);
+      if (
+        text !== null &&
+        (acknowledgedRanges === undefined || rangesEnd(offset, acknowledgedRanges) > next)
+      ) {
         findings.add("has a position with impossible acknowledgements", reader);
       }
       if (expiry < 0) findings.add("has a position with an impossible expiry", reader);

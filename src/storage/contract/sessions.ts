@@ -2,7 +2,7 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Message, Offset, QoS } from "../record.ts";
 import type { Urgency } from "./urgency.ts";
-import type { Beyond } from "../beyond.ts";
+import type { AcknowledgedRanges } from "../acknowledged_ranges.ts";
 
 /** One granted filter with its options. */
 export interface StoredSubscription {
@@ -85,7 +85,7 @@ export interface SessionImage {
   /** Log cursor: lowest unacknowledged log offset. */
   readonly cursor: Offset;
   /** What has left above the cursor: of that, only what is in flight is still owed. */
-  readonly beyond?: Beyond;
+  readonly acknowledgedRanges?: AcknowledgedRanges;
   readonly inFlight: readonly InFlight[];
 }
 
@@ -105,7 +105,7 @@ export interface WindowChange {
   /** The session's log cursor afterwards; undefined leaves it. */
   readonly cursor?: Offset;
   /** Replaces `SessionImage.beyond` whenever a cursor is given. */
-  readonly beyond?: Beyond;
+  readonly acknowledgedRanges?: AcknowledgedRanges;
   /** Group cursors moved by a hand-over. */
   readonly groups?: readonly { readonly name: string; readonly cursor: Offset }[];
   /** Returned deliveries taken by this hand-over. */

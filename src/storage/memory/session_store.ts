@@ -14,7 +14,7 @@ import {
 import type { Offset } from "../record.ts";
 import type { ByteCount } from "./byte_count.ts";
 import { filterCharge, sessionCharge } from "./session_charge.ts";
-import { type Beyond, beyondField } from "../beyond.ts";
+import { type AcknowledgedRanges, rangesField } from "../acknowledged_ranges.ts";
 
 interface Session {
   /** Read through `recordOf`. */
@@ -23,7 +23,7 @@ interface Session {
   changed?: Map<string, StoredSubscription>;
   bytes: number;
   cursor: Offset;
-  beyond?: Beyond;
+  acknowledgedRanges?: AcknowledgedRanges;
   /** By packet id, in the order they were put. */
   readonly inFlight: Map<number, InFlight>;
 }
@@ -204,7 +204,7 @@ export class MemorySessionStore implements SessionStore {
     }
     if (change.cursor !== undefined) {
       session.cursor = change.cursor;
-      session.beyond = change.beyond;
+      session.acknowledgedRanges = change.acknowledgedRanges;
     }
     for (const { name, cursor } of change.groups ?? []) {
       const group = this.#groups.get(name)!;
@@ -225,11 +225,11 @@ export class MemorySessionStore implements SessionStore {
   copy(): { readonly sessions: readonly SessionImage[]; readonly groups: readonly GroupImage[] } {
     const sessions: SessionImage[] = [];
     for (const session of this.#sessions.values()) {
-      const { cursor, beyond, inFlight } = session;
+      const { cursor, acknowledgedRanges, inFlight } = session;
       sessions.push({
         record: recordOf(session),
         cursor,
-        ...beyondField(beyond),
+        ...rangesField(acknowledgedRanges),
         inFlight: [...inFlight.values()],
       });
     }
@@ -242,14 +242,14 @@ export class MemorySessionStore implements SessionStore {
 
   /** Takes what a snapshot held; before anything else was stored. Charged without asking. */
   restore(sessions: readonly SessionImage[], groups: readonly GroupImage[]): void {
-    for (const { record, cursor, beyond, inFlight } of sessions) {
+    for (const { record, cursor, acknowledgedRanges, inFlight } of sessions) {
       const bytes = sessionCharge(record);
       const byId = new Map<number, InFlight>();
       for (const entry of inFlight) {
         byId.set(entry.packetId, entry);
         this.#toWire(entry);
       }
-      this.#keep({ record, bytes, cursor, beyond, inFlight: byId });
+      this.#keep({ record, bytes, cursor, acknowledgedRanges, inFlight: byId });
       this.count.adjust(bytes);
     }
     for (const group of groups) this.#found(group);

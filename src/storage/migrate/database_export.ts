@@ -34,7 +34,7 @@ import {
 import { storedSessions } from "../sqlite/workers/session_reads.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
 import { COUNTER_TABLES, SESSION_TABLES, upgradedTables } from "./upgraded_tables.ts";
-import { readBeyond } from "../beyond.ts";
+import { readRanges } from "../acknowledged_ranges.ts";
 
 const SQLITE_NOTADB = 26;
 
@@ -303,7 +303,7 @@ export class DatabaseExport implements StorageExport {
         offset,
         expiry: u32(row.expiry as number, `expiry of ${reader} in channel ${name}`),
         lastSeen: BigInt(row.last_seen as string),
-        ...readBeyond(row.beyond),
+        ...readRanges(row.beyond),
       };
     });
   }

@@ -18,7 +18,7 @@ import { StoredChannels } from "../sqlite/workers/stored_channels.ts";
 import { atomically } from "../sqlite/workers/upgrade.ts";
 import { BESIDE_DATABASE, freeForDatabase } from "./places.ts";
 import type { MigrationStamp } from "./report.ts";
-import { beyondText } from "../beyond.ts";
+import { rangesText } from "../acknowledged_ranges.ts";
 
 /** The write-ahead log is copied into the file between transactions once it has so many pages. */
 const CHECKPOINT_PAGES = 16_384;
@@ -169,8 +169,18 @@ class NewDatabase {
     this.#insertChannel.run(name, kind, next, floor, bytes);
   }
 
-  #putPosition(channel: string, { reader, offset, expiry, lastSeen, beyond }: Position): void {
-    this.#insertPosition.run(channel, reader, offset, expiry, lastSeen, beyondText(beyond));
+  #putPosition(
+    channel: string,
+    { reader, offset, expiry, lastSeen, acknowledgedRanges }: Position,
+  ): void {
+    this.#insertPosition.run(
+      channel,
+      reader,
+      offset,
+      expiry,
+      lastSeen,
+      rangesText(acknowledgedRanges),
+    );
   }
 
   #putEntry(kind: StoreKind, channel: string, offset: Offset, message: Message): void {

@@ -2,7 +2,7 @@
 import { IN_BROADCAST_LOG } from "../in_flight.ts";
 import { quoted } from "../../config/ingest_names.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
-import { beyondEnd, readBeyond } from "../beyond.ts";
+import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
 import { type CheckedChannel, OffsetCheck } from "../check/entries.ts";
 import { type Checked, type CheckReport, Findings } from "../check/report.ts";
 import { type CountedBucket, RollupCheck, STORED_ROLLUPS } from "../check/rollups.ts";
@@ -69,8 +69,8 @@ const FAULTS: readonly Fault[] = [
     "has positions outside their channel",
     'channel, reader, "offset", beyond, (SELECT next FROM channels WHERE name = channel)',
     "true",
-    ([, , offset, beyond, next]) =>
-      offset < 1 || beyondEnd(offset, readBeyond(beyond).beyond) > next,
+    ([, , offset, acknowledgedRanges, next]) =>
+      offset < 1 || rangesEnd(offset, readRanges(acknowledgedRanges).acknowledgedRanges) > next,
   ],
   [
     "positions",

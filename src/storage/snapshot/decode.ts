@@ -15,7 +15,7 @@ import { ByteReader } from "./byte_reader.ts";
 import { decodeRecord, headers, message, properties, SMALLEST } from "./decode_record.ts";
 import { PackedRecords } from "./packed_records.ts";
 import { IN_FLIGHT_STATES, type ManifestEntry, SnapshotFault, STORE_KINDS } from "./format.ts";
-import { beyondField } from "../beyond.ts";
+import { rangesField } from "../acknowledged_ranges.ts";
 import { readOrigin } from "../in_flight.ts";
 import { parseLogin } from "../login_text.ts";
 import { groupStartMark } from "../readers.ts";
@@ -102,7 +102,7 @@ function position(from: ByteReader): Position {
     offset: from.offset(),
     expiry: from.u32(),
     lastSeen: from.time(),
-    ...beyondField(from.format >= 22 ? from.list(8, () => from.offset()) : undefined),
+    ...rangesField(from.format >= 22 ? from.list(8, () => from.offset()) : undefined),
   };
 }
 

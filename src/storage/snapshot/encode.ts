@@ -159,9 +159,9 @@ function encodePosition(out: ByteWriter, position: Position): void {
   out.offset(position.offset);
   out.u32(position.expiry);
   out.time(position.lastSeen);
-  const { beyond = [] } = position;
-  out.u32(beyond.length);
-  for (const length of beyond) out.offset(length);
+  const { acknowledgedRanges = [] } = position;
+  out.u32(acknowledgedRanges.length);
+  for (const length of acknowledgedRanges) out.offset(length);
 }
 
 function encodeHold(out: ByteWriter, hold: Hold): void {

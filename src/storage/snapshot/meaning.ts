@@ -4,7 +4,7 @@ import type { ChannelState } from "../memory/state.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import type { StoredSession } from "./decode.ts";
 import { SnapshotFault } from "./format.ts";
-import { beyondEnd, beyondField, isBeyond } from "../beyond.ts";
+import { areValidRanges, rangesEnd, rangesField } from "../acknowledged_ranges.ts";
 
 /**
  * What a checksum cannot say of a channel: that its numbers agree with each other. Reads stop early,
@@ -28,9 +28,9 @@ export function* contradictions(channel: ChannelState): Generator<string> {
   }
   const readers = channel.positions.map(({ reader }) => reader);
   for (const reader of repeated(readers)) yield `has two positions of ${reader}`;
-  for (const { reader, offset, beyond = [] } of channel.positions) {
+  for (const { reader, offset, acknowledgedRanges = [] } of channel.positions) {
     if (offset > next) yield `has the position of ${reader} at ${offset}, past its end ${next}`;
-    else if (!isBeyond(beyond) || beyondEnd(offset, beyond) > next) {
+    else if (!areValidRanges(acknowledgedRanges) || rangesEnd(offset, acknowledgedRanges) > next) {
       yield `has impossible acknowledgements of ${reader}`;
     }
   }
@@ -79,11 +79,11 @@ export function joinSessions(
     checkWindow(clientId, window, inFlight, log.next);
     const position = cursors.get(sessionReader(clientId));
     if (position === undefined) continue;
-    const { offset: cursor, beyond } = position;
+    const { offset: cursor, acknowledgedRanges } = position;
     const kept = inFlight.filter(({ offset, group, channel }) =>
       channel !== undefined || ((offset >= cursor || group !== "") && has(log.records, offset))
     );
-    sessions.push({ record, cursor, ...beyondField(beyond), inFlight: kept });
+    sessions.push({ record, cursor, ...rangesField(acknowledgedRanges), inFlight: kept });
   }
   return { sessions, ended: stored.length - sessions.length };
 }

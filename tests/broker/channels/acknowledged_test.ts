@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Acknowledged, type Standing } from "../../../src/broker/channels/acknowledged.ts";
-import { beyondText, readBeyond } from "../../../src/storage/beyond.ts";
+import { rangesText, readRanges } from "../../../src/storage/acknowledged_ranges.ts";
 import { seeded } from "../../support/random.ts";
 
 const END = 60;
@@ -26,9 +26,9 @@ for (const most of [3, Infinity]) {
           }
           next++;
         }
-        const { offset, beyond } = acknowledged.standing(open, next, most);
-        assert.ok((beyond?.length ?? 0) <= 2 * most);
-        stored = { offset, ...readBeyond(beyondText(beyond)) };
+        const { offset, acknowledgedRanges } = acknowledged.standing(open, next, most);
+        assert.ok((acknowledgedRanges?.length ?? 0) <= 2 * most);
+        stored = { offset, ...readRanges(rangesText(acknowledgedRanges)) };
       }
       assert.equal(done.size, END - 1);
     }

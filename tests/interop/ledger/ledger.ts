@@ -229,9 +229,9 @@ export class Ledger {
     let evictions = this.counted.get(EVICTIONS) ?? 0;
     for (const [metric, messages] of dropped) {
       const counted = this.counted.get(metric) ?? 0;
-      const beyond = Math.max(0, messages.length - counted);
-      if (beyond <= evictions) {
-        evictions -= beyond;
+      const acknowledgedRanges = Math.max(0, messages.length - counted);
+      if (acknowledgedRanges <= evictions) {
+        evictions -= acknowledgedRanges;
         continue;
       }
       this.fail(

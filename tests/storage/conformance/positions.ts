@@ -22,7 +22,12 @@ export function positionsScript(subject: Subject): void {
     await using opened = await subject.open();
     await fill(opened.provider);
     const store = opened.provider.append("events");
-    for (const position of [{ ...at("group:g/#", 2), beyond: [1, 2, 1, 1] }, at("group:g/#", 7)]) {
+    for (
+      const position of [
+        { ...at("group:g/#", 2), acknowledgedRanges: [1, 2, 1, 1] },
+        at("group:g/#", 7),
+      ]
+    ) {
       await store.savePosition(position, "connected");
       assert.deepEqual(await store.position(position.reader), position);
       assert.deepEqual(await store.lowestPositions(1), [position]);

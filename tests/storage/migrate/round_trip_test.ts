@@ -155,7 +155,7 @@ function busyState(): ProviderState {
     { packetId: 7, offset: 4, qos: 2, state: "sent", group: "" },
   ] as const;
   const sessions = [
-    { record, cursor: 3, beyond: [1, 1], inFlight },
+    { record, cursor: 3, acknowledgedRanges: [1, 1], inFlight },
     { record: { ...session("connected"), awaySince: 0n }, cursor: 6, inFlight: [] },
   ];
   return { channels, sessions, groups: [{ name: "$share/g/a", cursor: 4, returned: [2] }] };
@@ -287,7 +287,7 @@ Deno.test("S164 positions that a start would drop are carried", () =>
         offset: 1n,
         expiry: 0n,
         last_seen: 1n,
-        beyond: null,
+        acknowledgedRanges: null,
       }],
     );
   }));

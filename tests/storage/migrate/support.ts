@@ -122,7 +122,7 @@ function readers(dice: Dice, next: number): Position[] {
   return [...positions, {
     reader: "group:g/#",
     offset: 1,
-    beyond: [1, 2],
+    acknowledgedRanges: [1, 2],
     expiry: 0,
     lastSeen: 1n,
   }];

@@ -216,7 +216,7 @@ Deno.test("S56 a channels file has its fields in this order and of these widths"
     groupCopy: false,
     onlyFor: "o",
   };
-  const position = { reader: "r", offset: 3, expiry: 4, lastSeen: 5n, beyond: [1, 2] };
+  const position = { reader: "r", offset: 3, expiry: 4, lastSeen: 5n, acknowledgedRanges: [1, 2] };
   const hold = { clientId: "h", packetId: 0x0102, heldAt: 6n, message: body };
   const state = { name: "e", kind: "append", next: 8, floor: 1, jobs: [] } as const;
   const records = [{ offset: 1, message: body }];

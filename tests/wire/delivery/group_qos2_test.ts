@@ -241,11 +241,11 @@ Deno.test("D9.28 a position with more records done leaves exactly the others ope
   const offsets = fc.array(fc.integer({ min: 1, max: 30 }));
   await fc.assert(
     fc.property(offsets, offsets, (first, second) => {
-      const { offset, beyond = [] } = withDone(withDone({ offset: 5 }, first), second);
-      assert.ok(beyond.every((length) => length > 0));
+      const { offset, acknowledgedRanges = [] } = withDone(withDone({ offset: 5 }, first), second);
+      assert.ok(acknowledgedRanges.every((length) => length > 0));
       const done = [
         ...Array(offset - 1).fill(true),
-        ...beyond.flatMap((length, i) => Array(length).fill(i % 2 === 1)),
+        ...acknowledgedRanges.flatMap((length, i) => Array(length).fill(i % 2 === 1)),
       ];
       for (let at = 1; at <= 31; at++) {
         assert.equal(done[at - 1] === true, at < 5 || first.includes(at) || second.includes(at));

@@ -1,4 +1,4 @@
-import { readBeyond } from "../../beyond.ts";
+import { readRanges } from "../../acknowledged_ranges.ts";
 import type { JobSketch, Position } from "../../contract.ts";
 import { type AmqpMessageRow, type AmqpRead, packMessages } from "../../database/amqp_messages.ts";
 import type { ChannelState } from "../../database/channel_state.ts";
@@ -224,8 +224,8 @@ async function readAmqp(runner: Runner, read: AmqpRead): Promise<unknown> {
   return packMessages(rows as AmqpMessageRow[]);
 }
 
-function positionOf([reader, offset, expiry, lastSeen, beyond]: Row): Position {
-  return { reader, offset, expiry, lastSeen: BigInt(lastSeen), ...readBeyond(beyond) };
+function positionOf([reader, offset, expiry, lastSeen, acknowledgedRanges]: Row): Position {
+  return { reader, offset, expiry, lastSeen: BigInt(lastSeen), ...readRanges(acknowledgedRanges) };
 }
 
 function holdOf([channel, clientId, packetId, heldAt]: Row): StoredHold {

@@ -1,4 +1,4 @@
-import { readBeyond } from "../../beyond.ts";
+import { readRanges } from "../../acknowledged_ranges.ts";
 import { BROADCAST_LOG } from "../../contract.ts";
 import type { LoadedSessions } from "../../database/messages.ts";
 import { parseWill, storedLogin } from "../../database/session_text.ts";
@@ -49,7 +49,7 @@ function loaded([sessions, subscriptions, inFlight, groups]: Rows[]): LoadedSess
   const wires = Map.groupBy(inFlight, ([client]) => client);
   return {
     sessions: sessions.map((
-      [clientId, expiry, awaySince, window, will, willDue, login, cursor, beyond],
+      [clientId, expiry, awaySince, window, will, willDue, login, cursor, acknowledgedRanges],
     ) => ({
       record: {
         clientId,
@@ -65,7 +65,7 @@ function loaded([sessions, subscriptions, inFlight, groups]: Rows[]): LoadedSess
         window,
       },
       cursor,
-      ...readBeyond(beyond),
+      ...readRanges(acknowledgedRanges),
       inFlight: (wires.get(clientId) ?? []).map(([, packetId, offset, qos, state, origin]) => (
         { packetId, offset, qos, state, ...readOrigin(origin) }
       )),

@@ -1,5 +1,5 @@
 /** The statements over sessions, their in-flight tables, their positions and the shared groups. */
-import { beyondText } from "../../beyond.ts";
+import { rangesText } from "../../acknowledged_ranges.ts";
 import {
   BROADCAST_LOG,
   type GroupImage,
@@ -80,9 +80,17 @@ const SQL = {
 
 export function savePosition(
   channel: string,
-  { reader, offset, lastSeen, beyond, expiry }: Position,
+  { reader, offset, lastSeen, acknowledgedRanges, expiry }: Position,
 ): Statement {
-  return [SQL.savePosition, channel, reader, offset, lastSeen, beyondText(beyond), expiry];
+  return [
+    SQL.savePosition,
+    channel,
+    reader,
+    offset,
+    lastSeen,
+    rangesText(acknowledgedRanges),
+    expiry,
+  ];
 }
 
 export function dropPosition(channel: string, reader: string): Statement {
@@ -224,7 +232,7 @@ function changeWindow(change: WindowChange, now: bigint): Statement[] {
     reader,
     cursor,
     now,
-    beyondText(change.beyond),
+    rangesText(change.acknowledgedRanges),
     clientId,
   ]];
 }

@@ -31,7 +31,7 @@ import {
 } from "../../database/packing.ts";
 import { Segments } from "./segments.ts";
 import { ValueReads } from "./value_reads.ts";
-import { readBeyond } from "../../beyond.ts";
+import { readRanges } from "../../acknowledged_ranges.ts";
 import { MessageRows } from "./message_rows.ts";
 
 /** Rows of one pass over values, matching or not: what one read may take of a read worker's time. */
@@ -316,7 +316,7 @@ function positionOf(row: Record<string, SQLOutputValue>): Position {
     offset: exact(row.offset),
     expiry: Number(row.expiry),
     lastSeen: row.last_seen as bigint,
-    ...readBeyond(row.beyond),
+    ...readRanges(row.beyond),
   };
 }
 

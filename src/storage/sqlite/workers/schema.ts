@@ -218,6 +218,6 @@ function rfc3339(ms: number): string {
 }
 
 /** `positions.beyond`, for those who read a file without upgrading it. */
-export function beyondColumn(database: DatabaseSync): string {
+export function rangesColumn(database: DatabaseSync): string {
   return schemaVersion(database) >= 21 ? "beyond" : "NULL AS beyond";
 }

@@ -1,7 +1,7 @@
 /** Reads the stored sessions and shared groups, for a start and for an export. */
 import { readOrigin } from "../../in_flight.ts";
 import type { DatabaseSync } from "node:sqlite";
-import { readBeyond } from "../../beyond.ts";
+import { readRanges } from "../../acknowledged_ranges.ts";
 import {
   BROADCAST_LOG,
   type GroupImage,
@@ -65,7 +65,7 @@ function sessionsOf(
     sessions.push({
       record,
       cursor: exact(row.offset),
-      ...readBeyond(row.beyond),
+      ...readRanges(row.beyond),
       inFlight: inFlight.get(clientId) ?? [],
     });
   }

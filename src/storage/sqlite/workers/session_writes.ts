@@ -108,10 +108,10 @@ export class SessionWrites {
   /** Stores exported sessions and groups in a new file, in the caller's transaction. */
   import({ sessions, groups }: Pick<StorageImage, "sessions" | "groups">): void {
     for (const group of groups) this.#found(group);
-    for (const { record, cursor, beyond, inFlight } of sessions) {
+    for (const { record, cursor, acknowledgedRanges, inFlight } of sessions) {
       const { clientId, awaySince: now } = record;
       this.#begin({ op: "beginSession", record, cursor, groups: [], now });
-      this.#change({ clientId, put: inFlight, drop: [], cursor, beyond }, now);
+      this.#change({ clientId, put: inFlight, drop: [], cursor, acknowledgedRanges }, now);
     }
   }
 
@@ -203,7 +203,7 @@ export class SessionWrites {
       this.positions.savePosition(BROADCAST_LOG, {
         reader: sessionReader(clientId),
         offset: cursor,
-        beyond: change.beyond,
+        acknowledgedRanges: change.acknowledgedRanges,
         expiry,
         lastSeen: now,
       });

@@ -9,7 +9,7 @@ import { Unpacker } from "../../database/packing.ts";
 import type { PublishRows } from "./publish_rows.ts";
 import { SessionWrites } from "./session_writes.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
-import { beyondText } from "../../beyond.ts";
+import { rangesText } from "../../acknowledged_ranges.ts";
 import type { Position } from "../../contract.ts";
 
 /** Rows one trim takes in one transaction: a long removal is many, so publishes go between. */
@@ -144,8 +144,11 @@ export class Writes {
     }
   }
 
-  #savePosition(channel: string, { reader, offset, expiry, lastSeen, beyond }: Position): void {
-    const values = [offset, expiry, lastSeen, beyondText(beyond), channel, reader];
+  #savePosition(
+    channel: string,
+    { reader, offset, expiry, lastSeen, acknowledgedRanges }: Position,
+  ): void {
+    const values = [offset, expiry, lastSeen, rangesText(acknowledgedRanges), channel, reader];
     if (changed(this.#updatePosition.run(...values)) === 0) this.#insertPosition.run(...values);
   }
 
