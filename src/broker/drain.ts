@@ -1,6 +1,6 @@
 import { errorText, type Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
-import { StorageFailure, type Urgency } from "../storage/contract.ts";
+import { type Priority, StorageFailure } from "../storage/contract.ts";
 
 /** Something that acknowledgements change and that is written late: a position, a window, removals. */
 export interface Flushable {
@@ -9,7 +9,7 @@ export interface Flushable {
   /** True when something waits to be written. */
   readonly dirty: boolean;
   /** Writes it. Rejects when the store refuses; it is then dirty again. */
-  flush(urgency: Urgency): Promise<void>;
+  flush(priority: Priority): Promise<void>;
 }
 
 /**
@@ -42,20 +42,20 @@ export class AckDrain {
   }
 
   /** Writes all that is dirty now; resolves when each is stored or refused. */
-  async flush(urgency: Urgency): Promise<void> {
+  async flush(priority: Priority): Promise<void> {
     const dirty = this.#dirty;
     this.#dirty = new Set();
     const writes: Promise<void>[] = [];
     for (const flushable of dirty) {
-      if (flushable.dirty) writes.push(this.write(flushable, urgency));
+      if (flushable.dirty) writes.push(this.write(flushable, priority));
     }
     await Promise.all(writes);
   }
 
   /** Writes one now. Never rejects: what is refused is tried again after the interval. */
-  async write(flushable: Flushable, urgency: Urgency): Promise<void> {
+  async write(flushable: Flushable, priority: Priority): Promise<void> {
     try {
-      await flushable.flush(urgency);
+      await flushable.flush(priority);
       if (flushable.dirty) this.add(flushable);
       if (this.#failing) {
         this.#failing = false;

@@ -12,13 +12,13 @@ import type { Nanoseconds } from "../platform/clock.ts";
 import type { AmqpRow, AmqpStore } from "./amqp.ts";
 import type { IngestRow, IngestStore } from "./ingest.ts";
 import type { SessionStore } from "./contract/sessions.ts";
-import type { Urgency } from "./contract/urgency.ts";
+import type { Priority } from "./contract/priority.ts";
 import type { Message, Offset, StoredRecord } from "./record.ts";
 import type { AcknowledgedRanges } from "./acknowledged_ranges.ts";
 
 export type * from "./contract/sessions.ts";
 export type * from "./contract/transfer.ts";
-export type { Urgency };
+export type { Priority };
 
 // ---------------------------------------------------------------------------------------- failures
 
@@ -181,7 +181,7 @@ export interface HoldStore {
   /** What is held, read without releasing it; undefined when nothing is. */
   held(clientId: string, packetId: number): Promise<Message | undefined>;
   /** Drops a hold. False when there was none: the other side of the race won. */
-  abandonHold(clientId: string, packetId: number, urgency: Urgency): Promise<boolean>;
+  abandonHold(clientId: string, packetId: number, priority: Priority): Promise<boolean>;
 }
 
 export interface RecordStore extends HoldStore {
@@ -242,9 +242,9 @@ export interface AppendStore extends RecordStore {
   /** The stored positions, lowest offset first, then by reader: at most `max`. */
   lowestPositions(max: number): Promise<readonly Position[]>;
   position(reader: string): Promise<Position | undefined>;
-  savePosition(position: Position, urgency: Urgency): Promise<void>;
+  savePosition(position: Position, priority: Priority): Promise<void>;
   /** True when there was one. */
-  dropPosition(reader: string, urgency: Urgency): Promise<boolean>;
+  dropPosition(reader: string, priority: Priority): Promise<boolean>;
 }
 
 /** Pages through the values of a latest store. Values set meanwhile may or may not appear. */

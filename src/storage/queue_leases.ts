@@ -6,8 +6,8 @@ import type {
   JobSketch,
   Lease,
   Offer,
+  Priority,
   QueueStore,
-  Urgency,
 } from "./contract.ts";
 import type { Message, Offset, StoredRecord } from "./record.ts";
 import { ReturnedJobs } from "./returned_jobs.ts";
@@ -127,8 +127,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   held(clientId: string, packetId: number): Promise<Message | undefined> {
     return this.rows.held(clientId, packetId);
   }
-  abandonHold(clientId: string, packetId: number, urgency: Urgency): Promise<boolean> {
-    return this.rows.abandonHold(clientId, packetId, urgency);
+  abandonHold(clientId: string, packetId: number, priority: Priority): Promise<boolean> {
+    return this.rows.abandonHold(clientId, packetId, priority);
   }
 
   /** One pass at a time: the next one chooses against what this one marked. */

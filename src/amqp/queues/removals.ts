@@ -1,6 +1,6 @@
 import type { AckDrain, Flushable } from "../../broker/drain.ts";
 import { type AmqpStore, type Fate, MESSAGES_PER_REMOVAL } from "../../storage/amqp.ts";
-import type { Urgency } from "../../storage/contract.ts";
+import type { Priority } from "../../storage/contract.ts";
 
 /** Settled messages waiting at which they are written without waiting any longer. */
 const ENOUGH = 4 * MESSAGES_PER_REMOVAL;
@@ -49,11 +49,11 @@ export class Removals implements Flushable {
   }
 
   /** Writes all that waits; joins a write under way. */
-  flush(urgency: Urgency): Promise<void> {
-    return this.#writing ??= this.#writeAll(urgency).finally(() => this.#writing = undefined);
+  flush(priority: Priority): Promise<void> {
+    return this.#writing ??= this.#writeAll(priority).finally(() => this.#writing = undefined);
   }
 
-  async #writeAll(urgency: Urgency): Promise<void> {
+  async #writeAll(priority: Priority): Promise<void> {
     const lists = [this.#queues, this.#seqs, this.#fates];
     const count = this.#queues.length;
     let done = 0;
@@ -62,7 +62,7 @@ export class Removals implements Flushable {
         const [queues, seqs, fates] = lists.map((list) =>
           list.slice(done, done + MESSAGES_PER_REMOVAL)
         );
-        await this.store.settle({ queues, seqs, fates, copies: [] }, urgency === "answering");
+        await this.store.settle({ queues, seqs, fates, copies: [] }, priority === "answering");
         done += queues.length;
         this.#written += queues.length;
         this.freed();

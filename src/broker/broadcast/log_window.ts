@@ -2,7 +2,7 @@ import { errorText } from "../../platform/log.ts";
 import {
   DiskFull,
   type InFlight,
-  type Urgency,
+  type Priority,
   type WindowChange,
 } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
@@ -318,11 +318,11 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /** Writes what changed, in one transaction. Concurrent calls follow one another. */
-  flush(urgency: Urgency = "connected"): Promise<void> {
-    return this.#writes.run(() => this.#write(urgency));
+  flush(priority: Priority = "connected"): Promise<void> {
+    return this.#writes.run(() => this.#write(priority));
   }
 
-  async #write(urgency: Urgency): Promise<void> {
+  async #write(priority: Priority): Promise<void> {
     if (this.#closed || this.session.lifetime.frozen) return;
     if (!this.#changes.any || !this.kept) {
       this.#unwritten = this.#out.size;
@@ -336,12 +336,12 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     for (const packetId of changes.put.keys()) this.#rows.add(packetId);
     this.#changes = new Changes();
     try {
-      if (changes.origins !== undefined && !await this.#storePositions(changes.origins, urgency)) {
+      if (changes.origins !== undefined && !await this.#storePositions(changes.origins, priority)) {
         this.#putBack(changes);
         // The replacement may have been undone by now. This is not awaited, so that it handles its own failure.
-        return this.#write(urgency);
+        return this.#write(priority);
       }
-      await this.broadcastLog.sessions.change(change, urgency);
+      await this.broadcastLog.sessions.change(change, priority);
       this.cursor = change.cursor!;
       this.#unwritten -= changes.acknowledged;
       for (const { group, offset } of changes.handOvers) group.handOverStored(offset);
@@ -363,10 +363,10 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /** False if the session ended or began to be replaced meanwhile: nothing of it may be written then. */
-  async #storePositions(origins: ReadonlySet<RowOrigin>, urgency: Urgency): Promise<boolean> {
+  async #storePositions(origins: ReadonlySet<RowOrigin>, priority: Priority): Promise<boolean> {
     const { lifetime } = this.session;
     const stored = await Promise.all([...origins].map(async (origin) => {
-      await origin.flush?.(urgency);
+      await origin.flush?.(priority);
       return !lifetime.frozen;
     }));
     return !stored.includes(false) && !lifetime.frozen && !this.#closed;

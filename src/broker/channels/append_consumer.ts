@@ -1,4 +1,4 @@
-import { sessionReader, type Urgency } from "../../storage/contract.ts";
+import { type Priority, sessionReader } from "../../storage/contract.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Delivery } from "../session/link.ts";
@@ -76,7 +76,7 @@ export class AppendConsumer implements Source {
       stored,
       current: () => this.#standing(),
       // A session that was resumed with an expiry of 0 may still have a write waiting.
-      save: (standing, urgency) => session.durable ? save(standing, urgency) : Promise.resolve(),
+      save: (standing, priority) => session.durable ? save(standing, priority) : Promise.resolve(),
       writable: () => !lifetime.frozen,
     }, context.drain);
   }
@@ -410,8 +410,8 @@ export class AppendConsumer implements Source {
   // ------------------------------------------------------------------------------------ positions
 
   /** Writes the position if it moved. Never ahead of what is acknowledged; one write at a time. */
-  flush(urgency: Urgency): Promise<void> {
-    return this.#position.flush(urgency);
+  flush(priority: Priority): Promise<void> {
+    return this.#position.flush(priority);
   }
 
   #standing(): Standing {

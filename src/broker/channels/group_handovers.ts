@@ -1,7 +1,7 @@
 import { errorText } from "../../platform/log.ts";
 import { logAndWait } from "../../platform/retry.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
-import type { Urgency } from "../../storage/contract.ts";
+import type { Priority } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import type { Context } from "../context.ts";
@@ -144,8 +144,8 @@ export class GroupHandovers implements WindowSource, RowOrigin {
     return open;
   }
 
-  flush(urgency: Urgency): Promise<void> {
-    return this.owner.position.flush(urgency);
+  flush(priority: Priority): Promise<void> {
+    return this.owner.position.flush(priority);
   }
 
   // ---------------------------------------------------------------------------------- the exchange

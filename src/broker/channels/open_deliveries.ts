@@ -1,4 +1,4 @@
-import type { Urgency } from "../../storage/contract.ts";
+import type { Priority } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import type { ChannelRows, RowOrigin } from "../session/channel_rows.ts";
@@ -10,7 +10,7 @@ import type { WindowEntry, WindowSource } from "../session/window.ts";
 interface Consumer extends WindowSource {
   readonly session: Session;
   readonly channel: { readonly name: string };
-  flush(urgency: Urgency): Promise<void>;
+  flush(priority: Priority): Promise<void>;
 }
 
 /**
@@ -38,8 +38,8 @@ export class OpenDeliveries implements RowOrigin {
     return "";
   }
 
-  flush(urgency: Urgency): Promise<void> {
-    return this.consumer.flush(urgency);
+  flush(priority: Priority): Promise<void> {
+    return this.consumer.flush(priority);
   }
 
   get oldest(): Offset | undefined {

@@ -1,12 +1,12 @@
 import type { Clock } from "../../platform/clock.ts";
 import { Serial } from "../../platform/serial.ts";
-import type { AppendStore, Urgency } from "../../storage/contract.ts";
+import type { AppendStore, Priority } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { AckDrain, Flushable } from "../drain.ts";
 import { sameStanding, type Standing } from "./acknowledged.ts";
 
 /** Writes a position. @throws StorageFailure */
-export type SavePosition = (standing: Standing, urgency: Urgency) => Promise<void>;
+export type SavePosition = (standing: Standing, priority: Priority) => Promise<void>;
 
 /** Saves the position of `reader` in an append channel, with the present time as its "last seen". */
 export function saveTo(
@@ -15,8 +15,8 @@ export function saveTo(
   clock: Clock,
   expiry: () => number = () => 0,
 ): SavePosition {
-  return (standing, urgency) =>
-    store.savePosition({ reader, ...standing, expiry: expiry(), lastSeen: clock.wall() }, urgency);
+  return (standing, priority) =>
+    store.savePosition({ reader, ...standing, expiry: expiry(), lastSeen: clock.wall() }, priority);
 }
 
 export interface PositionOptions {
@@ -86,11 +86,11 @@ export class StoredPosition implements Flushable {
   }
 
   /** Writes the position if it has moved. @throws StorageFailure; the position is then dirty again */
-  flush(urgency: Urgency): Promise<void> {
-    return this.#writes.run(() => this.#write(urgency));
+  flush(priority: Priority): Promise<void> {
+    return this.#writes.run(() => this.#write(priority));
   }
 
-  async #write(urgency: Urgency): Promise<void> {
+  async #write(priority: Priority): Promise<void> {
     const { options } = this;
     if (this.#closed) this.#unwritten = 0;
     if (this.#closed || options.writable?.() === false) return;
@@ -100,7 +100,7 @@ export class StoredPosition implements Flushable {
     if (!forced && sameStanding(standing, this.#stored)) return;
     this.#writing = true;
     try {
-      await options.save(standing, urgency);
+      await options.save(standing, priority);
       this.#stored = standing;
     } catch (error) {
       this.#forced ||= forced;

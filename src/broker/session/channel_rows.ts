@@ -1,5 +1,5 @@
 import { TurnoverMap } from "../../platform/turnover_map.ts";
-import type { InFlight, Urgency } from "../../storage/contract.ts";
+import type { InFlight, Priority } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Delivery } from "./link.ts";
 import type { Outbox } from "./outbox.ts";
@@ -14,7 +14,7 @@ export interface RowOrigin {
   /** The consumer group; empty if the session reads for itself. */
   readonly group: string;
   /** Stores the reader's position. A row is removed only after that, or a restart would repeat its record. */
-  flush?(urgency: Urgency): Promise<void>;
+  flush?(priority: Priority): Promise<void>;
   /** The row is stored, and the PUBLISH leaves next. */
   stored?(entry: WindowEntry): void;
 }

@@ -1,5 +1,5 @@
 import type { Timer } from "../../platform/timers.ts";
-import type { Urgency } from "../../storage/contract.ts";
+import type { Priority } from "../../storage/contract.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { ShareDropCause } from "../counters.ts";
@@ -276,12 +276,12 @@ export class Backlog implements Flushable, Borrower {
    * Writes what members without a stored session were handed: a row for what they may have to give
    * back, then the cursor past it.
    */
-  flush(urgency: Urgency): Promise<void> {
+  flush(priority: Priority): Promise<void> {
     return this.#writes.run(async () => {
       if (!this.dirty) return;
       this.#dirty = false;
       try {
-        await this.#write(urgency);
+        await this.#write(priority);
       } catch (error) {
         this.#touch();
         throw error;
@@ -289,13 +289,13 @@ export class Backlog implements Flushable, Borrower {
     });
   }
 
-  async #write(urgency: Urgency): Promise<void> {
+  async #write(priority: Priority): Promise<void> {
     const { owner } = this;
     const rowless = [...this.#lent.keys(), ...this.#returned.values().map(({ offset }) => offset)]
       .filter((offset) => !this.#rows.has(offset));
     if (rowless.length > 0) {
       const returned = rowless.map((offset) => ({ group: owner.name, offset }));
-      await this.broadcastLog.sessions.end(NO_SESSION, urgency, { end: [], returned });
+      await this.broadcastLog.sessions.end(NO_SESSION, priority, { end: [], returned });
       for (const offset of rowless) {
         if (this.#lent.has(offset) || this.#isReturned(offset)) this.#rows.add(offset);
         else this.#taken.push(offset);
@@ -313,7 +313,7 @@ export class Backlog implements Flushable, Borrower {
         drop: [],
         groups: [{ name: owner.name, cursor }],
         taken: taken.map((offset) => ({ group: owner.name, offset })),
-      }, urgency);
+      }, priority);
       this.cursor = cursor;
     } catch (error) {
       this.#taken.unshift(...taken);

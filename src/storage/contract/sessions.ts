@@ -1,7 +1,7 @@
 /** What a provider keeps of sessions and of shared groups. */
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Message, Offset, QoS } from "../record.ts";
-import type { Urgency } from "./urgency.ts";
+import type { Priority } from "./priority.ts";
 import type { AcknowledgedRanges } from "../acknowledged_ranges.ts";
 
 /** One granted filter with its options. */
@@ -137,28 +137,28 @@ export interface SessionStore {
   begin(
     record: SessionRecord,
     cursor: Offset,
-    urgency: Urgency,
+    priority: Priority,
     groups?: readonly GroupImage[],
   ): Promise<void>;
   /** Rewrites the record of a held session; the window and cursor stay. */
   save(
     record: SessionRecord,
-    urgency: Urgency,
+    priority: Priority,
     groups?: { readonly found: readonly GroupImage[]; readonly end: readonly string[] },
   ): Promise<void>;
   /** Changes some filters of a held session, at a cost that does not grow with its others. */
-  resubscribe(change: SubscriptionChange, urgency: Urgency): Promise<void>;
+  resubscribe(change: SubscriptionChange, priority: Priority): Promise<void>;
   /** Record, window, cursor and the groups named, all in one transaction. */
   end(
     clientId: string,
-    urgency: Urgency,
+    priority: Priority,
     groups?: {
       readonly end: readonly string[];
       readonly returned: readonly { readonly group: string; readonly offset: Offset }[];
     },
   ): Promise<void>;
   /** Applies a change of a window. Acknowledgements may use the reserve. */
-  change(change: WindowChange, urgency: Urgency): Promise<void>;
+  change(change: WindowChange, priority: Priority): Promise<void>;
   /**
    * A packet of this client waits for the store: its queued writes are answering from now on, until
    * `unmark`. Calls nest.

@@ -1,4 +1,4 @@
-import type { Urgency } from "../contract.ts";
+import type { Priority } from "../contract.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import type { Outcome, Write } from "./messages.ts";
 
@@ -14,7 +14,7 @@ export interface QueuedWrite {
   /** Called once; undefined when the writer is gone. */
   answered(outcome: Outcome | undefined): void;
   /** The class it waits in; undefined while it runs. */
-  waitsAs?: Urgency;
+  waitsAs?: Priority;
 }
 
 /**
@@ -25,12 +25,12 @@ export interface QueuedWrite {
  * ```
  */
 export class SessionTurns {
-  #lists: Record<Urgency, Fifo<QueuedWrite>> = {
+  #lists: Record<Priority, Fifo<QueuedWrite>> = {
     answering: new Fifo(),
     departed: new Fifo(),
     connected: new Fifo(),
   };
-  #counts: Record<Urgency, number> = { answering: 0, departed: 0, connected: 0 };
+  #counts: Record<Priority, number> = { answering: 0, departed: 0, connected: 0 };
   /** Packets pending per client. */
   #marks = new Map<string, number>();
   /** Writes that wait in a class a mark would move them out of. */
@@ -42,14 +42,14 @@ export class SessionTurns {
     return this.#counts.answering + this.#counts.departed + this.#counts.connected;
   }
 
-  push(queued: QueuedWrite, urgency: Urgency): void {
-    this.#lists[this.#place(queued, urgency)].push(queued);
+  push(queued: QueuedWrite, priority: Priority): void {
+    this.#lists[this.#place(queued, priority)].push(queued);
   }
 
   /** What a transaction that gave way did not run: first in line again. */
-  putBack(left: readonly QueuedWrite[], urgency: Urgency): void {
-    const byPlace: Record<Urgency, QueuedWrite[]> = { answering: [], departed: [], connected: [] };
-    for (const queued of left) byPlace[this.#place(queued, urgency)].push(queued);
+  putBack(left: readonly QueuedWrite[], priority: Priority): void {
+    const byPlace: Record<Priority, QueuedWrite[]> = { answering: [], departed: [], connected: [] };
+    for (const queued of left) byPlace[this.#place(queued, priority)].push(queued);
     for (const place of ["answering", "departed", "connected"] as const) {
       if (byPlace[place].length > 0) this.#lists[place].unshift(byPlace[place]);
     }
@@ -58,19 +58,19 @@ export class SessionTurns {
   /** The next group and its class; undefined when nothing waits. */
   next(
     most = WRITES_PER_GROUP,
-  ): { readonly group: QueuedWrite[]; readonly urgency: Urgency } | undefined {
-    const urgency = this.#choose();
-    if (urgency === undefined) return undefined;
-    const list = this.#lists[urgency];
+  ): { readonly group: QueuedWrite[]; readonly priority: Priority } | undefined {
+    const priority = this.#choose();
+    if (priority === undefined) return undefined;
+    const list = this.#lists[priority];
     const group: QueuedWrite[] = [];
-    while (group.length < most && this.#counts[urgency] > 0) {
+    while (group.length < most && this.#counts[priority] > 0) {
       const queued = list.shift()!;
       // One that a mark moved up left its old place behind.
-      if (queued.waitsAs !== urgency) continue;
+      if (queued.waitsAs !== priority) continue;
       this.#leave(queued);
       group.push(queued);
     }
-    return { group, urgency };
+    return { group, priority };
   }
 
   mark(clientId: string): void {
@@ -89,7 +89,7 @@ export class SessionTurns {
     else this.#marks.delete(clientId);
   }
 
-  #choose(): Urgency | undefined {
+  #choose(): Priority | undefined {
     const { answering, departed, connected } = this.#counts;
     const others = departed + connected;
     if (answering > 0 && (others === 0 || this.#answeringInARow < TURNS_IN_A_ROW)) {
@@ -106,9 +106,9 @@ export class SessionTurns {
     return "connected";
   }
 
-  #place(queued: QueuedWrite, urgency: Urgency): Urgency {
+  #place(queued: QueuedWrite, priority: Priority): Priority {
     const { clientId } = queued;
-    const place = clientId !== undefined && this.#marks.has(clientId) ? "answering" : urgency;
+    const place = clientId !== undefined && this.#marks.has(clientId) ? "answering" : priority;
     queued.waitsAs = place;
     this.#counts[place]++;
     if (clientId !== undefined && place !== "answering") {

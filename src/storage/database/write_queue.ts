@@ -1,6 +1,6 @@
 import type { PublishCommit } from "../../config/configuration.ts";
 import type { Timers } from "../../platform/timers.ts";
-import { type ClosedBy, type PublishEntry, StorageFailure, type Urgency } from "../contract.ts";
+import { type ClosedBy, type Priority, type PublishEntry, StorageFailure } from "../contract.ts";
 import { applyCounters, type ChannelState, reportEviction } from "./channel_state.ts";
 import { CommitInterval } from "./commit_interval.ts";
 import { Fifo } from "../../platform/fifo.ts";
@@ -30,7 +30,7 @@ const BYTES_PER_GROUP = 8 * 1024 * 1024;
 const RELIEFS_PER_GROUP = 64;
 
 /** Where a write stands that is no publish: sessions by urgency, the rest in publish turns. */
-export type WriteClass = Urgency | "relief" | "maintenance";
+export type WriteClass = Priority | "relief" | "maintenance";
 
 export interface WriteQueueOptions {
   /** How failures name the database. */
@@ -383,8 +383,8 @@ export class WriteQueue {
   }
 
   #runSessionTurn(): void {
-    const { group, urgency } = this.sessions.next(this.options.groupSizes?.writes)!;
-    this.#askWrites(group, true, (left) => this.sessions.putBack(left, urgency));
+    const { group, priority } = this.sessions.next(this.options.groupSizes?.writes)!;
+    this.#askWrites(group, true, (left) => this.sessions.putBack(left, priority));
   }
 
   #askWrites(

@@ -5,11 +5,11 @@ import {
   type BelowFloor,
   BROADCAST_LOG,
   type Position,
+  type Priority,
   type RecordPage,
   type Removed,
   type Selection,
   StorageFailure,
-  type Urgency,
 } from "../contract.ts";
 import { GROUP_START } from "../readers.ts";
 import { FirstFew } from "../first_few.ts";
@@ -325,7 +325,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return Promise.resolve(this.#positions.get(reader));
   }
 
-  savePosition(position: Position, _urgency: Urgency): Promise<void> {
+  savePosition(position: Position, _priority: Priority): Promise<void> {
     const { reader, offset } = position;
     if (offset > this.nextOffset) {
       // It may lag, never lead, and no start would load it.
@@ -340,7 +340,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return Promise.resolve();
   }
 
-  dropPosition(reader: string, _urgency: Urgency): Promise<boolean> {
+  dropPosition(reader: string, _priority: Priority): Promise<boolean> {
     return Promise.resolve(this.#positions.delete(reader));
   }
 

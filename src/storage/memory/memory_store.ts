@@ -1,4 +1,4 @@
-import { type Hold, type RecordStore, StorageFailure, type Urgency } from "../contract.ts";
+import { type Hold, type Priority, type RecordStore, StorageFailure } from "../contract.ts";
 import {
   type Message,
   type Offset,
@@ -62,7 +62,7 @@ export abstract class MemoryStore implements RecordStore {
     return Promise.resolve(this.#holds.get(holdKey(clientId, packetId))?.message);
   }
 
-  abandonHold(clientId: string, packetId: number, _urgency: Urgency): Promise<boolean> {
+  abandonHold(clientId: string, packetId: number, _priority: Priority): Promise<boolean> {
     return Promise.resolve(this.dropHold(clientId, packetId));
   }
 

@@ -2,13 +2,13 @@ import type { Clock } from "../../platform/clock.ts";
 import {
   type GroupImage,
   type InFlight,
+  type Priority,
   type SessionImage,
   type SessionRecord,
   type SessionStore,
   StorageFailure,
   type StoredSubscription,
   type SubscriptionChange,
-  type Urgency,
   type WindowChange,
 } from "../contract.ts";
 import type { Offset } from "../record.ts";
@@ -81,7 +81,7 @@ export class MemorySessionStore implements SessionStore {
   begin(
     record: SessionRecord,
     cursor: Offset,
-    _urgency: Urgency,
+    _priority: Priority,
     groups: readonly GroupImage[] = [],
   ): Promise<void> {
     if (cursor > this.logNext()) return aheadOfLog(record.clientId, cursor);
@@ -100,7 +100,7 @@ export class MemorySessionStore implements SessionStore {
 
   save(
     record: SessionRecord,
-    _urgency: Urgency,
+    _priority: Priority,
     groups?: { readonly found: readonly GroupImage[]; readonly end: readonly string[] },
   ): Promise<void> {
     const session = this.#sessions.get(record.clientId);
@@ -121,7 +121,7 @@ export class MemorySessionStore implements SessionStore {
 
   resubscribe(
     { clientId, put, drop, found, end }: SubscriptionChange,
-    _urgency: Urgency,
+    _priority: Priority,
   ): Promise<void> {
     const session = this.#sessions.get(clientId);
     if (session === undefined) return notHeld(clientId);
@@ -148,7 +148,7 @@ export class MemorySessionStore implements SessionStore {
 
   end(
     clientId: string,
-    _urgency: Urgency,
+    _priority: Priority,
     groups?: {
       readonly end: readonly string[];
       readonly returned: readonly { readonly group: string; readonly offset: Offset }[];
@@ -166,7 +166,7 @@ export class MemorySessionStore implements SessionStore {
     return Promise.resolve();
   }
 
-  change(change: WindowChange, _urgency: Urgency): Promise<void> {
+  change(change: WindowChange, _priority: Priority): Promise<void> {
     const session = this.#sessions.get(change.clientId);
     if (session === undefined) return notHeld(change.clientId);
     for (const { name } of change.groups ?? []) {

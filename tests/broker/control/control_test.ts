@@ -476,9 +476,9 @@ Deno.test("D12.12 a record that arrives while the position is being stored comes
   const save = store.savePosition.bind(store);
   let stored!: () => void;
   const written = new Promise<void>((resolve) => stored = resolve);
-  store.savePosition = async (position, urgency) => {
+  store.savePosition = async (position, priority) => {
     await written;
-    await save(position, urgency);
+    await save(position, priority);
   };
   const asked = rig.ask(reader, SEEK, "1");
   await quiet();

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { Urgency } from "../../../src/storage/contract.ts";
+import type { Priority } from "../../../src/storage/contract.ts";
 import type { Write } from "../../../src/storage/database/messages.ts";
 import { SessionTurns } from "../../../src/storage/database/session_turns.ts";
 
@@ -8,9 +8,9 @@ const MOST_BEFORE = 24;
 
 Deno.test("S135 S132 a connected write waits for 24 groups at most, however much of the others comes", () => {
   const turns = new SessionTurns();
-  const push = (urgency: Urgency, count: number) => {
+  const push = (priority: Priority, count: number) => {
     for (let i = 0; i < count; i++) {
-      turns.push({ write: {} as Write, clientId: undefined, answered() {} }, urgency);
+      turns.push({ write: {} as Write, clientId: undefined, answered() {} }, priority);
     }
   };
   push("connected", 1);
@@ -19,7 +19,7 @@ Deno.test("S135 S132 a connected write waits for 24 groups at most, however much
     for (;; before++) {
       push("answering", 20);
       push("departed", 20);
-      if (turns.next()!.urgency === "connected") break;
+      if (turns.next()!.priority === "connected") break;
     }
     assert.ok(before <= MOST_BEFORE, `${before} groups went before it`);
     if (rounds > 0) assert.equal(before, MOST_BEFORE);

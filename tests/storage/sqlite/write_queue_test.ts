@@ -306,8 +306,8 @@ Deno.test("S131 what gave way is first in line at the next session turn, before 
 Deno.test("S134 four answering groups for each of the others, four departed for each connected", async () => {
   const rig = new Rig();
   const classes = [["a", "answering"], ["d", "departed"], ["c", "connected"]] as const;
-  for (const [deadLetter, urgency] of classes) {
-    for (let i = 0; i < 30 * 8; i++) rig.write(urgency, deadLetter);
+  for (const [deadLetter, priority] of classes) {
+    for (let i = 0; i < 30 * 8; i++) rig.write(priority, deadLetter);
   }
   await turn();
   let order = "";

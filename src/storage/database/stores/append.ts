@@ -3,10 +3,10 @@ import {
   type AppendStore,
   type BelowFloor,
   type Position,
+  type Priority,
   type RecordPage,
   type Removed,
   type Selection,
-  type Urgency,
 } from "../../contract.ts";
 import type { Wanted } from "../../index/selector.ts";
 import type { Offset } from "../../record.ts";
@@ -156,19 +156,19 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     return this.parts.reads.read({ op: "position", store: this.state.index, reader });
   }
 
-  async savePosition(position: Position, urgency: Urgency): Promise<void> {
+  async savePosition(position: Position, priority: Priority): Promise<void> {
     const { reader, offset } = position;
     await this.parts.writes.write(
-      urgency,
+      priority,
       { op: "savePosition", store: this.state.index, position },
       clientOfReader(reader),
     );
     this.positions.set(reader, offset);
   }
 
-  async dropPosition(reader: string, urgency: Urgency): Promise<boolean> {
+  async dropPosition(reader: string, priority: Priority): Promise<boolean> {
     const dropped = await this.parts.writes.write<boolean>(
-      urgency,
+      priority,
       { op: "dropPosition", store: this.state.index, reader },
       clientOfReader(reader),
     );

@@ -1,4 +1,4 @@
-import { type RecordStore, StorageFailure, type Urgency } from "../../contract.ts";
+import { type Priority, type RecordStore, StorageFailure } from "../../contract.ts";
 import { type Message, type Offset, type StoredRecord } from "../../record.ts";
 import type { ChannelState } from "../channel_state.ts";
 import { type PackedRecords, unpackRecords } from "../packing.ts";
@@ -45,9 +45,9 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
     return message === undefined ? undefined : { ...message, clientId };
   }
 
-  abandonHold(clientId: string, packetId: number, urgency: Urgency): Promise<boolean> {
+  abandonHold(clientId: string, packetId: number, priority: Priority): Promise<boolean> {
     return this.parts.writes.write(
-      urgency,
+      priority,
       { op: "abandonHold", store: this.state.index, clientId, packetId },
       clientId,
     );

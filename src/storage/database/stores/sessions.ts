@@ -1,12 +1,12 @@
 import type { Clock } from "../../../platform/clock.ts";
 import {
   type GroupImage,
+  type Priority,
   type SessionImage,
   sessionReader,
   type SessionRecord,
   type SessionStore,
   type SubscriptionChange,
-  type Urgency,
   type WindowChange,
 } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
@@ -41,12 +41,12 @@ export class DatabaseSessions implements SessionStore {
   async begin(
     record: SessionRecord,
     cursor: Offset,
-    urgency: Urgency,
+    priority: Priority,
     groups: readonly GroupImage[] = [],
   ): Promise<void> {
     const { clientId } = record;
     await this.writes.write(
-      urgency,
+      priority,
       { op: "beginSession", record, cursor, groups, now: this.clock.wall() },
       clientId,
     );
@@ -55,38 +55,38 @@ export class DatabaseSessions implements SessionStore {
 
   save(
     record: SessionRecord,
-    urgency: Urgency,
+    priority: Priority,
     groups?: { readonly found: readonly GroupImage[]; readonly end: readonly string[] },
   ): Promise<void> {
     const { found = [], end = [] } = groups ?? {};
     return this.writes.write(
-      urgency,
+      priority,
       { op: "saveSession", record, found, end },
       record.clientId,
     );
   }
 
-  resubscribe(change: SubscriptionChange, urgency: Urgency): Promise<void> {
-    return this.writes.write(urgency, { op: "resubscribe", change }, change.clientId);
+  resubscribe(change: SubscriptionChange, priority: Priority): Promise<void> {
+    return this.writes.write(priority, { op: "resubscribe", change }, change.clientId);
   }
 
   async end(
     clientId: string,
-    urgency: Urgency,
+    priority: Priority,
     groups?: {
       readonly end: readonly string[];
       readonly returned: readonly { readonly group: string; readonly offset: Offset }[];
     },
   ): Promise<void> {
     const { end = [], returned = [] } = groups ?? {};
-    await this.writes.write(urgency, { op: "endSession", clientId, end, returned }, clientId);
+    await this.writes.write(priority, { op: "endSession", clientId, end, returned }, clientId);
     this.broadcastLog?.positions.delete(sessionReader(clientId));
   }
 
-  async change(change: WindowChange, urgency: Urgency): Promise<void> {
+  async change(change: WindowChange, priority: Priority): Promise<void> {
     const { clientId, cursor } = change;
     await this.writes.write(
-      urgency,
+      priority,
       { op: "changeWindow", change, now: this.clock.wall() },
       clientId,
     );
