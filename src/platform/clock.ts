@@ -1,4 +1,4 @@
-import { randomEra, SteppingClock } from "./stepping_clock.ts";
+import { randomEpoch, SteppingClock } from "./stepping_clock.ts";
 
 /** A wall-clock moment: Unix nanoseconds. `0n` means "not set", never 1970. */
 export type Nanoseconds = bigint;
@@ -27,7 +27,7 @@ export const systemClock = new SteppingClock({
   monotonic: () => performance.now(),
   wall: () => Date.now(),
   sinceBoot: () => Deno.osUptime() * 1_000,
-}, randomEra());
+}, randomEpoch());
 
 /** A stamp as the system clock would give it after the steps since. Any other time stays as it is. */
 export function putRight(stamp: Nanoseconds): Nanoseconds {

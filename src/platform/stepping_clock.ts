@@ -23,10 +23,10 @@ const LONGEST_READING_MS = 100;
  */
 const REACH = 1_000;
 
-/** The stamps of the eras `firstEra` to `era`, from `from` on, move `by` nanoseconds and into the next era. */
+/** The stamps of the eras `firstEpoch` to `epoch`, from `from` on, move `by` nanoseconds and into the next era. */
 export interface ClockStep {
-  readonly firstEra: bigint;
-  readonly era: bigint;
+  readonly firstEpoch: bigint;
+  readonly epoch: bigint;
   readonly from: bigint;
   readonly by: bigint;
 }
@@ -39,12 +39,12 @@ export interface TimeSources {
   sinceBoot(): number;
 }
 
-export function eraOf(stamp: bigint): bigint {
+export function epochOf(stamp: bigint): bigint {
   return stamp % MS;
 }
 
 /** Never 0, which stamps without an era have; half of the numbers are left for the steps of a run. */
-export function randomEra(): bigint {
+export function randomEpoch(): bigint {
   return BigInt(1 + Math.floor(Math.random() * 500_000));
 }
 
@@ -60,11 +60,11 @@ export class SteppingClock {
   #ahead: { wall: number; boot: number } | undefined;
   #lastMs = NaN;
   #last = 0n;
-  #era: bigint;
+  #epoch: bigint;
   #began: bigint | undefined;
 
-  constructor(private readonly sources: TimeSources, private readonly firstEra: bigint) {
-    this.#era = firstEra;
+  constructor(private readonly sources: TimeSources, private readonly firstEpoch: bigint) {
+    this.#epoch = firstEpoch;
   }
 
   /** No stamp of this run is earlier. Undefined until `watch`. */
@@ -109,9 +109,9 @@ export class SteppingClock {
   putRight(stamp: bigint): bigint {
     const steps = this.#steps;
     if (steps.length === 0 || stamp === this.#last) return stamp;
-    for (let i = Number(eraOf(stamp) - this.firstEra); i >= 0 && i < steps.length; i++) {
-      const { from, by, era } = steps[i];
-      if (stamp >= from) stamp += by + era + 1n - eraOf(stamp);
+    for (let i = Number(epochOf(stamp) - this.firstEpoch); i >= 0 && i < steps.length; i++) {
+      const { from, by, epoch } = steps[i];
+      if (stamp >= from) stamp += by + epoch + 1n - epochOf(stamp);
     }
     return stamp;
   }
@@ -128,7 +128,7 @@ export class SteppingClock {
     const { wall, monotonic } = this.#reading();
     this.#pendingMs += this.#jump(wall, monotonic);
     this.#lastMs = wall;
-    this.#last = BigInt(wall - this.#pendingMs) * MS + this.#era;
+    this.#last = BigInt(wall - this.#pendingMs) * MS + this.#epoch;
     if (this.#pendingMs === 0 || this.#follower === undefined) return;
     this.#stepping ??= this.#step(this.#follower).finally(() => this.#stepping = undefined);
   }
@@ -150,10 +150,10 @@ export class SteppingClock {
     await Promise.all(this.#holders);
     const began = this.#began!;
     const by = BigInt(this.#pendingMs) * MS;
-    const reached = this.#last - this.#era - BigInt(Math.abs(this.#pendingMs) * REACH) * MS;
+    const reached = this.#last - this.#epoch - BigInt(Math.abs(this.#pendingMs) * REACH) * MS;
     const from = reached > began ? reached : began;
     if (from === began || from + by < began) this.#began = from + by;
-    const step = { firstEra: this.firstEra, era: this.#era++, from, by };
+    const step = { firstEpoch: this.firstEpoch, epoch: this.#epoch++, from, by };
     this.#steps.push(step);
     this.#pendingMs = 0;
     this.#read();

@@ -82,7 +82,7 @@ export interface Consumer {
   /** Whether the broker keeps a position here at all, nobody was told. */
   doubtful: boolean;
   /** Seeks so far: acknowledgements of deliveries before one count for nothing. */
-  era: number;
+  epoch: number;
 }
 
 export interface Owed {

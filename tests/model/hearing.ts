@@ -130,7 +130,7 @@ export class Hearing {
       throw new Broken("D8.7", `packet ${packetId} of ${peer.client} is on the wire twice`);
     }
     at(this.#sent, peer.client, () => new Map()).set(packetId, kind);
-    const era = session.consumers.get(channel)?.era ?? 0;
+    const epoch = session.consumers.get(channel)?.epoch ?? 0;
     peer.outstanding.set(packetId, {
       packetId,
       qos,
@@ -140,7 +140,7 @@ export class Hearing {
       shared,
       channel,
       offset,
-      era,
+      epoch,
       deliveryId,
       state: "sent",
     });
@@ -268,7 +268,7 @@ export class Hearing {
 
   #acknowledging(
     peer: Peer,
-    { kind, channel, offset, era, mark, shared, deliveryId }: Outstanding,
+    { kind, channel, offset, epoch, mark, shared, deliveryId }: Outstanding,
   ) {
     const { model } = this;
     const session = model.session(peer.client);
@@ -276,7 +276,7 @@ export class Hearing {
     const known = offset > 0 ? offset : model.records.offsetOf(model.facts, channel, mark) ?? 0;
     switch (kind) {
       case "append":
-        if (session.consumers.get(channel)?.era === era) {
+        if (session.consumers.get(channel)?.epoch === epoch) {
           model.reading.acknowledging(session, channel, known, this.now());
         }
         break;

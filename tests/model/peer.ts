@@ -31,7 +31,7 @@ export interface Outstanding {
   readonly channel: string;
   /** 0 where nobody knows it. */
   readonly offset: number;
-  readonly era: number;
+  readonly epoch: number;
   /** Of a job. */
   readonly deliveryId: string;
   /** `recorded`: PUBREC went; `released`: PUBREL came. */

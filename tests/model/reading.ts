@@ -93,7 +93,7 @@ export class Reading {
     for (const ack of consumer.acked.values()) if (ack.state === "sure") ack.at = now;
     for (const offset of consumer.onWire) consumer.acked.set(offset, { state: "maybe", at: 0 });
     consumer.onWire.clear();
-    consumer.era++;
+    consumer.epoch++;
   }
 
   delivered(
@@ -187,7 +187,7 @@ export class Reading {
     consumer.acked.clear();
     consumer.onWire.clear();
     consumer.had.clear();
-    consumer.era++;
+    consumer.epoch++;
     consumer.doubtful = false;
     consumer.last = 0;
     consumer.base = offset;
@@ -317,7 +317,7 @@ function newConsumer(base: number, readTo: number): Consumer {
     floorMet: 1,
     had: new Set(),
     doubtful: false,
-    era: 0,
+    epoch: 0,
   };
 }
 

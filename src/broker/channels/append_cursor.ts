@@ -33,7 +33,7 @@ export class AppendCursor {
   #batchAt = 0;
   #batchEnd: Offset = 0;
   /** Moves whenever a read that is under way becomes worthless. */
-  #era = 0;
+  #epoch = 0;
 
   /**
    * @param filters undefined for every record; when its answer changes, the reader calls `drop`
@@ -85,7 +85,7 @@ export class AppendCursor {
   drop(): void {
     this.#batch = NONE;
     this.#batchEnd = 0;
-    this.#era++;
+    this.#epoch++;
   }
 
   /** If retention has passed the cursor, reports the loss and goes on at the floor. */
@@ -104,12 +104,12 @@ export class AppendCursor {
    */
   async fetch(records = READ_RECORDS): Promise<void> {
     const { store, end } = this.channel;
-    const [from, era, filters] = [this.#at, this.#era, this.filters()];
+    const [from, epoch, filters] = [this.#at, this.#epoch, this.filters()];
     const read =
       await (filters === undefined
         ? store.readFrom(from, records, READ_BYTES)
         : store.readMatching(from, filters, records, READ_BYTES));
-    if (this.#at !== from || this.#era !== era) return;
+    if (this.#at !== from || this.#epoch !== epoch) return;
     if (read.belowFloor) return this.stepToFloor(read.floor);
     this.#batch = read.records;
     this.#batchAt = 0;

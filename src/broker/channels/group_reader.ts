@@ -66,7 +66,7 @@ export class GroupReader implements Feed, WindowSource {
   #lanes = new Lanes();
   #acknowledged: Acknowledged;
   /** Moves with every seek: what was sent before it counts no more. */
-  #era = 0;
+  #epoch = 0;
   /**
    * `following` has read everything and stands at the channel's end, wherever that moves. `resting` has
    * no member to read for and holds no records.
@@ -207,7 +207,7 @@ export class GroupReader implements Feed, WindowSource {
   }
 
   #begin(standing: Standing): void {
-    this.#era++;
+    this.#epoch++;
     this.#open.clear();
     this.#lanes = new Lanes();
     this.#acknowledged = new Acknowledged(standing);
@@ -274,7 +274,7 @@ export class GroupReader implements Feed, WindowSource {
       return true;
     }
     if (delivery.qos === 2) this.#useHandovers().send(member.session, open, delivery);
-    else outbox.send(this, offset, this.#era, delivery, bytes);
+    else outbox.send(this, offset, this.#epoch, delivery, bytes);
     lane.holder = member.session;
     lane.out++;
     return true;
@@ -362,8 +362,8 @@ export class GroupReader implements Feed, WindowSource {
   // ---------------------------------------------------------------------- what members are done with
 
   /** The record is with its member no more; undefined for one from before a seek. */
-  #leaves({ offset, era }: WindowEntry): OpenRecord | undefined {
-    const open = era === this.#era ? this.#open.get(offset) : undefined;
+  #leaves({ offset, epoch }: WindowEntry): OpenRecord | undefined {
+    const open = epoch === this.#epoch ? this.#open.get(offset) : undefined;
     if (open !== undefined) this.#leavesLane(open.lane);
     return open;
   }

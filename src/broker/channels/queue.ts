@@ -336,7 +336,7 @@ export class QueueChannel implements WorkerEvents {
   acknowledged(worker: QueueWorker, entry: WindowEntry): void {
     const { held } = worker;
     if (held === undefined || held.acknowledged) return;
-    if (held.offer.epoch !== entry.era || held.offer.offset !== entry.offset) return;
+    if (held.offer.epoch !== entry.epoch || held.offer.offset !== entry.offset) return;
     held.acknowledged = held.uncounted = true;
     // An `ack` in the same read needs neither clock nor count, since it removes the job.
     queueMicrotask(() => this.#countAttempt(held));

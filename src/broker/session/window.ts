@@ -43,7 +43,7 @@ export interface WindowEntry {
   source: WindowSource;
   readonly offset: Offset;
   /** The source's era when it was sent; an acknowledgement from a closed one moves nothing. */
-  era: number;
+  epoch: number;
   delivery: Delivery;
   /** Charged against `limits.session_queue_bytes`. */
   readonly bytes: number;
@@ -74,7 +74,7 @@ export function restoredEntry(
     dup: true,
     source,
     offset,
-    era: 0,
+    epoch: 0,
     delivery,
     bytes: bytes + ENTRY_BYTES,
     order: 0,

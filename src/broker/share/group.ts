@@ -421,13 +421,13 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
    */
   endedInMemory(entries: readonly WindowEntry[]): void {
     const returned: Offered[] = [];
-    for (const { qos, state, offset, era, delivery: { message } } of entries) {
+    for (const { qos, state, offset, epoch, delivery: { message } } of entries) {
       if (state === "received" || state === "released") this.finishedInMemory(offset);
       else if (qos === 2 && state === "sent") {
         this.context.counters.shareDropped("member_ended");
         this.finishedInMemory(offset);
       } else if (offset === 0) {
-        returned.push({ message, bytes: recordSize(message), ofChannel: era === 1 });
+        returned.push({ message, bytes: recordSize(message), ofChannel: epoch === 1 });
       } else if (this.kept) this.backlog.lentReturns(offset);
       else {
         this.context.counters.shareDropped("no_member_left");

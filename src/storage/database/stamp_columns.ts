@@ -30,8 +30,8 @@ export type Restamp = Stamped & { readonly step: ClockStep; readonly at: number 
 export function restampSql(
   table: string,
   column: string,
-  { firstEra, era, from, by }: ClockStep,
+  { firstEpoch, epoch, from, by }: ClockStep,
 ): string {
-  return `UPDATE ${table} SET ${column} = ${column} - ${column} % 1000000 + ${by + era + 1n} ` +
-    `WHERE ${column} % 1000000 BETWEEN ${firstEra} AND ${era} AND ${column} >= ${from}`;
+  return `UPDATE ${table} SET ${column} = ${column} - ${column} % 1000000 + ${by + epoch + 1n} ` +
+    `WHERE ${column} % 1000000 BETWEEN ${firstEpoch} AND ${epoch} AND ${column} >= ${from}`;
 }

@@ -15,7 +15,7 @@ function entry(packetId: number, bytes = 10): WindowEntry {
     dup: false,
     source: SOURCE,
     offset: packetId,
-    era: 0,
+    epoch: 0,
     delivery: DELIVERY,
     bytes,
     order: 0,

@@ -86,7 +86,7 @@ Deno.test("Q1 stored times follow a step of the clock", async () => {
     set(provider.latest("state"), sent),
   ]);
   await ingest(provider, "p/a", "{}", 5);
-  await provider.restamp({ firstEra: 0n, era: 0n, from: 1_000_000n, by: 2_000_000n });
+  await provider.restamp({ firstEpoch: 0n, epoch: 0n, from: 1_000_000n, by: 2_000_000n });
   const times = ["records", "queue_items", "latest_values"].map((table) =>
     `UNION SELECT timestamp / 1000000 FROM ${table}`
   );

@@ -5,15 +5,15 @@ import { sqliteWithoutReaders } from "../conformance/sqlite_subject.ts";
 import { appended, enqueued, message, set, submit } from "../conformance/subject.ts";
 
 const DAY = 86_400_000_000_000n;
-const ERA = 7n;
+const EPOCH = 7n;
 const THEN = 20_000n * DAY;
 
 function stamped(length: number) {
-  return Array.from({ length }, (_, i) => message(`t/${i}`, "x", { timestamp: THEN + ERA }));
+  return Array.from({ length }, (_, i) => message(`t/${i}`, "x", { timestamp: THEN + EPOCH }));
 }
 
 function step(by: bigint) {
-  return { firstEra: ERA, era: ERA, from: THEN, by };
+  return { firstEpoch: EPOCH, epoch: EPOCH, from: THEN, by };
 }
 
 Deno.test("M1 a seek by time finds records of a stored segment after the clock was set forward", async () => {

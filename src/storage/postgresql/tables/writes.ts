@@ -1,7 +1,7 @@
 import { quoted } from "../../../config/ingest_names.ts";
 import { beginsWith, columnsOf } from "../../../config/ingest_table.ts";
 import { toMilliseconds } from "../../../platform/clock.ts";
-import { eraOf } from "../../../platform/stepping_clock.ts";
+import { epochOf } from "../../../platform/stepping_clock.ts";
 import type { Write } from "../../database/messages.ts";
 import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
 import type { RollupChange } from "../../ingest.ts";
@@ -19,7 +19,7 @@ const TRIM_ROWS = 1000;
 /** Every write to the ingest tables and their rollups. */
 export class TableWrites {
   /** The highest id of each table before the first row of each era of the clock. */
-  readonly #beforeEra = new Map<bigint, number[]>();
+  readonly #beforeEpoch = new Map<bigint, number[]>();
   readonly #inserts: readonly ((rows: PackedRow[]) => Statement)[];
 
   constructor(private readonly upkeeps: readonly Upkeep[], private readonly runner: Runner) {
@@ -28,7 +28,7 @@ export class TableWrites {
 
   async insert(rows: readonly PackedRow[]): Promise<Statement[]> {
     if (rows.length === 0) return [];
-    await this.#before(eraOf(rows[0].timestamp));
+    await this.#before(epochOf(rows[0].timestamp));
     return [...Map.groupBy(rows, (row) => row.tag)].map(([table, own]) =>
       this.#inserts[table](own)
     );
@@ -60,9 +60,9 @@ export class TableWrites {
         return this.upkeeps.find(({ unfilled }) => unfilled.length > 0)!.fill(this.runner);
       case "restampIngested": {
         const { table, highestId } = this.upkeeps[write.table];
-        const { era, by, from } = write.step;
+        const { epoch, by, from } = write.step;
         const after = Math.max(write.at, highestId);
-        const end = (await this.#before(era + 1n))[write.table];
+        const end = (await this.#before(epoch + 1n))[write.table];
         const last = Math.min(end, after + RESTAMP_ROWS);
         const update = `UPDATE ${quoted(table.name)} SET _received_at = _received_at + $1
           WHERE _id > $2 AND _id <= $3 AND _received_at + 0 >= $4`;
@@ -75,16 +75,16 @@ export class TableWrites {
   }
 
   /** Milliseconds carry no era, so the ids of the rows tell it. */
-  async #before(era: bigint): Promise<number[]> {
-    if (!this.#beforeEra.has(era)) {
+  async #before(epoch: bigint): Promise<number[]> {
+    if (!this.#beforeEpoch.has(epoch)) {
       const ids = await this.runner.run(
         this.upkeeps.map((
           { table },
         ) => [`SELECT coalesce(max(_id), 0) FROM ${quoted(table.name)}`]),
       );
-      this.#beforeEra.set(era, ids.flat(2));
+      this.#beforeEpoch.set(epoch, ids.flat(2));
     }
-    return this.#beforeEra.get(era)!;
+    return this.#beforeEpoch.get(epoch)!;
   }
 
   async #changeRollup({ rollup, rows, replace, state }: RollupChange): Promise<Plan> {

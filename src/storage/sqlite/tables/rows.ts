@@ -7,7 +7,7 @@ import type { TableWrite } from "../../database/ingest_messages.ts";
 import { buildIndexes } from "./index_building.ts";
 import { isInSchema } from "./index_list.ts";
 import { changeRollup } from "./rollup_rows.ts";
-import { eraOf } from "../../../platform/stepping_clock.ts";
+import { epochOf } from "../../../platform/stepping_clock.ts";
 import { pragma } from "../workers/connection.ts";
 import { quoted } from "../../../config/ingest_names.ts";
 import type { Unpacker } from "../../database/packing.ts";
@@ -33,7 +33,7 @@ export class IngestRows {
   readonly #batchInserts: readonly StatementSync[];
   /** Rows that are not inserted yet, by table. */
   readonly #queued: readonly Values[][];
-  #era: bigint | undefined;
+  #epoch: bigint | undefined;
   readonly #trims: readonly StatementSync[];
   /** Undefined after work on indexes, until that has been committed or undone. */
   #repeats: readonly (StatementSync | undefined)[] | undefined;
@@ -95,11 +95,11 @@ export class IngestRows {
   }
 
   #valuesOf({ topic, timestamp, messageId }: Published, doc: string): Values {
-    if (eraOf(timestamp) !== this.#era) {
+    if (epochOf(timestamp) !== this.#epoch) {
       // The ids tell which rows came before a step of the clock.
       this.flush();
       this.stamps.note(timestamp);
-      this.#era = eraOf(timestamp);
+      this.#epoch = epochOf(timestamp);
     }
     return [topic, Number(timestamp / NANOSECONDS_PER_MS), messageId || null, doc];
   }

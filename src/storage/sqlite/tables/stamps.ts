@@ -1,7 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
 import { type Nanoseconds, toMilliseconds } from "../../../platform/clock.ts";
-import { type ClockStep, eraOf } from "../../../platform/stepping_clock.ts";
+import { type ClockStep, epochOf } from "../../../platform/stepping_clock.ts";
 import type { IngestTable } from "../../ingest.ts";
 import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
 
@@ -9,7 +9,7 @@ import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
 export class IngestStamps {
   /** The highest id of each table before this run, and before the first row of each era. */
   readonly #beforeRun: readonly number[];
-  readonly #beforeEra = new Map<bigint, readonly number[]>();
+  readonly #beforeEpoch = new Map<bigint, readonly number[]>();
 
   constructor(
     private readonly database: DatabaseSync,
@@ -20,13 +20,13 @@ export class IngestStamps {
 
   /** Called before a row with this stamp is written. */
   note(stamp: Nanoseconds): void {
-    this.#before(eraOf(stamp));
+    this.#before(epochOf(stamp));
   }
 
   /** @return the id after which the table goes on; undefined at its end */
-  restamp(table: number, { era, from, by }: ClockStep, lowest: number): number | undefined {
+  restamp(table: number, { epoch, from, by }: ClockStep, lowest: number): number | undefined {
     const after = Math.max(lowest, this.#beforeRun[table]);
-    const end = this.#before(era + 1n)[table];
+    const end = this.#before(epoch + 1n)[table];
     const last = Math.min(end, after + RESTAMP_ROWS);
     this.database.prepare(
       `UPDATE ${quoted(this.tables[table].name)} SET _received_at = _received_at + ? ` +
@@ -45,9 +45,9 @@ export class IngestStamps {
     return Number(changes);
   }
 
-  #before(era: bigint): readonly number[] {
-    let ids = this.#beforeEra.get(era);
-    if (ids === undefined) this.#beforeEra.set(era, ids = this.#highestIds());
+  #before(epoch: bigint): readonly number[] {
+    let ids = this.#beforeEpoch.get(epoch);
+    if (ids === undefined) this.#beforeEpoch.set(epoch, ids = this.#highestIds());
     return ids;
   }
 
