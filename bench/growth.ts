@@ -9,9 +9,9 @@
  */
 import { parseArgs } from "node:util";
 import {
+  type BrokerOptions,
   BrokerProcess,
   configurationText,
-  type Parts,
   temporaryPlace,
 } from "../tests/support/broker_process.ts";
 import { sleep } from "../tests/support/wait.ts";
@@ -53,16 +53,16 @@ async function least(
 /** Prints the rows of a scene. @return those that grew */
 async function play(scene: Scene, provider: ProviderKind): Promise<string[]> {
   const place = temporaryPlace();
-  const parts: Parts = {
+  const config: BrokerOptions = {
     provider,
     snapshotDir: place.directory,
     logLevel: "warn",
     limits: LIMITS,
-    ...scene.parts(place),
+    ...scene.config(place),
   };
-  await using broker = await BrokerProcess.start(() => configurationText(place, parts), place);
-  const configure = (more: Parts) =>
-    broker.configure(() => configurationText(place, { ...parts, ...more }));
+  await using broker = await BrokerProcess.start(() => configurationText(place, config), place);
+  const configure = (more: BrokerOptions) =>
+    broker.configure(() => configurationText(place, { ...config, ...more }));
   const sizes = options.smoke ? scene.shortSizes : scene.sizes;
   const rows = Object.entries(scene.rows).map(([name, measure]) => ({
     name,

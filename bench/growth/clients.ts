@@ -18,7 +18,7 @@ export const vehicles: Scene = {
   sizes: [100, 1_000, 10_000],
   shortSizes: [50, 1_000],
   providers: ["sqlite", "memory"],
-  parts: () => ({ channels: COMMANDS }),
+  config: () => ({ channels: COMMANDS }),
   grow: ({ port }, from, to) =>
     forEach(from, to, async (i) => {
       const client = await kept(port, `vehicle-${i}`);
@@ -52,7 +52,7 @@ export const connections: Scene = {
   sizes: [100, 1_000, 10_000],
   shortSizes: [50, 800],
   providers: ["sqlite"],
-  parts: () => ({ channels: COMMANDS }),
+  config: () => ({ channels: COMMANDS }),
   grow: ({ port }, from, to) =>
     forEach(from, to, async (i) => {
       connected[i] = await WireClient.connected(port, { keepAlive: 0 });
@@ -83,7 +83,7 @@ export const filters: Scene = {
   sizes: [100, 1_000, 10_000],
   shortSizes: [100, 10_000],
   providers: ["sqlite", "memory"],
-  parts: () => ({ channels: "line: {type: latest}" }),
+  config: () => ({ channels: "line: {type: latest}" }),
   async grow({ port }, from, to) {
     const client = await kept(port, "many");
     const subscriptions = Array.from(
@@ -126,7 +126,7 @@ export const users: Scene = {
   sizes: [100, 1_000, 10_000],
   shortSizes: [200, 4_000],
   providers: ["memory"],
-  parts({ directory }) {
+  config({ directory }) {
     writeUsers(directory, 1);
     const mqtt = `password_file: ${directory}/passwd\nacl_file: ${directory}/acl.yaml`;
     return { mqtt, channels: COMMANDS, logLevel: "info" };

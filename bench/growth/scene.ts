@@ -1,4 +1,4 @@
-import type { BrokerProcess, Parts, Place } from "../../tests/support/broker_process.ts";
+import type { BrokerOptions, BrokerProcess, Place } from "../../tests/support/broker_process.ts";
 import { processorSeconds } from "../support/measure.ts";
 
 export type ProviderKind = "sqlite" | "memory";
@@ -13,13 +13,13 @@ export interface Scene {
   readonly sizes: readonly [number, number, number];
   readonly shortSizes: readonly [number, number];
   readonly providers: readonly ProviderKind[];
-  parts(place: Place): Parts;
+  config(place: Place): BrokerOptions;
   /** @param configure replaces parts of the configuration for the next start */
   grow(
     broker: BrokerProcess,
     from: number,
     to: number,
-    configure: (parts: Parts) => void,
+    configure: (config: BrokerOptions) => void,
   ): Promise<void>;
   readonly rows: Readonly<Record<string, Measure>>;
   end?(): void;

@@ -32,7 +32,7 @@ export const records: Scene = {
   sizes: [10_000, 100_000, 1_000_000],
   shortSizes: [2_000, 60_000],
   providers: ["sqlite", "memory"],
-  parts: () => ({ channels: "log: {type: append}" }),
+  config: () => ({ channels: "log: {type: append}" }),
   grow: ({ port }, from, to) =>
     fill(port, from, to, (i) => `log/${isOwn(i, from, to) ? `own${to}` : i % 1000}/reading`),
   rows: {
@@ -60,7 +60,7 @@ export const values: Scene = {
   sizes: [2_000, 20_000, 200_000],
   shortSizes: [1_000, 30_000],
   providers: ["sqlite", "memory"],
-  parts: () => ({ channels: `cfg: {type: latest, retention_period: 1d}\n${BRIEF}` }),
+  config: () => ({ channels: `cfg: {type: latest, retention_period: 1d}\n${BRIEF}` }),
   async grow({ port }, from, to) {
     const rest = (i: number) => `${i}/${isOwn(i, from, to) ? `own${to}` : i % 10}`;
     await fill(port, from, to, (i) => `cfg/${rest(i)}`);
@@ -92,7 +92,7 @@ export const jobs: Scene = {
   sizes: [2_000, 20_000, 200_000],
   shortSizes: [1_000, 30_000],
   providers: ["sqlite", "memory"],
-  parts: () => ({ channels: `jobs: {type: queue, job_expires_after: 1d}\n${BRIEF}` }),
+  config: () => ({ channels: `jobs: {type: queue, job_expires_after: 1d}\n${BRIEF}` }),
   grow: ({ port }, from, to) => fill(port, from, to, (i) => `jobs/${i}`),
   rows: {
     "a job, queued and done": (broker) =>
@@ -113,7 +113,7 @@ export const messages: Scene = {
   sizes: [2_000, 20_000, 200_000],
   shortSizes: [500, 15_000],
   providers: ["sqlite"],
-  parts: () => ({ broker: amqpListener(amqpPort = freePort()) }),
+  config: () => ({ broker: amqpListener(amqpPort = freePort()) }),
   async grow(_, from, to) {
     using client = await AmqpClient.connected(amqpPort);
     await client.declare("orders", { durable: true });
@@ -137,7 +137,7 @@ export const channels: Scene = {
   sizes: [100, 1_000, 10_000],
   shortSizes: [100, 1_000],
   providers: ["memory"],
-  parts: () => ({}),
+  config: () => ({}),
   async grow(broker, from, to, configure) {
     await broker.stop();
     configure({

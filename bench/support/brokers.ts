@@ -3,9 +3,9 @@
  * mosquitto, npm's aedes. Each is a process of its own on a port of its own.
  */
 import {
+  type BrokerOptions,
   BrokerProcess,
   configurationText,
-  type Parts,
 } from "../../tests/support/broker_process.ts";
 import { freePort } from "../../tests/support/ports.ts";
 import { until } from "../../tests/support/wait.ts";
@@ -37,14 +37,14 @@ export const APPEND = "bench:\n  type: append";
 /** Some benches open many connections, as fast as they can. */
 const EASY_LIMITS = "max_connect_rate: none\nmax_connections: 20000";
 
-/** Saguin as a contender: this clone's executable or another, with `parts` of a configuration. */
-export function saguin(name: string, parts: Parts, executable?: string) {
+/** Saguin as a contender: this clone's executable or another, with `config` of a configuration. */
+export function saguin(name: string, config: BrokerOptions, executable?: string) {
   return {
     name,
     mqtt5: true,
     async start() {
       const broker = await BrokerProcess.start(
-        (place) => configurationText(place, { logLevel: "warn", limits: EASY_LIMITS, ...parts }),
+        (place) => configurationText(place, { logLevel: "warn", limits: EASY_LIMITS, ...config }),
         undefined,
         executable === undefined ? undefined : () => [executable],
       );

@@ -17,7 +17,7 @@ import type { Channel } from "../broker/channels/channel.ts";
 import { Refusals } from "./refusals.ts";
 
 /** What AMQP needs of the broker core. */
-export interface BrokerParts {
+export interface BrokerDependencies {
   readonly publisher: Publisher;
   readonly access: AccessControl;
   readonly budgets: PublishBudgets;
@@ -33,7 +33,7 @@ export class Amqp {
     private readonly configuration: AmqpConfiguration,
     private readonly context: Context,
     provider: Provider,
-    private readonly broker: BrokerParts,
+    private readonly broker: BrokerDependencies,
   ) {
     const { drain, timers, log, ids, clock, limits } = context;
     const { publisher, access, channels } = broker;
@@ -67,7 +67,7 @@ export class Amqp {
     configuration: AmqpConfiguration,
     context: Context,
     provider: Provider,
-    broker: BrokerParts,
+    broker: BrokerDependencies,
   ): Promise<Amqp> {
     const amqp = new Amqp(configuration, context, provider, broker);
     const { queues, messages, orphans } = await recover(amqp.host);

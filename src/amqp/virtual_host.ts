@@ -50,7 +50,7 @@ export interface HostSettings {
   readonly maxObjects: number;
 }
 
-export interface HostSurroundings {
+export interface HostOptions {
   readonly provider: Provider;
   readonly timers: Timers;
   readonly log: Log;
@@ -117,18 +117,18 @@ export class VirtualHost implements QueueHost {
   readonly #changes = new Serial();
   #due = new Set<{ pump(): void }>();
 
-  constructor(readonly settings: HostSettings, surroundings: HostSurroundings) {
+  constructor(readonly settings: HostSettings, options: HostOptions) {
     this.name = settings.name;
-    this.clock = surroundings.clock;
-    this.permissions = new Permissions(this, surroundings.access, surroundings.routes);
-    this.provider = surroundings.provider;
-    this.store = surroundings.provider.amqp();
-    this.timers = surroundings.timers;
-    this.log = surroundings.log;
-    this.ids = surroundings.ids;
-    this.refusals = surroundings.refusals;
+    this.clock = options.clock;
+    this.permissions = new Permissions(this, options.access, options.routes);
+    this.provider = options.provider;
+    this.store = options.provider.amqp();
+    this.timers = options.timers;
+    this.log = options.log;
+    this.ids = options.ids;
+    this.refusals = options.refusals;
     this.alarm = new Alarm(this.store, this.timers, this.log);
-    this.removals = new Removals(this.store, surroundings.drain, () => this.alarm.roomMade());
+    this.removals = new Removals(this.store, options.drain, () => this.alarm.roomMade());
     for (const [name, type] of PREDECLARED) {
       const flags = { durable: true, autoDelete: false, internal: false };
       this.exchanges.set(

@@ -13,7 +13,7 @@ import type { Lane } from "./out/lane.ts";
 import { Outbox } from "./out/outbox.ts";
 import { OutboundRule } from "./out/rule.ts";
 import { openSources } from "./out/sources.ts";
-import { Parts } from "./parts.ts";
+import { BridgeContext } from "./context.ts";
 import { Retry } from "./retry.ts";
 
 const TICK_MS = 1_000;
@@ -35,7 +35,7 @@ const MOST_REASONS = 8;
  * ```
  */
 export class Bridge implements ConnectionEvents {
-  readonly parts: Parts;
+  readonly deps: BridgeContext;
   readonly inbox: Inbox;
   readonly outbox: Outbox;
   readonly subscriptions: Subscriptions;
@@ -59,10 +59,10 @@ export class Bridge implements ConnectionEvents {
     private readonly home: Provider,
   ) {
     const { context, publisher } = broker;
-    this.parts = new Parts(settings, context);
-    this.inbox = new Inbox(this.parts, broker);
-    this.outbox = new Outbox(this.parts, publisher.relays, (message) => this.inbox.sent(message));
-    this.subscriptions = new Subscriptions(this.parts, home);
+    this.deps = new BridgeContext(settings, context);
+    this.inbox = new Inbox(this.deps, broker);
+    this.outbox = new Outbox(this.deps, publisher.relays, (message) => this.inbox.sent(message));
+    this.subscriptions = new Subscriptions(this.deps, home);
     this.retry = new Retry(settings, context.timers, () => this.#connect());
     this.changedAt = context.clock.monotonic();
     this.#status = this.outbox.lane(settings.statusTopic ?? "", false);
@@ -72,9 +72,9 @@ export class Bridge implements ConnectionEvents {
   async open(): Promise<void> {
     await this.subscriptions.load();
     await this.inbox.load();
-    for (const settings of this.parts.settings.rules) {
+    for (const settings of this.deps.settings.rules) {
       if (settings.direction === "in") continue;
-      const rule = new OutboundRule(settings, this.rules, this.parts, this.broker.publisher.relays);
+      const rule = new OutboundRule(settings, this.rules, this.deps, this.broker.publisher.relays);
       await openSources(rule, this.broker, this.home, this.outbox);
       this.rules.push(rule);
     }
@@ -82,9 +82,9 @@ export class Bridge implements ConnectionEvents {
 
   start(): void {
     const tick = () => {
-      if (this.parts.stopped) return;
+      if (this.deps.stopped) return;
       this.#tick();
-      this.parts.context.timers.after(TICK_MS, tick);
+      this.deps.context.timers.after(TICK_MS, tick);
     };
     tick();
     this.#connect();
@@ -92,17 +92,17 @@ export class Bridge implements ConnectionEvents {
 
   /** What is published after this waits for the next start, as far as it is stored. */
   async stop(): Promise<void> {
-    const { parts } = this;
-    const { clock, timers } = parts.context;
+    const { deps } = this;
+    const { clock, timers } = deps.context;
     const deadline = clock.monotonic() + GOODBYE_MS;
     const moment = () => new Promise<void>((resolve) => timers.after(5, resolve));
-    parts.stopped = true;
+    deps.stopped = true;
     this.retry.reset();
-    while (parts.connected && this.outbox.inFlight > 0 && clock.monotonic() < deadline) {
+    while (deps.connected && this.outbox.inFlight > 0 && clock.monotonic() < deadline) {
       await moment();
     }
     // Without a DISCONNECT the peer publishes the Will, which says offline.
-    if (parts.connected && parts.settings.statusTopic === undefined) {
+    if (deps.connected && deps.settings.statusTopic === undefined) {
       this.#connection!.send(DISCONNECT);
     }
     await moment();
@@ -111,7 +111,7 @@ export class Bridge implements ConnectionEvents {
 
   /** Of the connection that is up. */
   get protocol(): "5" | "3.1.1" | undefined {
-    if (!this.parts.connected) return undefined;
+    if (!this.deps.connected) return undefined;
     return this.#connection!.level === 5 ? "5" : "3.1.1";
   }
 
@@ -119,8 +119,8 @@ export class Bridge implements ConnectionEvents {
     for (const { sources } of this.rules) for (const source of sources) source.tick();
   }
 
-  #connect(level = this.parts.settings.level ?? 5): void {
-    const { settings, context } = this.parts;
+  #connect(level = this.deps.settings.level ?? 5): void {
+    const { settings, context } = this.deps;
     context.log.debug("a bridge tries to connect", { bridge: settings.name, mqtt_level: level });
     this.#connection = new Connection(settings, level, this, context);
     void this.#connection.run();
@@ -131,17 +131,17 @@ export class Bridge implements ConnectionEvents {
   }
 
   opened(terms: Terms): void {
-    const { parts, parts: { settings, context } } = this;
+    const { deps, deps: { settings, context } } = this;
     const connection = this.#connection!;
     const downMs = this.#change(true);
     const fields = { bridge: settings.name, peer: settings.peer.text, protocol: this.protocol };
-    if (parts.whyDown === undefined) context.log.info("bridge link up", fields);
-    else parts.warn("bridge link up again", { ...fields, down_ms: downMs });
-    parts.whyDown = undefined;
+    if (deps.whyDown === undefined) context.log.info("bridge link up", fields);
+    else deps.warn("bridge link up again", { ...fields, down_ms: downMs });
+    deps.whyDown = undefined;
     this.halted = false;
     this.connections++;
     this.#said.clear();
-    this.#carriedBefore = parts.sent + parts.received;
+    this.#carriedBefore = deps.sent + deps.received;
     this.inbox.opened(connection, terms.sessionPresent);
     this.subscriptions.opened(connection, terms);
     this.outbox.opened(connection, terms);
@@ -150,7 +150,7 @@ export class Bridge implements ConnectionEvents {
   }
 
   #announce(): void {
-    const { statusTopic } = this.parts.settings;
+    const { statusTopic } = this.deps.settings;
     if (statusTopic === undefined || this.#announcing) return;
     this.#announcing = true;
     const message = retainedText(statusTopic, "online");
@@ -181,25 +181,25 @@ export class Bridge implements ConnectionEvents {
   }
 
   ended({ reason, kind }: Ending): void {
-    const { parts, parts: { settings, connected } } = this;
+    const { deps, deps: { settings, connected } } = this;
     if (connected) this.#lost(reason);
-    if (parts.stopped) return;
+    if (deps.stopped) return;
     if (kind === "version" && settings.level === undefined && this.#connection!.level === 5) {
       return this.#connect(4);
     }
-    parts.whyDown = reason;
+    deps.whyDown = reason;
     this.halted = kind === "oversize";
     this.retry.failed(this.halted ? HALTED_MS : 0);
     if (this.#said.has(reason) || this.#said.size >= MOST_REASONS) return;
     this.#said.add(reason);
     const fields = { bridge: settings.name, peer: settings.peer.text, reason };
-    if (this.halted) parts.context.log.error("a bridge has stopped and needs a person", fields);
-    else if (connected) parts.warn("bridge link down", fields);
-    else parts.warn("a bridge cannot connect and keeps trying", fields);
+    if (this.halted) deps.context.log.error("a bridge has stopped and needs a person", fields);
+    else if (connected) deps.warn("bridge link down", fields);
+    else deps.warn("a bridge cannot connect and keeps trying", fields);
   }
 
   #lost(reason: string): void {
-    const carried = this.parts.sent + this.parts.received > this.#carriedBefore;
+    const carried = this.deps.sent + this.deps.received > this.#carriedBefore;
     const upMs = this.#change(false);
     this.inbox.lost();
     this.subscriptions.lost();
@@ -211,8 +211,8 @@ export class Bridge implements ConnectionEvents {
   /** Returns for how many ms it was otherwise. */
   #change(connected: boolean): number {
     const before = this.changedAt;
-    this.parts.connected = connected;
-    this.changedAt = this.parts.context.clock.monotonic();
+    this.deps.connected = connected;
+    this.changedAt = this.deps.context.clock.monotonic();
     return Math.round(this.changedAt - before);
   }
 }

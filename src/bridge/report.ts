@@ -6,8 +6,8 @@ import type { Bridge } from "./bridge.ts";
 export type BridgeReport = ReturnType<typeof report>;
 
 export function report(bridge: Bridge) {
-  const { parts, inbox, subscriptions } = bridge;
-  const { settings, context: { clock } } = parts;
+  const { deps, inbox, subscriptions } = bridge;
+  const { settings, context: { clock } } = deps;
   const rules = settings.rules.map((rule) => ruleReport(bridge, rule));
   const held = inbox.reason ?? rules.find(({ reason }) => reason !== null)?.reason;
   const retries = [bridge, inbox, subscriptions].map(({ retry }) => retry.count);
@@ -16,38 +16,38 @@ export function report(bridge: Bridge) {
     peer: settings.peer.text,
     client_id: settings.clientId,
     state: stateOf(bridge),
-    connected: parts.connected,
+    connected: deps.connected,
     state_seconds: Math.floor((clock.monotonic() - bridge.changedAt) / 1_000),
     protocol: bridge.protocol ?? null,
     held: held !== undefined,
-    reason: parts.whyDown ?? held ?? null,
+    reason: deps.whyDown ?? held ?? null,
     lag_records: sum(rules.map((rule) => rule.lag_records)),
     lag_seconds: Math.max(...rules.map((rule) => rule.lag_seconds)),
     in_flight: bridge.outbox.inFlight,
     inbound_waiting: inbox.lag,
-    sent: parts.sent,
-    received: parts.received,
-    loops_skipped: parts.loopsSkipped,
+    sent: deps.sent,
+    received: deps.received,
+    loops_skipped: deps.loopsSkipped,
     reconnects: Math.max(0, bridge.connections - 1),
     retries: sum(retries) + sum(rules.map((rule) => rule.retries)),
-    unsent: { ...parts.unsent },
-    unstored: { ...parts.unstored },
-    last_drop: parts.lastDrop ?? null,
+    unsent: { ...deps.unsent },
+    unstored: { ...deps.unstored },
+    last_drop: deps.lastDrop ?? null,
     rules,
   };
 }
 
-function stateOf({ parts, halted, subscriptions }: Bridge) {
+function stateOf({ deps, halted, subscriptions }: Bridge) {
   if (halted) return "stopped";
-  if (!parts.connected) return parts.whyDown === undefined ? "connecting" : "down";
+  if (!deps.connected) return deps.whyDown === undefined ? "connecting" : "down";
   return subscriptions.asking && subscriptions.refused.size === 0 ? "connecting" : "connected";
 }
 
-function ruleReport({ rules, subscriptions, parts }: Bridge, settings: BridgeRule) {
+function ruleReport({ rules, subscriptions, deps }: Bridge, settings: BridgeRule) {
   const { direction, filter, topic } = settings;
   const outbound = rules.find((rule) => rule.settings === settings);
   const sources = outbound?.sources ?? [];
-  const now = parts.context.clock.wall();
+  const now = deps.context.clock.wall();
   const age = (since: Nanoseconds | undefined) => toMilliseconds(ageOf(since || now, now)) / 1_000;
   const reasons = [
     ...sources.map(({ lane }) => lane.reason),

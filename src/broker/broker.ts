@@ -24,7 +24,7 @@ import type { ClientLink } from "./session/link.ts";
 import { BroadcastLog } from "./broadcast/log.ts";
 import { Publisher, type PublishRequest } from "./publishing/publish.ts";
 import type { ReasonCode, Refusal } from "./reason.ts";
-import type { Parts } from "./lifecycle/parts.ts";
+import type { LifecycleDependencies } from "./lifecycle/dependencies.ts";
 import { Relays } from "./publishing/relays.ts";
 import { Restoration } from "./lifecycle/restore.ts";
 import { type Placement, Routes } from "./routes.ts";
@@ -64,7 +64,7 @@ export class Broker {
   readonly #broadcastLog: BroadcastLog;
   readonly #sweeps: Sweeps;
   readonly #wills: Wills;
-  readonly #parts: Parts;
+  readonly #deps: LifecycleDependencies;
   readonly #providers: ReadonlyMap<string, Provider>;
   readonly #sessionProvider: Provider;
   readonly #retained: LatestStore;
@@ -141,7 +141,7 @@ export class Broker {
       joins,
       sessionStore,
     );
-    this.#parts = {
+    this.#deps = {
       appendChannels: this.#channels.filter((channel) => channel.kind === "append"),
       queueChannels: this.#channels.filter((channel) => channel.kind === "queue"),
       broadcastLog: this.#broadcastLog,
@@ -154,8 +154,8 @@ export class Broker {
       joins,
       shares,
     };
-    this.sessions = new Sessions(context, sessionStore, this.#parts);
-    this.withdrawals = new Withdrawals(context, this.sessions, this.#parts);
+    this.sessions = new Sessions(context, sessionStore, this.#deps);
+    this.withdrawals = new Withdrawals(context, this.sessions, this.#deps);
     this.#control = new ControlTopics(
       context,
       this.routes,
@@ -202,7 +202,7 @@ export class Broker {
       }
       const broker = new Broker(context, configuration, providers, access);
       if (configuration.operations !== undefined) {
-        for (const { unresolved } of broker.#parts.queueChannels) await unresolved.load();
+        for (const { unresolved } of broker.#deps.queueChannels) await unresolved.load();
       }
       await join(broker);
       await broker.#restore(configuration.session.willGraceMs);
@@ -219,10 +219,10 @@ export class Broker {
       this.context,
       this.#sessionProvider.sessions(),
       this.sessions,
-      this.#parts,
+      this.#deps,
     );
     await restoration.load();
-    await this.groups.restore(this.#parts.appendChannels, restoration.handedByGroups);
+    await this.groups.restore(this.#deps.appendChannels, restoration.handedByGroups);
     await this.#restoreHolds();
     await this.withdrawals.review();
     await restoration.settle();

@@ -14,7 +14,7 @@ import type { PublishRates } from "../auth/publish_rates.ts";
 import { Findings, plain, quoted } from "../config/finding.ts";
 import { loadConfiguration } from "../config/load.ts";
 import { writeSize } from "../config/units.ts";
-import { reason, type Surroundings } from "../config/walk.ts";
+import { type LoadOptions, reason } from "../config/walk.ts";
 import { type Input, LineTooLong } from "./input.ts";
 import { visibleJson } from "../platform/visible.ts";
 import { atOnce } from "../platform/steps.ts";
@@ -33,7 +33,7 @@ export interface AclStreams {
   readonly stdout: (text: string) => void;
   readonly stderr: (text: string) => void;
   readonly input: Input;
-  readonly surroundings: Surroundings;
+  readonly options: LoadOptions;
 }
 
 const DONE = 0;
@@ -41,7 +41,7 @@ const REFUSED = 1;
 
 /** Returns the exit code: 0 answered, 1 refused. */
 export async function aclCommand(command: AclCommand, on: AclStreams): Promise<number> {
-  const loading = loadConfiguration(command.file, on.surroundings);
+  const loading = loadConfiguration(command.file, on.options);
   if ("findings" in loading) {
     on.stderr(loading.findings);
     return REFUSED;
@@ -59,7 +59,7 @@ export async function aclCommand(command: AclCommand, on: AclStreams): Promise<n
   const findings = new Findings();
   let bytes: Uint8Array;
   try {
-    bytes = on.surroundings.readFile(aclFile);
+    bytes = on.options.readFile(aclFile);
   } catch (error) {
     on.stderr(`saguin: ${plain(aclFile)}: cannot be read: ${reason(error)}\n`);
     return REFUSED;

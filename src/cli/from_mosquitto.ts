@@ -28,7 +28,7 @@ interface Checked {
   readonly credentials: Credentials;
 }
 
-export interface MoveSurroundings {
+export interface MoveOptions {
   readonly stdout: (text: string) => void;
   readonly stderr: (text: string) => void;
   /** As `--check-config`; undefined, with the findings printed, where it refuses. */
@@ -38,7 +38,7 @@ export interface MoveSurroundings {
 /** Returns the exit code: 0 when what was written can be started, whatever had to be said of it. */
 export async function fromMosquitto(
   command: FromMosquittoCommand,
-  on: MoveSurroundings,
+  on: MoveOptions,
 ): Promise<number> {
   const refuse = (says: string) => {
     on.stderr(`saguin: ${plain(says)}\n`);

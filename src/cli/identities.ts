@@ -9,7 +9,7 @@ import { identify, provedName } from "../auth/identity.ts";
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Findings } from "../config/finding.ts";
-import { REAL_SURROUNDINGS } from "../config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../config/walk.ts";
 import type { Identify } from "../mqtt/handshake.ts";
 import type { Log } from "../platform/log.ts";
 import type { Change } from "./reload.ts";
@@ -100,7 +100,7 @@ export class Identities {
     const fresh = await inSlices(
       loadingCredentials(
         this.configuration,
-        REAL_SURROUNDINGS.readFile,
+        DEFAULT_LOAD_OPTIONS.readFile,
         findings,
         () => spawn(DOCUMENT_WORKER),
       ),

@@ -11,7 +11,7 @@ import { Findings, plain } from "../config/finding.ts";
 import { loadConfiguration } from "../config/load.ts";
 import { writeOut } from "../config/output.ts";
 import type { Settings } from "../config/settings.ts";
-import { REAL_SURROUNDINGS, type Surroundings } from "../config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS, type LoadOptions } from "../config/walk.ts";
 import { checkTlsFiles } from "../listeners/tls_files.ts";
 import { systemClock } from "../platform/clock.ts";
 import { readNamedFile } from "../platform/files.ts";
@@ -43,7 +43,7 @@ export interface Dependencies {
   readonly spawn?: (name: string) => Worker;
   /** Sentences about the folders that are not there; absent where files are not real. */
   readonly missingFolders?: typeof missingFolders;
-  readonly surroundings: Surroundings;
+  readonly options: LoadOptions;
 }
 
 const DONE = 0;
@@ -60,8 +60,8 @@ export function realDependencies(
     stderr: (text) => writeAll(Deno.stderr, text),
     input: new TerminalInput(),
     missingFolders,
-    surroundings: {
-      ...REAL_SURROUNDINGS,
+    options: {
+      ...DEFAULT_LOAD_OPTIONS,
       readFile: (path) => readNamedFile(path, true),
       emptyDatabaseBytes,
     },
@@ -127,10 +127,10 @@ interface Loaded {
 
 /** Only the findings when the configuration itself is wrong. */
 function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings"> {
-  const loading = loadConfiguration(file, on.surroundings, true);
+  const loading = loadConfiguration(file, on.options, true);
   if ("findings" in loading) return loading;
   const findings = new Findings();
-  const { readFile } = on.surroundings;
+  const { readFile } = on.options;
   const credentials = loadCredentials(loading.configuration, readFile, findings);
   const { bridges, files } = loading.configuration;
   for (const bridge of bridges) {

@@ -4,7 +4,7 @@ import type { OperationsConfiguration } from "../config/configuration.ts";
 import { OperationsListener, type OperationsListenerOptions } from "../operations/listener.ts";
 import { STANDBY_ROUTES } from "../operations/standby.ts";
 import { Router, type Routes } from "../operations/router.ts";
-import { type RouteParts, routesOf } from "../operations/routes.ts";
+import { type RouteDependencies, routesOf } from "../operations/routes.ts";
 import type { Identities } from "./identities.ts";
 import type { Change } from "./reload.ts";
 import { Dashboard } from "../operations/dashboard.ts";
@@ -36,13 +36,13 @@ export class OperationsService {
   }
 
   /** Answers from now on. The broker runs. */
-  serve(parts: Omit<RouteParts, "credentials">): void {
+  serve(deps: Omit<RouteDependencies, "credentials">): void {
     const { identities } = this;
     const credentials = () => identities.credentials;
-    const dashboard = this.#dashboard = new Dashboard(parts);
+    const dashboard = this.#dashboard = new Dashboard(deps);
     dashboard.history.start();
     const routes = routesOf(
-      { ...parts, credentials },
+      { ...deps, credentials },
       this.configuration.minScrapeIntervalMs,
       dashboard,
     );

@@ -10,7 +10,7 @@ import type { PostgresqlProvider } from "../storage/postgresql/provider.ts";
 import { FileDirectory } from "../storage/snapshot/directory.ts";
 import { SqliteProvider, type SqliteProviderOptions } from "../storage/sqlite/loop/provider.ts";
 
-export interface ProviderSurroundings {
+export interface ProviderOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -38,7 +38,7 @@ export async function loadPostgresql(
 /** The providers that something is kept in, not yet opened. The others are inert, and mentioned. */
 export function makeProviders(
   configuration: Configuration,
-  surroundings: ProviderSurroundings,
+  options: ProviderOptions,
 ): ReadonlyMap<string, Provider> {
   const { maxMessageSize, maxHeaderBytes } = configuration.limits;
   const reserveBytes = maxMessageSize + maxHeaderBytes;
@@ -50,14 +50,14 @@ export function makeProviders(
         amqp: configuration.amqp?.storage === name,
         ingest: configuration.ingest?.storage === name ? configuration.ingest.tables : [],
       };
-      providers.set(name, make(settings, reserveBytes, extensions, surroundings));
-    } else {surroundings.log.info("a storage provider is configured and keeps nothing", {
+      providers.set(name, make(settings, reserveBytes, extensions, options));
+    } else {options.log.info("a storage provider is configured and keeps nothing", {
         provider: name,
       });}
   }
   const inUse = [...configuration.storage.providers.values()].filter(({ name }) => used.has(name));
-  sayWhatIsLost(inUse, configuration.channels, surroundings.log);
-  saySumOfMemory(inUse, surroundings.log);
+  sayWhatIsLost(inUse, configuration.channels, options.log);
+  saySumOfMemory(inUse, options.log);
   return providers;
 }
 
@@ -111,9 +111,9 @@ function make(
   settings: ProviderConfiguration,
   reserveBytes: number,
   extensions: Pick<SqliteProviderOptions, "amqp" | "ingest">,
-  surroundings: ProviderSurroundings,
+  options: ProviderOptions,
 ): Provider {
-  const { clock, timers, log, revision, spawn, onFatal } = surroundings;
+  const { clock, timers, log, revision, spawn, onFatal } = options;
   const { name, maxBytes } = settings;
   if (settings.type === "memory") {
     const { snapshotDir } = settings;
@@ -129,9 +129,9 @@ function make(
     });
   }
   if (settings.type === "postgresql") {
-    return new surroundings.postgresql!({
+    return new options.postgresql!({
       ...settings,
-      ...surroundings,
+      ...options,
       ...extensions,
       reserveBytes,
     });

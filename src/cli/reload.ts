@@ -2,7 +2,7 @@ import { waitingForRestart } from "../config/changes.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
 import type { Settings } from "../config/settings.ts";
-import { REAL_SURROUNDINGS } from "../config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../config/walk.ts";
 import type { MqttListener } from "../mqtt/listeners/listener.ts";
 import { errorText, type Log, type LogfmtLog } from "../platform/log.ts";
 import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts";
@@ -39,11 +39,11 @@ export async function reload(
   parts: readonly Prepare[],
   log: Log,
 ): Promise<void> {
-  const surroundings = {
-    ...REAL_SURROUNDINGS,
+  const options = {
+    ...DEFAULT_LOAD_OPTIONS,
     emptyDatabaseBytes: EMPTY_FILE_PAGES * PAGE_SIZE,
   };
-  const loading = loadConfiguration(file, surroundings);
+  const loading = loadConfiguration(file, options);
   if ("findings" in loading) {
     for (const line of loading.findings.trimEnd().split("\n")) {
       if (!line.startsWith("  - ")) continue;

@@ -3,7 +3,7 @@ import { BridgeRoutes, type Crossing } from "../bridge/describe.ts";
 import { plain } from "../config/finding.ts";
 import type { Channel, Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
-import type { Surroundings } from "../config/walk.ts";
+import type { LoadOptions } from "../config/walk.ts";
 import { filterFault, isSystem } from "../topics/filter.ts";
 import { TopicHolders } from "../topics/holder.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
@@ -22,7 +22,7 @@ export interface RouteStreams {
   readonly stdout: (text: string) => void;
   readonly stderr: (text: string) => void;
   readonly input: Input;
-  readonly surroundings: Surroundings;
+  readonly options: LoadOptions;
 }
 
 /** One line of an answer; null where broadcast has nothing to name. */
@@ -97,7 +97,7 @@ export class RouteTable {
 
 /** Returns the exit code: 0 answered, 1 refused. */
 export async function routeCommand(command: RouteCommand, on: RouteStreams): Promise<number> {
-  const loading = loadConfiguration(command.file, on.surroundings);
+  const loading = loadConfiguration(command.file, on.options);
   if ("findings" in loading) {
     on.stderr(loading.findings);
     return REFUSED;

@@ -90,7 +90,7 @@ export async function startBroker(
     : new (await import("./bridges.ts")).BridgeService(configuration);
   // Nothing is reloaded before it is open.
   let broker: Broker;
-  const parts = [
+  const deps = [
     ...listeners.map(reloadListener),
     ...operations === undefined ? [] : [() => operations.reread()],
     () => identities.reread(spawn, () => broker.withdrawals.review()),
@@ -99,7 +99,7 @@ export async function startBroker(
   ];
   const stop = new Signals(
     log,
-    oneAtATime(() => reload(configuration.file, settings, parts, log), log),
+    oneAtATime(() => reload(configuration.file, settings, deps, log), log),
   );
   stop.listen();
   if (readyFile !== undefined) writeReadyFile(readyFile, log);

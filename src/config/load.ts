@@ -13,7 +13,7 @@ import { Findings } from "./finding.ts";
 import { NamedFiles } from "./named_files.ts";
 import { resolve } from "./resolve.ts";
 import type { Settings } from "./settings.ts";
-import { REAL_SURROUNDINGS, type Surroundings, unreadable, walk } from "./walk.ts";
+import { DEFAULT_LOAD_OPTIONS, type LoadOptions, unreadable, walk } from "./walk.ts";
 
 export type Loading =
   | {
@@ -34,13 +34,13 @@ export type Loading =
  */
 export function loadConfiguration(
   path: string,
-  surroundings: Surroundings = REAL_SURROUNDINGS,
+  options: LoadOptions = DEFAULT_LOAD_OPTIONS,
   openFiles = false,
 ): Loading {
   const findings = new Findings();
   let bytes: Uint8Array;
   try {
-    bytes = surroundings.readFile(path);
+    bytes = options.readFile(path);
   } catch (error) {
     const place = { file: path, line: 0, column: 0 };
     findings.add(place, undefined, unreadable(error));
@@ -48,16 +48,16 @@ export function loadConfiguration(
   }
   const root = readDocument(bytes, path, findings);
   if (root === undefined) return { findings: findings.report(path) };
-  const settings = walk(root, findings, surroundings);
+  const settings = walk(root, findings, options);
   checkLimits(settings, findings);
-  checkStorage(settings, findings, surroundings.emptyDatabaseBytes);
+  checkStorage(settings, findings, options.emptyDatabaseBytes);
   checkChannels(settings, findings);
   checkListeners(settings, findings);
   checkAmqp(settings, findings);
   checkBridges(settings, findings);
   checkIngest(settings, findings);
   if (findings.stopsAStart) {
-    if (openFiles) new NamedFiles(settings).check(surroundings.readFile, findings);
+    if (openFiles) new NamedFiles(settings).check(options.readFile, findings);
     return { findings: findings.report(path) };
   }
   const configuration = resolve(settings, path);

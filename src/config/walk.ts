@@ -13,7 +13,7 @@ import { SCHEMA_ROOT, type SchemaNode } from "./table/schema.ts";
 import { meantKey, unknownKey } from "./unknown.ts";
 
 /** What loading asks of the world around it. */
-export interface Surroundings {
+export interface LoadOptions {
   /** The bytes of a file. @throws whatever the system says */
   readonly readFile: (path: string) => Uint8Array;
   /** Bytes of a database file that holds nothing yet, against which `max_bytes` is checked. */
@@ -21,7 +21,7 @@ export interface Surroundings {
 }
 
 /** The command line puts the measured size of an empty database in place of the published one. */
-export const REAL_SURROUNDINGS: Surroundings = {
+export const DEFAULT_LOAD_OPTIONS: LoadOptions = {
   readFile: (path) => readNamedFile(path),
   emptyDatabaseBytes: 22 * 4096,
 };
@@ -31,9 +31,9 @@ const REFUSED: ReadonlyMap<string, string> = new Map(
 );
 
 /** Reads the root of the main file. */
-export function walk(root: Node, findings: Findings, surroundings: Surroundings): Settings {
+export function walk(root: Node, findings: Findings, options: LoadOptions): Settings {
   const settings = new Settings("", { ...root.place, line: 1, column: 1 });
-  const walker = new Walker(settings, findings, surroundings);
+  const walker = new Walker(settings, findings, options);
   if (root.form === "empty") {
     findings.add(settings.place, undefined, "is empty; write broker: with its id and storage");
     return settings;
@@ -58,7 +58,7 @@ class Walker {
   constructor(
     private readonly root: Settings,
     private readonly findings: Findings,
-    private readonly surroundings: Surroundings,
+    private readonly options: LoadOptions,
   ) {}
 
   /** Fills `block` from the entries of its mapping, then with what the table adds. */
@@ -302,7 +302,7 @@ class Walker {
     }
     let bytes: Uint8Array;
     try {
-      bytes = this.surroundings.readFile(file);
+      bytes = this.options.readFile(file);
     } catch (error) {
       const says = `cannot be read: ${reason(error)}; the path starts from the including file`;
       this.findings.add(item.place, path, says, `!include ${item.text}`);

@@ -42,7 +42,7 @@ function some(count: number, one: string, many = `${one}s`): string {
 
 /** The worst first. */
 export async function problems(dashboard: Dashboard): Promise<Problem[]> {
-  const { broker, amqp, bridges } = dashboard.parts;
+  const { broker, amqp, bridges } = dashboard.deps;
   const stats = await dashboard.stats();
   const all = [
     ...ofStorage(dashboard),
@@ -60,7 +60,7 @@ export async function problems(dashboard: Dashboard): Promise<Problem[]> {
 }
 
 function* ofStorage(dashboard: Dashboard): Iterable<Problem> {
-  for (const { name, unconfirmed } of dashboard.parts.broker.providers.values()) {
+  for (const { name, unconfirmed } of dashboard.deps.broker.providers.values()) {
     if (unconfirmed) {
       yield critical("storage", name, `The database of storage ${name} does not answer`);
     }

@@ -15,7 +15,7 @@ const FRESH_MS = 1_000;
 /** Bridges, groups and providers that have plots of their own. */
 const MOST_PLOTTED = 12;
 
-export interface DashboardParts {
+export interface DashboardDependencies {
   readonly broker: Broker;
   readonly configuration: Configuration;
   /** Undefined where AMQP is not configured. */
@@ -36,8 +36,8 @@ export class Dashboard {
   #before: BrokerStats | undefined;
   #rates = new Map<string, number>();
 
-  constructor(readonly parts: DashboardParts) {
-    const { broker, configuration } = parts;
+  constructor(readonly deps: DashboardDependencies) {
+    const { broker, configuration } = deps;
     this.collector = new StatsCollector(broker, configuration);
     this.topics = configuration.operations?.actions ? new TopicsRoute(broker) : undefined;
     this.#disks = new Disks(configuration);
@@ -48,7 +48,7 @@ export class Dashboard {
   }
 
   #mostLasting(): Provider {
-    const { broker: { providers }, configuration } = this.parts;
+    const { broker: { providers }, configuration } = this.deps;
     const all = [providers.get(configuration.session.storage)!, ...providers.values()];
     return all.find(({ kind }) => kind !== "memory") ??
       all.find(({ name }) => this.#disks.folderOf(name) !== undefined) ?? all[0];
@@ -60,7 +60,7 @@ export class Dashboard {
   }
 
   stats(): Promise<BrokerStats> {
-    const { clock } = this.parts.broker.context;
+    const { clock } = this.deps.broker.context;
     if (this.#stats === undefined || clock.monotonic() - this.#collectedAt >= FRESH_MS) {
       this.#collectedAt = clock.monotonic();
       this.#stats = this.collector.stats(new Pace(clock)).then((stats) => this.#measure(stats));
@@ -99,7 +99,7 @@ export class Dashboard {
   }
 
   async reading(): Promise<Reading> {
-    const { broker, amqp } = this.parts;
+    const { broker, amqp } = this.deps;
     const stats = await this.stats();
     const { sessions, channels } = stats;
     const totals = totalsBody(stats.counters);
@@ -139,9 +139,7 @@ export class Dashboard {
       gauges[`stored:${provider}`] = bytes;
       if (disk_free !== undefined) gauges[`disk_free:${provider}`] = disk_free;
     }
-    const bridges = (this.parts.bridges?.() ?? []).toSorted((a, b) =>
-      b.lag_records - a.lag_records
-    );
+    const bridges = (this.deps.bridges?.() ?? []).toSorted((a, b) => b.lag_records - a.lag_records);
     for (const { name, lag_records, connected } of bridges.slice(0, MOST_PLOTTED)) {
       gauges[`bridge_lag:${name}`] = lag_records;
       gauges[`bridge_up:${name}`] = Number(connected);

@@ -23,11 +23,11 @@ import { refused } from "./v1/refused.ts";
 import { sessions } from "./v1/sessions.ts";
 import { users } from "./v1/users.ts";
 import { groups } from "./v1/groups.ts";
-import { Dashboard, type DashboardParts } from "./dashboard.ts";
+import { Dashboard, type DashboardDependencies } from "./dashboard.ts";
 import { pageAnswers, queueList } from "./lists/routes.ts";
 import { actionRoutes } from "./v1/actions.ts";
 
-export interface RouteParts extends DashboardParts {
+export interface RouteDependencies extends DashboardDependencies {
   readonly settings: Settings;
   /** As read last, at the start or by a reload. */
   readonly credentials: () => Credentials;
@@ -46,12 +46,12 @@ export interface RouteParts extends DashboardParts {
 
 /** @param minScrapeIntervalMs `broker.operations.min_scrape_interval` */
 export function routesOf(
-  parts: RouteParts,
+  deps: RouteDependencies,
   minScrapeIntervalMs: number,
-  dashboard = new Dashboard(parts),
+  dashboard = new Dashboard(deps),
 ): Routes {
-  const { broker, configuration, credentials, version, startedAt, timers } = parts;
-  const { extensions } = parts;
+  const { broker, configuration, credentials, version, startedAt, timers } = deps;
+  const { extensions } = deps;
   const { clock, timers: clockwork, counters } = broker.context;
   const { collector } = dashboard;
   const turn = () => broker.publishTurn();
@@ -65,17 +65,17 @@ export function routesOf(
     version,
     clock,
     startedAt,
-    amqp: parts.amqp,
-    bridges: parts.bridges,
+    amqp: deps.amqp,
+    bridges: deps.bridges,
   });
-  const config = new ConfigRoute(parts.settings);
+  const config = new ConfigRoute(deps.settings);
   const page = pageResponse();
   const actions = new Actions(
     configuration.operations?.actions === true,
     broker.context.log,
     clock,
   );
-  const { tables, data } = new TableRoutes(broker, parts.ingest, actions, dashboard.topics);
+  const { tables, data } = new TableRoutes(broker, deps.ingest, actions, dashboard.topics);
   const unguarded = () =>
     credentials().acl === undefined &&
     configuration.amqp!.listeners.some((listener) =>
@@ -91,9 +91,9 @@ export function routesOf(
         health(turn, clock, clockwork),
     }],
     ["/metrics", { methods: ["GET", "HEAD"], answer: () => scrapes.answer() }],
-    ...parts.api ? [["/api/", apiRoute(parts.api, actions, clock, unguarded)] as const] : [],
+    ...deps.api ? [["/api/", apiRoute(deps.api, actions, clock, unguarded)] as const] : [],
     listing("acl", ({ query }) => acl(credentials().acl, query)),
-    listing("bridges", () => jsonResponse(200, { bridges: parts.bridges?.() ?? [] })),
+    listing("bridges", () => jsonResponse(200, { bridges: deps.bridges?.() ?? [] })),
     listing("config", ({ query }) => config.answer(query)),
     listing("consumers", () => consumers(broker.channels)),
     listing("groups", () => jsonResponse(200, groups(broker))),

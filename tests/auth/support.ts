@@ -28,9 +28,9 @@ export const PLANT = accepted(load(
 ));
 
 /** The bullets of what is wrong with an ACL file, without their dashes. */
-export function aclFindings(text: string, world: Configuration = PLANT): string[] {
+export function aclFindings(text: string, aclContext: Configuration = PLANT): string[] {
   const findings = new Findings();
-  readAcl(utf8(text), ACL_FILE, world, findings);
+  readAcl(utf8(text), ACL_FILE, aclContext, findings);
   if (findings.empty) return [];
   const [header, file, ...bullets] = findings.report(ACL_FILE).trimEnd().split("\n");
   assert.equal(header, "configuration is invalid:");
@@ -39,11 +39,11 @@ export function aclFindings(text: string, world: Configuration = PLANT): string[
 }
 
 /** The ACL of a text in which nothing is wrong. */
-export function acl(text: string, world: Configuration = PLANT): Acl {
+export function acl(text: string, aclContext: Configuration = PLANT): Acl {
   const findings = new Findings();
-  const document = readAcl(utf8(text), ACL_FILE, world, findings);
+  const document = readAcl(utf8(text), ACL_FILE, aclContext, findings);
   assert.ok(findings.empty, findings.report(ACL_FILE));
-  return atOnce(Acl.compile(document, world));
+  return atOnce(Acl.compile(document, aclContext));
 }
 
 /** An ACL of one role, whose rules are given one a line, for everybody. */

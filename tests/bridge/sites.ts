@@ -1,8 +1,8 @@
 /** Brokers with bridges as real processes, and clients that publish and listen at them. */
 import type { BridgeReport } from "../../src/bridge/report.ts";
 import {
+  type BrokerOptions,
   BrokerProcess,
-  type Parts,
   type Place,
   temporaryPlace,
 } from "../support/broker_process.ts";
@@ -16,7 +16,7 @@ import { type Received, WireClient } from "../support/wire.ts";
 
 export const CHANNELS = "log: {type: append}\nstate: {type: latest}\norders: {type: append}";
 
-export interface Plan extends Parts, Files {
+export interface Plan extends BrokerOptions, Files {
   readonly bridges?: Readonly<Record<string, object>>;
 }
 

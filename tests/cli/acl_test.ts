@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { aclCommand } from "../../src/cli/acl.ts";
 import { LineTooLong } from "../../src/cli/input.ts";
-import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
 import { broker } from "../config/support.ts";
 
 const CONFIGURATION = broker(
@@ -51,8 +51,8 @@ async function run({ user, clientId, json = false, input, files = {} }: Options)
       },
       secrets: () => assert.fail("a password was asked for"),
     },
-    surroundings: {
-      ...REAL_SURROUNDINGS,
+    options: {
+      ...DEFAULT_LOAD_OPTIONS,
       readFile: (path) => {
         if (present[path] === undefined) {
           throw new Deno.errors.NotFound("No such file (os error 2)");

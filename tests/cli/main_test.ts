@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { type Dependencies, main } from "../../src/cli/main.ts";
-import { REAL_SURROUNDINGS, type Surroundings } from "../../src/config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS, type LoadOptions } from "../../src/config/walk.ts";
 import { StorageFailure } from "../../src/storage/contract.ts";
 import { NOTICES } from "../../src/notices.ts";
 import { VERSION, versionLine } from "../../src/version.ts";
@@ -12,7 +12,7 @@ async function run(
   argv: readonly string[],
   text = LEAST,
   start: Dependencies["start"] = () => Promise.resolve(0),
-  surroundings: Partial<Surroundings> = {},
+  options: Partial<LoadOptions> = {},
 ) {
   const outcome = { stdout: "", stderr: "", started: undefined as Configuration | undefined };
   const code = await main(argv, {
@@ -26,9 +26,9 @@ async function run(
       lines: () => assert.fail("standard input was read"),
       secrets: () => assert.fail("a password was asked for"),
     },
-    surroundings: {
-      ...REAL_SURROUNDINGS,
-      ...surroundings,
+    options: {
+      ...DEFAULT_LOAD_OPTIONS,
+      ...options,
       readFile: (path) => {
         if (path !== "c.yaml") throw new Deno.errors.NotFound("No such file (os error 2)");
         return new TextEncoder().encode(text);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { main } from "../../src/cli/main.ts";
-import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
 import { runToEnd, temporaryPlace } from "../support/broker_process.ts";
 
 const CHANNELS = `
@@ -136,7 +136,7 @@ async function piped(lines: readonly string[], ...more: string[]) {
       },
       secrets: () => assert.fail("a password was asked for"),
     },
-    surroundings: REAL_SURROUNDINGS,
+    options: DEFAULT_LOAD_OPTIONS,
   });
   return { code, stdout, stderr };
 }

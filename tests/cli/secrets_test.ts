@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { main } from "../../src/cli/main.ts";
-import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { HEADER, startOk } from "../amqp/support/amqp_bytes.ts";
 import {
@@ -98,7 +98,7 @@ function guarded(place: Place, ports: readonly number[]): string {
 }
 
 /** Sends bytes and reads until the broker closes, or has been silent for a while; what it said. */
-async function exchange(conn: Deno.Conn, ...parts: readonly Uint8Array[]): Promise<string> {
+async function exchange(conn: Deno.Conn, ...config: readonly Uint8Array[]): Promise<string> {
   let said = "";
   const reading = (async () => {
     const buffer = new Uint8Array(16_384);
@@ -108,7 +108,7 @@ async function exchange(conn: Deno.Conn, ...parts: readonly Uint8Array[]): Promi
       said += new TextDecoder("latin1").decode(buffer.subarray(0, count));
     }
   })();
-  for (const part of parts) {
+  for (const part of config) {
     await conn.write(part).catch(() => {});
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
@@ -258,7 +258,7 @@ Deno.test("02b 16 no secret comes out of a check, an explanation or a start that
       stdout: take,
       stderr: take,
       input: { lines: lines, secrets: () => assert.fail("a password was asked for") },
-      surroundings: REAL_SURROUNDINGS,
+      options: DEFAULT_LOAD_OPTIONS,
     });
   };
   assert.equal(await run("--check-config", file), 0);

@@ -157,8 +157,8 @@ function write(directory: string, files: Partial<Files>): void {
 }
 
 function all(state: string): Record<string, string> {
-  const parts = ["passwords", "permissions", "origins", "operators", "certificates"];
-  return Object.fromEntries(parts.map((part) => [part, state]));
+  const config = ["passwords", "permissions", "origins", "operators", "certificates"];
+  return Object.fromEntries(config.map((part) => [part, state]));
 }
 
 Deno.test("02b 17 SIGHUP takes everything over, and with any one file bad nothing of it", async () => {

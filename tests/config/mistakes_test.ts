@@ -1,7 +1,7 @@
 /** `mistakes.yaml` is what somebody writes who read the reference once; `mistakes.txt` what is said of it. */
 import assert from "node:assert/strict";
 import { loadConfiguration } from "../../src/config/load.ts";
-import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
 import { FILE } from "./support.ts";
 
 const HERE = new URL("./", import.meta.url);
@@ -10,7 +10,7 @@ const HERE = new URL("./", import.meta.url);
 function report(): string {
   const text = Deno.readFileSync(new URL("mistakes.yaml", HERE));
   const loading = loadConfiguration(FILE, {
-    ...REAL_SURROUNDINGS,
+    ...DEFAULT_LOAD_OPTIONS,
     readFile: (path) => {
       if (path === FILE) return text;
       throw new Deno.errors.NotFound("No such file or directory (os error 2)");

@@ -1,14 +1,16 @@
 import assert from "node:assert/strict";
 import { writeOut } from "../../src/config/output.ts";
 import { readUrl } from "../../src/config/postgresql_url.ts";
-import { configurationText, type Parts } from "../support/broker_process.ts";
+import { type BrokerOptions, configurationText } from "../support/broker_process.ts";
 import { load } from "./support.ts";
 
 const URL = "postgresql://u@db.example/plant";
 
 /** The findings, or the whole configuration as it is printed. */
-function printed(parts: Parts): string {
-  const loading = load(configurationText({ directory: "/d", port: 1883, database: "/d/f" }, parts));
+function printed(config: BrokerOptions): string {
+  const loading = load(
+    configurationText({ directory: "/d", port: 1883, database: "/d/f" }, config),
+  );
   return "findings" in loading ? loading.findings : writeOut(loading.settings);
 }
 
@@ -43,7 +45,7 @@ Deno.test("Q11 a password is not printed, whether its URL is right or wrong", ()
 });
 
 Deno.test("Q11 what PostgreSQL cannot honour is refused by name", () => {
-  const refusals: [Parts, RegExp][] = [
+  const refusals: [BrokerOptions, RegExp][] = [
     [{ url: `${URL}?sslmode=requir` }, /has a sslmode that cannot be used/],
     [{ url: `${URL}?target_session_attrs=standby` }, /since a broker writes/],
     [{ url: `${URL}?options=x` }, /a parameter that is not supported/],
@@ -56,6 +58,6 @@ Deno.test("Q11 what PostgreSQL cannot honour is refused by name", () => {
     ],
     [{ acknowledge: "replicated" }, /needs a provider of type postgresql/],
   ];
-  for (const [parts, says] of refusals) assert.match(printed(parts), says);
+  for (const [config, says] of refusals) assert.match(printed(config), says);
   assert.match(printed({ url: URL }), /acknowledge: synced/);
 });

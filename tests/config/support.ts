@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration, type Loading } from "../../src/config/load.ts";
-import { REAL_SURROUNDINGS, type Surroundings } from "../../src/config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS, type LoadOptions } from "../../src/config/walk.ts";
 
 export const FILE = "/etc/saguin/saguin.yaml";
 
@@ -10,17 +10,17 @@ export const FILE = "/etc/saguin/saguin.yaml";
 export function load(
   text: string,
   others: Readonly<Record<string, string>> = {},
-  surroundings: Partial<Surroundings> = {},
+  options: Partial<LoadOptions> = {},
 ): Loading {
   const files = new Map([[FILE, text], ...Object.entries(others)]);
   return loadConfiguration(FILE, {
-    ...REAL_SURROUNDINGS,
+    ...DEFAULT_LOAD_OPTIONS,
     readFile: (path) => {
       const file = files.get(path);
       if (file === undefined) throw new Deno.errors.NotFound("No such file (os error 2)");
       return new TextEncoder().encode(file);
     },
-    ...surroundings,
+    ...options,
   });
 }
 

@@ -127,13 +127,13 @@ Deno.test("X11 the hold of a channel that is configured no more is dropped, and 
 
 for (const at of ["inside", "before", "after"] as const) {
   Deno.test(`X31 X8 killed ${at} the commit of a release into the reserve: publishes have no room after the start either`, async () => {
-    const parts = {
+    const config = {
       channels: CHANNELS,
       limits: "max_message_size: 8KiB\nmax_header_bytes: 4KiB",
       providerKeys: "max_bytes: 256KiB",
     };
     await using broker = await BrokerProcess.start(
-      (place) => configurationText(place, { ...parts, logLevel: "warn" }),
+      (place) => configurationText(place, { ...config, logLevel: "warn" }),
       undefined,
       killableCommand,
     );

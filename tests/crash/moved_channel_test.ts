@@ -78,8 +78,8 @@ Deno.test("S82 S90 a configuration is judged without its databases, and has no s
   try {
     const checked = async (providerKeys?: string) => {
       const path = place.directory + "/saguin.yaml";
-      const parts = { channels: "plant:\n  type: append", ...(providerKeys && { providerKeys }) };
-      Deno.writeTextFileSync(path, configurationText(place, parts));
+      const config = { channels: "plant:\n  type: append", ...(providerKeys && { providerKeys }) };
+      Deno.writeTextFileSync(path, configurationText(place, config));
       return await runToEnd(["--check-config", path]);
     };
     const database = openDatabase(place.database);

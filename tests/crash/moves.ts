@@ -5,9 +5,9 @@
  */
 import assert from "node:assert/strict";
 import {
+  type BrokerOptions,
   type BrokerProcess,
   configurationText,
-  type Parts,
   type Place,
 } from "../support/broker_process.ts";
 import { left, pinged, published, subscribed, taken } from "../support/clients.ts";
@@ -32,7 +32,7 @@ const WITH_WILL = 0x04;
 const END = "end";
 
 /** Where a broker keeps its data. */
-export type Storage = Pick<Parts, "provider" | "snapshotDir" | "url" | "providerKeys"> & {
+export type Storage = Pick<BrokerOptions, "provider" | "snapshotDir" | "url" | "providerKeys"> & {
   readonly database?: string;
 };
 

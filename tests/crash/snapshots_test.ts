@@ -5,9 +5,9 @@ import { FileKind } from "../../src/storage/snapshot/format.ts";
 import { crc32c } from "../../src/storage/snapshot/crc32c.ts";
 import { decodeChannels } from "../../src/storage/snapshot/decode.ts";
 import {
+  type BrokerOptions,
   BrokerProcess,
   configurationText,
-  type Parts,
   type Place,
   temporaryPlace,
 } from "../support/broker_process.ts";
@@ -21,20 +21,20 @@ function snapshots(place: Place): string {
   return `${place.directory}/snapshots`;
 }
 
-function memory(parts: Parts = {}): (place: Place) => string {
+function memory(config: BrokerOptions = {}): (place: Place) => string {
   return (place) =>
     configurationText(place, {
       provider: "memory",
       snapshotDir: snapshots(place),
       channels: CHANNELS,
-      ...parts,
+      ...config,
     });
 }
 
-async function started(parts: Parts = {}): Promise<BrokerProcess> {
+async function started(config: BrokerOptions = {}): Promise<BrokerProcess> {
   const place = temporaryPlace();
   Deno.mkdirSync(snapshots(place));
-  return await BrokerProcess.start(memory(parts), place);
+  return await BrokerProcess.start(memory(config), place);
 }
 
 /** Every file but the lock, by length and checksum. With its trailer every whole snapshot has the same checksum. */

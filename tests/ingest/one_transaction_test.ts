@@ -7,7 +7,7 @@ import { until } from "../support/wait.ts";
 
 const PERSISTENT = { properties: amqp.PERSISTENT };
 
-const PARTS = {
+const CONFIG = {
   channels: "readings:\n  type: append\n  filter: plant/readings/#\n" +
     "jobs:\n  type: queue\n  filter: plant/jobs\n",
   ingest: "routes: ['plant/#:readings', 'plant/readings/+:again']",
@@ -43,7 +43,7 @@ async function bound(house: AmqpHouse) {
 }
 
 Deno.test("N9, P1 a channel record, a durable AMQP copy and ingest rows are one transaction, before the PUBACK", async () => {
-  await using house = await AmqpHouse.open(PARTS);
+  await using house = await AmqpHouse.open(CONFIG);
   using _worker = await bound(house);
   using client = await house.house.client();
   const commits = await transactions(house, async () => {
@@ -71,7 +71,7 @@ Deno.test("N9, P1 a channel record, a durable AMQP copy and ingest rows are one 
 });
 
 Deno.test("N9, P5 a QoS 2 publish is one transaction at PUBLISH and one at PUBREL, its rows in the second", async () => {
-  await using house = await AmqpHouse.open(PARTS);
+  await using house = await AmqpHouse.open(CONFIG);
   using _worker = await bound(house);
   using client = await house.house.client();
   const held = await transactions(house, async () => {
@@ -89,7 +89,7 @@ Deno.test("N9, P5 a QoS 2 publish is one transaction at PUBLISH and one at PUBRE
 });
 
 Deno.test("N9, T4 what one of the tables refuses, none of them keeps", async () => {
-  await using house = await AmqpHouse.open(PARTS);
+  await using house = await AmqpHouse.open(CONFIG);
   using worker = await bound(house);
   house.execute(
     "CREATE TRIGGER no BEFORE INSERT ON again BEGIN SELECT RAISE(ABORT, 'not today'); END",
@@ -108,8 +108,8 @@ Deno.test("N9, T4 what one of the tables refuses, none of them keeps", async () 
 for (const included of [false, true]) {
   Deno.test(`N4 what crosses over from AMQP is a row with include_amqp only: ${included}`, async () => {
     await using house = await AmqpHouse.open({
-      ...PARTS,
-      ingest: `include_amqp: ${included}\n${PARTS.ingest}`,
+      ...CONFIG,
+      ingest: `include_amqp: ${included}\n${CONFIG.ingest}`,
     });
     using client = await bound(house);
     await client.call(amqp.confirmSelect(1), "select-ok");
@@ -138,8 +138,8 @@ for (const included of [false, true]) {
 
 Deno.test("N9 an AMQP publish with its channel record and its rows is one transaction", async () => {
   await using house = await AmqpHouse.open({
-    ...PARTS,
-    ingest: `include_amqp: true\n${PARTS.ingest}`,
+    ...CONFIG,
+    ingest: `include_amqp: true\n${CONFIG.ingest}`,
   });
   using client = await bound(house);
   await client.call(amqp.confirmSelect(1), "select-ok");

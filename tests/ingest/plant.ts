@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { hashPassword, writeHash } from "../../src/auth/hash.ts";
 import {
+  type BrokerOptions,
   BrokerProcess,
   configurationText,
-  type Parts,
   type Place,
   temporaryPlace,
 } from "../support/broker_process.ts";
@@ -26,7 +26,7 @@ export class Plant implements AsyncDisposable {
   broker!: BrokerProcess;
   readonly #port = freePort();
 
-  static async start(parts: Parts, database?: string): Promise<Plant> {
+  static async start(config: BrokerOptions, database?: string): Promise<Plant> {
     const [plant, place] = [new Plant(), { ...temporaryPlace(), ...database && { database } }];
     const hash = writeHash(await hashPassword(new TextEncoder().encode("secret")));
     Deno.writeTextFileSync(
@@ -34,18 +34,18 @@ export class Plant implements AsyncDisposable {
       `operator:${hash}\npanel:${hash}:/v1/operations/ingest/readings\n`,
       { mode: 0o600 },
     );
-    plant.broker = await BrokerProcess.start(plant.#text(parts), place);
+    plant.broker = await BrokerProcess.start(plant.#text(config), place);
     return plant;
   }
 
-  configure(parts: Parts): void {
-    this.broker.configure(this.#text(parts));
+  configure(config: BrokerOptions): void {
+    this.broker.configure(this.#text(config));
   }
 
-  #text(parts: Parts): (place: Place) => string {
+  #text(config: BrokerOptions): (place: Place) => string {
     return (place) =>
       configurationText(place, {
-        ...parts,
+        ...config,
         broker: `operations: {actions: true, password_file: ${place.directory}/operators, ` +
           `listen: {tcp: {address: 127.0.0.1:${this.#port}}}}`,
       });

@@ -34,13 +34,13 @@ function start(provider: "sqlite" | "memory", offset: string, period: string) {
   setClock(place, offset);
   const ingest =
     `routes: [{filter: "log/#", table: t, retention_period: ${period}}, {filter: "tick/#", table: ticks, retention_period: 1s}]`;
-  const parts = {
+  const config = {
     provider,
     snapshotDir: place.directory,
     channels: channels(period),
     ...provider === "sqlite" && { ingest },
   };
-  return BrokerProcess.start(() => configurationText(place, parts), place, (directory) => [
+  return BrokerProcess.start(() => configurationText(place, config), place, (directory) => [
     "env",
     `LD_PRELOAD=${LIBRARY}`,
     `FAKETIME_TIMESTAMP_FILE=${directory}/clock`,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { rule, to } from "../bridge/sites.ts";
-import { BrokerProcess, configurationText, type Parts } from "../support/broker_process.ts";
+import { type BrokerOptions, BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { left, published, subscribed, taken, takenAll } from "../support/clients.ts";
 import { SmallDisk } from "../support/small_disk.ts";
 import { until } from "../support/wait.ts";
@@ -10,12 +10,16 @@ import { WireClient } from "../support/wire.ts";
 
 const MIB = 1024 * 1024;
 
-function startOn(disk: SmallDisk, parts: Parts = {}, bridges?: object): Promise<BrokerProcess> {
+function startOn(
+  disk: SmallDisk,
+  config: BrokerOptions = {},
+  bridges?: object,
+): Promise<BrokerProcess> {
   return BrokerProcess.start(
     (place) =>
       configurationText({ ...place, database: `${disk.path}/broker.db` }, {
         limits: "session_queue_bytes: 64MiB",
-        ...parts,
+        ...config,
       }) + (bridges === undefined ? "" : `\nbridges: ${JSON.stringify(bridges)}\n`),
     undefined,
     () => disk.command(),

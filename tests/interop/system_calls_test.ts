@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import {
+  type BrokerOptions,
   BrokerProcess,
   configurationText,
   executable,
-  type Parts,
   type Place,
 } from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
@@ -17,9 +17,9 @@ import { WireClient } from "../support/wire.ts";
 const CALLS = "fsync,fdatasync,?rename,renameat,renameat2,umask,bind";
 const LOG = "log: {type: append, filter: log/#}";
 
-function traced(parts: (place: Place) => Parts): Promise<BrokerProcess> {
+function traced(config: (place: Place) => BrokerOptions): Promise<BrokerProcess> {
   return BrokerProcess.start(
-    (place) => configurationText(place, parts(place)),
+    (place) => configurationText(place, config(place)),
     undefined,
     // With -D the broker stays the child, and gets the test's signals.
     (

@@ -13,7 +13,7 @@ import {
   sharedFilter,
 } from "./facts.ts";
 import { settle } from "./reading.ts";
-import { EXPIRY_SLACK_MS } from "./world.ts";
+import { EXPIRY_SLACK_MS } from "./test_broker.ts";
 
 export class Casting {
   /** A DISCONNECT or a takeover of the client is under way, and its outcome not heard yet. */

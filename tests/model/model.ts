@@ -36,7 +36,7 @@ import {
 import { channelsOf, Reading } from "./reading.ts";
 import { Records } from "./records.ts";
 import { MEET_MS, Working } from "./working.ts";
-import { EXPIRY_SLACK_MS, MAX_EXPIRY } from "./world.ts";
+import { EXPIRY_SLACK_MS, MAX_EXPIRY } from "./test_broker.ts";
 
 /** What a CONNECT asks for, as far as a session keeps it. */
 export interface Asked {

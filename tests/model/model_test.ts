@@ -5,7 +5,7 @@
  */
 import { CAMPAIGN } from "../support/campaign.ts";
 import { Random, seeded } from "../support/random.ts";
-import { HouseWorld } from "./house_world.ts";
+import { InProcessBroker } from "./in_process_broker.ts";
 import { type Failure, Runner } from "./runner.ts";
 import { draw, type Schedule, type StorageKind } from "./schedule.ts";
 import { shrink } from "./shrink.ts";
@@ -16,8 +16,8 @@ const FOUND = new URL("../../run/model/", import.meta.url);
 const STORAGES: readonly StorageKind[] = ["sqlite", "memory"];
 
 async function run(schedule: Schedule): Promise<Failure | undefined> {
-  await using world = await HouseWorld.open(schedule.storage);
-  return await Runner.run(world, schedule);
+  await using testBroker = await InProcessBroker.open(schedule.storage);
+  return await Runner.run(testBroker, schedule);
 }
 
 /** A schedule that an earlier broker broke a promise in, or an earlier model thought so. */

@@ -1,6 +1,6 @@
-import type { Parts } from "../support/broker_process.ts";
+import type { BrokerOptions } from "../support/broker_process.ts";
 import { Random } from "../support/random.ts";
-import { ProcessWorld } from "./process_world.ts";
+import { SpawnedBroker } from "./spawned_broker.ts";
 import { Runner } from "./runner.ts";
 import { draw, type Schedule, type StorageKind } from "./schedule.ts";
 
@@ -16,11 +16,11 @@ function untrimmed({ storage, steps }: Schedule): Schedule {
 export async function runOverProcess(
   seed: number,
   storage: StorageKind,
-  parts: Parts = {},
+  config: BrokerOptions = {},
 ): Promise<void> {
   const schedule = untrimmed(draw(new Random(seed), storage, STEPS));
-  await using world = await ProcessWorld.open(storage, parts);
-  const failure = await Runner.run(world, schedule);
+  await using testBroker = await SpawnedBroker.open(storage, config);
+  const failure = await Runner.run(testBroker, schedule);
   if (failure === undefined) return;
   throw new Error(
     `SAGUIN_SEED=${seed} breaks ${failure.rule} at step ${failure.step}: ${failure.message}\n` +

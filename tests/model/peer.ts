@@ -15,7 +15,7 @@ import {
   type ServerPacket,
 } from "../support/mqtt_bytes.ts";
 import type { Subscription } from "./facts.ts";
-import type { ClientWire, World } from "./world.ts";
+import type { ClientWire, TestBroker } from "./test_broker.ts";
 
 export type Received = Extract<ServerPacket, { type: "publish" }>;
 
@@ -73,8 +73,8 @@ export class Peer {
     private readonly events: PeerEvents,
   ) {}
 
-  async open(world: World, deaf = false): Promise<void> {
-    this.#wire = await world.open({
+  async open(testBroker: TestBroker, deaf = false): Promise<void> {
+    this.#wire = await testBroker.open({
       data: (bytes) => this.#take(bytes),
       closed: () => this.#gone(),
     }, deaf);

@@ -1,6 +1,6 @@
 /** A connection without a socket. */
 import type { ByteLink } from "../../src/listeners/byte_link.ts";
-import type { ClientWire, WireEvents } from "./world.ts";
+import type { ClientWire, WireEvents } from "./test_broker.ts";
 
 /** Both ends of a connection. */
 export class Pipe implements ByteLink, ClientWire {

@@ -7,7 +7,7 @@ import { Hearing } from "./hearing.ts";
 import { type Asked, Model } from "./model.ts";
 import { Peer, type Received } from "./peer.ts";
 import { APPENDS, QUEUES, type Schedule, type Step } from "./schedule.ts";
-import type { World } from "./world.ts";
+import type { TestBroker } from "./test_broker.ts";
 
 const LOGS = [...APPENDS, ...QUEUES.map((queue) => `${queue}__dlq`)];
 /** Those whose floor retention moves. */
@@ -44,11 +44,11 @@ export class Runner {
   #broken: unknown;
 
   private constructor(
-    private readonly world: World,
+    private readonly testBroker: TestBroker,
     private readonly storage: Schedule["storage"],
   ) {
-    this.model = new Model(world.slackMs);
-    const now = () => world.now;
+    this.model = new Model(testBroker.slackMs);
+    const now = () => testBroker.now;
     this.hearing = new Hearing(this.model, now);
     this.model.casting.parting = (client) =>
       this.#usable(client) === undefined ||
@@ -57,8 +57,8 @@ export class Runner {
   }
 
   /** What was broken; undefined when all was kept. */
-  static async run(world: World, schedule: Schedule): Promise<Failure | undefined> {
-    const runner = new Runner(world, schedule.storage);
+  static async run(testBroker: TestBroker, schedule: Schedule): Promise<Failure | undefined> {
+    const runner = new Runner(testBroker, schedule.storage);
     let step = 0;
     try {
       await runner.#watch();
@@ -74,7 +74,7 @@ export class Runner {
   }
 
   get #now(): number {
-    return this.world.now;
+    return this.testBroker.now;
   }
 
   #check(): void {
@@ -83,7 +83,7 @@ export class Runner {
 
   async #settle(): Promise<void> {
     // Where nobody can look into the broker, a PINGRESP says that what was sent is read.
-    if (this.world.slackMs > 0) {
+    if (this.testBroker.slackMs > 0) {
       await until("the broker's answers", () => {
         this.#check();
         return !this.#open.values().some((peer) => peer.unanswered) &&
@@ -91,7 +91,7 @@ export class Runner {
       });
       await Promise.all(this.#open.values().map((peer) => peer.read()));
     }
-    await this.world.settle();
+    await this.testBroker.settle();
     this.#check();
     this.#disturbed.clear();
     this.#reckonNexts();
@@ -111,7 +111,7 @@ export class Runner {
   async #step(step: Step): Promise<void> {
     await this.#act(step);
     if (step.turns === undefined) await this.#settle();
-    else await this.world.turns(step.turns);
+    else await this.testBroker.turns(step.turns);
     this.#check();
   }
 
@@ -195,18 +195,18 @@ export class Runner {
       await this.#stats(TRIMMED);
     }
     const peer = this.#peer(client, level);
-    await peer.open(this.world);
+    await peer.open(this.testBroker);
     const expiry = level === 5 ? step.expiry : 0;
     this.#asked.set(peer, { client, level, clean, expiry, window: level === 5 ? window : 65_535 });
     peer.connect({ clean, expiry, window });
   }
 
   async #impostor({ client, how, clean }: Of<"impostor">): Promise<void> {
-    if (how === "cut" && !this.world.deafness) return;
+    if (how === "cut" && !this.testBroker.deafness) return;
     const peer = this.#peer(client, 5);
     this.#impostors.add(peer);
     this.model.disturbed(client);
-    await peer.open(this.world, how === "cut");
+    await peer.open(this.testBroker, how === "cut");
     peer.connect({ clean, expiry: 3_000, window: 10, badWill: how === "refused" });
   }
 
@@ -403,7 +403,7 @@ export class Runner {
     await this.#settle();
     this.#letGo();
     const since = this.#now;
-    await this.world.pass(ms);
+    await this.testBroker.pass(ms);
     await this.#settle();
     await this.#stats(TRIMMED);
     this.model.idle(since, this.#now, (client) => this.#peers.get(client)?.outstanding.size ?? 0);
@@ -413,8 +413,8 @@ export class Runner {
     this.#stopping = true;
     for (const client of this.#disturbed) this.model.unheard(client);
     this.#disturbed.clear();
-    if (graceful) await this.world.restart(downMs);
-    else await this.world.crash(downMs);
+    if (graceful) await this.testBroker.restart(downMs);
+    else await this.testBroker.crash(downMs);
     this.#check();
     this.#letGo();
     this.#stopping = false;
@@ -440,7 +440,7 @@ export class Runner {
     this.#observer = this.#peer("observer", 5);
     this.#collector = this.#peer("surveyor", 5);
     for (const peer of [this.#observer, this.#collector]) {
-      await peer.open(this.world);
+      await peer.open(this.testBroker);
       const expiry = peer === this.#collector ? 3_600 : 0;
       peer.connect({ clean: true, expiry, window: 1_000 });
     }
@@ -500,7 +500,7 @@ export class Runner {
       if (rounds > 20 * MOST_ROUNDS) {
         throw new Broken("5", "the jobs of a queue do not come to an end");
       }
-      await this.world.pass(quiet === 0 ? 250 : 10_000);
+      await this.testBroker.pass(quiet === 0 ? 250 : 10_000);
       await this.#settle();
       quiet = this.asking.acknowledgeAll(this.#peers.values()) ? 0 : quiet + 1;
       await this.#settle();
@@ -518,7 +518,7 @@ export class Runner {
       closed: (peer) => this.#open.delete(peer),
     });
     this.#open.add(reader);
-    await reader.open(this.world);
+    await reader.open(this.testBroker);
     reader.connect({ clean: true, expiry: 0, window: 1_000 });
     await this.#settle();
     reader.subscribe(1, ["state/#", "kept/#"], 0, 0);

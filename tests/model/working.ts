@@ -1,6 +1,6 @@
 /** What queues promise: one holder, one place, and only an answer resolves. */
 import { at, Broken, type Facts, isQueue, type Job, type SessionFacts } from "./facts.ts";
-import { QUEUE_RULES } from "./world.ts";
+import { QUEUE_RULES } from "./test_broker.ts";
 
 /** An offer as it arrived. */
 export interface Offered {

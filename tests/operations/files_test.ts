@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { loadCredentials } from "../../src/auth/credentials.ts";
 import { Findings } from "../../src/config/finding.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
-import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
 import type { HttpResponse } from "../../src/operations/http/message.ts";
 import { acl } from "../../src/operations/v1/acl.ts";
 import { ConfigRoute } from "../../src/operations/v1/config.ts";
@@ -54,7 +54,7 @@ function load() {
     if (!(path in FILES)) throw new Deno.errors.NotFound(`no ${path}`);
     return new TextEncoder().encode(FILES[path]);
   };
-  const loading = loadConfiguration(FILE, { ...REAL_SURROUNDINGS, readFile });
+  const loading = loadConfiguration(FILE, { ...DEFAULT_LOAD_OPTIONS, readFile });
   if ("findings" in loading) assert.fail(loading.findings);
   const findings = new Findings();
   const credentials = loadCredentials(loading.configuration, readFile, findings);
@@ -141,7 +141,7 @@ Deno.test("05 7.2 config: sections compose, an unused one is empty, an unknown o
     /bridges, channels, limits, listeners, operations, providers, storage/,
   );
   const least = loadConfiguration(FILE, {
-    ...REAL_SURROUNDINGS,
+    ...DEFAULT_LOAD_OPTIONS,
     readFile: () => new TextEncoder().encode(LEAST),
   });
   if ("findings" in least) assert.fail(least.findings);

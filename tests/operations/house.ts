@@ -4,11 +4,11 @@ import { PasswordChecker } from "../../src/auth/password_checker.ts";
 import { Findings } from "../../src/config/finding.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import type { Settings } from "../../src/config/settings.ts";
-import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
 import { OperationsListener } from "../../src/operations/listener.ts";
 import { Router } from "../../src/operations/router.ts";
 import { routesOf } from "../../src/operations/routes.ts";
-import { configurationText, type Parts } from "../support/broker_process.ts";
+import { type BrokerOptions, configurationText } from "../support/broker_process.ts";
 import { House } from "../support/house.ts";
 import { ask, type RawAnswer } from "../support/http.ts";
 import { Metrics } from "../support/metrics.ts";
@@ -28,15 +28,15 @@ export class OperationsHouse implements AsyncDisposable {
 
   /** `files`: what the configuration names, by path. */
   static async open(
-    parts: Parts = {},
+    config: BrokerOptions = {},
     files: Readonly<Record<string, string>> = {},
   ): Promise<OperationsHouse> {
-    const house = await House.open(parts);
+    const house = await House.open(config);
     const place = { directory: "/nowhere", port: 1883, database: "/nowhere/b.db" };
     const bytes = (text: string) => new TextEncoder().encode(text);
     const loading = loadConfiguration("/etc/saguin.yaml", {
-      ...REAL_SURROUNDINGS,
-      readFile: () => bytes(configurationText(place, parts)),
+      ...DEFAULT_LOAD_OPTIONS,
+      readFile: () => bytes(configurationText(place, config)),
     });
     if ("findings" in loading) throw new Error(loading.findings);
     const findings = new Findings();

@@ -4,9 +4,9 @@ import { connect as tlsConnect } from "node:tls";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { haproxy, proxyHeader } from "../listeners/proxy_bytes.ts";
 import {
+  type BrokerOptions,
   BrokerProcess,
   configurationText,
-  type Parts,
   type Place,
   runToEnd,
   temporaryPlace,
@@ -233,7 +233,7 @@ Deno.test("05 2.4, 05 12.3 SIGHUP reads operators and certificates again, all of
 
 Deno.test("05 12.3 a reload says what is in force now: the level, the pages of a ws listener, what waits for a restart", async () => {
   const web = freePort();
-  const text = (pages: string, logLevel: Parts["logLevel"]) => (place: Place) =>
+  const text = (pages: string, logLevel: BrokerOptions["logLevel"]) => (place: Place) =>
     configurationText(place, {
       logLevel,
       listen: `tcp: {address: "127.0.0.1:${place.port}"}\n` +
@@ -252,7 +252,7 @@ Deno.test("05 2.3 a start and --check-config refuse the same operations block, i
   const refused = async (
     block: (place: Place) => string,
     pattern: RegExp,
-    mqtt: Partial<Parts> = {},
+    mqtt: Partial<BrokerOptions> = {},
   ) => {
     const place = temporaryPlace();
     try {

@@ -4,7 +4,7 @@ import { fill, kept, receive } from "../../bench/support/traffic.ts";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../amqp/support/client.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
-import { BrokerProcess, configurationText, type Parts } from "../support/broker_process.ts";
+import { type BrokerOptions, BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { left, published, subscribed, taken } from "../support/clients.ts";
 import { ask, basic, RawHttp } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
@@ -38,7 +38,8 @@ export class Plant implements AsyncDisposable {
 
   /** `more`: further top-level blocks. */
   static async open(
-    { actions = true, more = "", ...parts }: Parts & { actions?: boolean; more?: string } = {},
+    { actions = true, more = "", ...config }: BrokerOptions & { actions?: boolean; more?: string } =
+      {},
   ): Promise<Plant> {
     const plant = new Plant();
     const listen = (port: number) => `listen: {tcp: {address: "127.0.0.1:${port}"}}`;
@@ -50,12 +51,12 @@ export class Plant implements AsyncDisposable {
       Deno.writeTextFileSync(file, lines.join(""));
       const broker =
         `operations: {actions: ${actions}, password_file: ${file}, ${listen(plant.where.port)}}\n` +
-        (parts.provider === "memory" ? "" : `amqp: {${listen(plant.amqpPort)}}`);
+        (config.provider === "memory" ? "" : `amqp: {${listen(plant.amqpPort)}}`);
       return configurationText(place, {
         channels: CHANNELS,
         broker,
         snapshotDir: `${place.directory}/snapshots`,
-        ...parts,
+        ...config,
       }) + more;
     });
     return plant;

@@ -3,13 +3,13 @@ import { recordSize, utf8Length } from "../../src/storage/record.ts";
 import { storedSize } from "../../src/storage/sqlite/workers/opening.ts";
 import { Random } from "../support/random.ts";
 
-const PARTS = ["a", "é", "机", "😀", "\u{10ffff}", "\u07ff", "\u0800", "\uffff", ""];
+const CONFIG = ["a", "é", "机", "😀", "\u{10ffff}", "\u07ff", "\u0800", "\uffff", ""];
 
 Deno.test("S14 a record's size is that of payload, topic, id and User Properties in UTF-8, from its row too", () => {
   const random = new Random(14);
   const encoder = new TextEncoder();
   const bytes = (text: string) => encoder.encode(text).byteLength;
-  const text = () => Array.from({ length: random.below(8) }, () => random.pick(PARTS)).join("");
+  const text = () => Array.from({ length: random.below(8) }, () => random.pick(CONFIG)).join("");
   for (let i = 0; i < 300; i++) {
     const [topic, messageId] = [text(), text()];
     assert.equal(utf8Length(topic), bytes(topic));

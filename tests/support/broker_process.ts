@@ -24,7 +24,7 @@ export interface Place {
 }
 
 /** The parts of a configuration that tests vary; the rest is the least that loads. */
-export interface Parts {
+export interface BrokerOptions {
   /** Of the default provider. */
   readonly provider?: "sqlite" | "memory";
   /** Makes the default provider one of PostgreSQL. */
@@ -53,16 +53,16 @@ export interface Parts {
 }
 
 /** A configuration file's text: one TCP listener on loopback, one provider, keep everything. */
-export function configurationText(place: Place, parts: Parts = {}): string {
-  const provider = parts.url === undefined ? parts.provider ?? "sqlite" : "postgresql";
+export function configurationText(place: Place, config: BrokerOptions = {}): string {
+  const provider = config.url === undefined ? config.provider ?? "sqlite" : "postgresql";
   const lines = [
     "broker:",
     "  id: test",
-    `  log_level: ${parts.logLevel ?? "info"}`,
+    `  log_level: ${config.logLevel ?? "info"}`,
     "  mqtt:",
     "    listen:",
-    indented(parts.listen ?? `tcp:\n  address: 127.0.0.1:${place.port}`, 6),
-    ...parts.mqtt === undefined ? [] : [indented(parts.mqtt, 4)],
+    indented(config.listen ?? `tcp:\n  address: 127.0.0.1:${place.port}`, 6),
+    ...config.mqtt === undefined ? [] : [indented(config.mqtt, 4)],
     "  storage:",
     "    default: store",
     "    default_retention_period: none",
@@ -71,17 +71,17 @@ export function configurationText(place: Place, parts: Parts = {}): string {
     "      store:",
     `        type: ${provider}`,
     provider === "postgresql"
-      ? `        url: ${parts.url}`
+      ? `        url: ${config.url}`
       : provider === "sqlite"
       ? `        file_path: ${place.database}`
-      : `        snapshot_dir: ${parts.snapshotDir ?? "none"}`,
+      : `        snapshot_dir: ${config.snapshotDir ?? "none"}`,
   ];
-  if (parts.acknowledge !== undefined) lines.push(`        acknowledge: ${parts.acknowledge}`);
-  if (parts.providerKeys !== undefined) lines.push(indented(parts.providerKeys, 8));
-  if (parts.limits !== undefined) lines.push("  limits:", indented(parts.limits, 4));
-  if (parts.broker !== undefined) lines.push(indented(parts.broker, 2));
-  if (parts.channels !== undefined) lines.push("channels:", indented(parts.channels, 2));
-  if (parts.ingest !== undefined) lines.push("ingest:", indented(parts.ingest, 2));
+  if (config.acknowledge !== undefined) lines.push(`        acknowledge: ${config.acknowledge}`);
+  if (config.providerKeys !== undefined) lines.push(indented(config.providerKeys, 8));
+  if (config.limits !== undefined) lines.push("  limits:", indented(config.limits, 4));
+  if (config.broker !== undefined) lines.push(indented(config.broker, 2));
+  if (config.channels !== undefined) lines.push("channels:", indented(config.channels, 2));
+  if (config.ingest !== undefined) lines.push("ingest:", indented(config.ingest, 2));
   return lines.join("\n") + "\n";
 }
 
@@ -319,9 +319,9 @@ export class BrokerProcess {
   async #collect(stream: ReadableStream<Uint8Array>): Promise<void> {
     let rest = "";
     for await (const text of stream.pipeThrough(new TextDecoderStream())) {
-      const parts = (rest + text).split("\n");
-      rest = parts.pop()!;
-      this.lines.push(...parts);
+      const config = (rest + text).split("\n");
+      rest = config.pop()!;
+      this.lines.push(...config);
     }
     if (rest !== "") this.lines.push(rest);
   }

@@ -4,7 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { cheapHash } from "../auth/cheap_hash.ts";
-import { BrokerProcess, configurationText, type Parts, type Place } from "./broker_process.ts";
+import {
+  type BrokerOptions,
+  BrokerProcess,
+  configurationText,
+  type Place,
+} from "./broker_process.ts";
 import type { ConnectOptions } from "./mqtt_bytes.ts";
 import { until } from "./wait.ts";
 import { WireClient } from "./wire.ts";
@@ -31,10 +36,10 @@ export class Guarded implements AsyncDisposable {
 
   private constructor(readonly broker: BrokerProcess) {}
 
-  static async start(files: Files, parts: Parts = {}): Promise<Guarded> {
+  static async start(files: Files, config: BrokerOptions = {}): Promise<Guarded> {
     const broker = await BrokerProcess.start((place) => {
       write(place, files);
-      return configuration(place, files, parts);
+      return configuration(place, files, config);
     });
     return new Guarded(broker);
   }
@@ -107,7 +112,7 @@ export function write({ directory }: Place, { users, acl }: Files): void {
 export function configuration(
   place: Place,
   { users, acl, listener = "", mqtt = "" }: Files,
-  parts: Parts,
+  config: BrokerOptions,
 ) {
   const keys = [
     users === undefined ? "" : `    password_file: ${place.directory}/passwords\n`,
@@ -120,7 +125,7 @@ export function configuration(
     listen: `tcp:\n  address: 127.0.0.1:${place.port}\n  ${
       listener.replaceAll("$DIR", place.directory)
     }`,
-    ...parts,
+    ...config,
   }).replace("  mqtt:\n", () => `  mqtt:\n${keys}`);
 }
 

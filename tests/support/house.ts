@@ -18,7 +18,7 @@ import { IngestService } from "../../src/cli/ingest.ts";
 import { makeProviders } from "../../src/cli/providers.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
-import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
 import { Admission } from "../../src/listeners/admission.ts";
 import { MqttListener } from "../../src/mqtt/listeners/listener.ts";
 import { systemClock } from "../../src/platform/clock.ts";
@@ -26,7 +26,7 @@ import { randomIds } from "../../src/platform/ids.ts";
 import { HeapTimers } from "../../src/platform/timers.ts";
 import { BROADCAST_LOG, type Provider, RETAINED } from "../../src/storage/contract.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
-import { configurationText, type Parts, type Place } from "./broker_process.ts";
+import { type BrokerOptions, configurationText, type Place } from "./broker_process.ts";
 import { Faults } from "./faults.ts";
 import type { ConnectOptions } from "./mqtt_bytes.ts";
 import { StoreActivity } from "./store_activity.ts";
@@ -41,7 +41,7 @@ const WORKER = new URL("../storage/sqlite/support/worker_entry.ts", import.meta.
 export type ProviderKind = "memory" | "sqlite";
 
 /** Parts of a configuration, and whether a memory provider keeps snapshots over a graceful stop. */
-export interface HouseParts extends Parts {
+export interface HouseOptions extends BrokerOptions {
   readonly snapshots?: boolean;
 }
 
@@ -63,27 +63,32 @@ export class House implements AsyncDisposable {
   #open = false;
   readonly #database: string;
 
-  private constructor(private parts: HouseParts, private readonly directory: string) {
+  private constructor(private config: HouseOptions, private readonly directory: string) {
     // Workers cost more than what these tests read; the executable's tests have them.
-    if (parts.provider !== "memory" && parts.providerKeys?.includes("read_connections") !== true) {
-      this.parts = { ...parts, providerKeys: `read_connections: 0\n${parts.providerKeys ?? ""}` };
+    if (
+      config.provider !== "memory" && config.providerKeys?.includes("read_connections") !== true
+    ) {
+      this.config = {
+        ...config,
+        providerKeys: `read_connections: 0\n${config.providerKeys ?? ""}`,
+      };
     }
     this.#database = `${directory}/broker.db`;
   }
 
-  /** Opens a broker on fresh files. What `parts` leaves out is the least that loads. */
-  static async open(parts: HouseParts = {}): Promise<House> {
+  /** Opens a broker on fresh files. What `config` leaves out is the least that loads. */
+  static async open(config: HouseOptions = {}): Promise<House> {
     Deno.mkdirSync(RUN, { recursive: true });
-    const house = new House(parts, Deno.makeTempDirSync({ dir: RUN }));
+    const house = new House(config, Deno.makeTempDirSync({ dir: RUN }));
     await house.#start();
     return house;
   }
 
   async #start(): Promise<void> {
-    const { snapshots, ...parts } = this.parts;
+    const { snapshots, ...config } = this.config;
     const snapshotDir = snapshots === true ? `${this.directory}/snapshots` : undefined;
     if (snapshotDir !== undefined) Deno.mkdirSync(snapshotDir, { recursive: true });
-    this.configuration = load({ ...parts, snapshotDir }, {
+    this.configuration = load({ ...config, snapshotDir }, {
       directory: this.directory,
       port: 0,
       database: this.#database,
@@ -164,8 +169,8 @@ export class House implements AsyncDisposable {
   }
 
   /** Replaces what the next start is configured with. */
-  configure(parts: Parts): void {
-    this.parts = parts;
+  configure(config: BrokerOptions): void {
+    this.config = config;
   }
 
   get port(): number {
@@ -204,8 +209,8 @@ export class House implements AsyncDisposable {
   }
 
   /** Other parts of the configuration, from the next start on. */
-  change(parts: HouseParts): void {
-    this.parts = { ...this.parts, ...parts };
+  change(config: HouseOptions): void {
+    this.config = { ...this.config, ...config };
   }
 
   /** A graceful stop; the files stay. */
@@ -253,7 +258,7 @@ export class House implements AsyncDisposable {
     const database = openDatabase(this.#database, { readOnly: true });
     database.exec(`VACUUM INTO '${directory}/broker.db'`);
     database.close();
-    const house = new House(this.parts, directory);
+    const house = new House(this.config, directory);
     house.time.begin(this.time.monotonic() + downtimeMs);
     await house.#start();
     return house;
@@ -285,9 +290,12 @@ export class House implements AsyncDisposable {
   }
 }
 
-function load(parts: Parts, place: Place): Configuration {
-  const bytes = new TextEncoder().encode(configurationText(place, parts));
-  const loading = loadConfiguration("house.yaml", { ...REAL_SURROUNDINGS, readFile: () => bytes });
+function load(config: BrokerOptions, place: Place): Configuration {
+  const bytes = new TextEncoder().encode(configurationText(place, config));
+  const loading = loadConfiguration("house.yaml", {
+    ...DEFAULT_LOAD_OPTIONS,
+    readFile: () => bytes,
+  });
   if ("findings" in loading) throw new Error(loading.findings);
   return loading.configuration;
 }
@@ -301,10 +309,10 @@ export type Rule = (house: House, provider: ProviderKind) => Promise<void>;
 const BOTH: readonly ProviderKind[] = ["memory", "sqlite"];
 
 /** Declares the same test over both providers, each on a broker of its own; the name says which. */
-export function overBoth(name: string, parts: HouseParts, test: Rule, providers = BOTH): void {
+export function overBoth(name: string, config: HouseOptions, test: Rule, providers = BOTH): void {
   for (const provider of providers) {
     Deno.test(`${name} (${provider})`, async () => {
-      await using house = await House.open({ ...parts, provider });
+      await using house = await House.open({ ...config, provider });
       await test(house, provider);
     });
   }
@@ -316,13 +324,13 @@ export function overBoth(name: string, parts: HouseParts, test: Rule, providers 
  */
 export function rules(
   title: string,
-  parts: HouseParts,
+  config: HouseOptions,
   tests: Readonly<Record<string, Rule>>,
   providers = BOTH,
 ): void {
   for (const provider of providers) {
     Deno.test(`${title} (${provider})`, async (context) => {
-      await using house = await House.open({ ...parts, provider });
+      await using house = await House.open({ ...config, provider });
       for (const [name, test] of Object.entries(tests)) {
         // What the broker does after an answer may outlast the step.
         await context.step({

@@ -112,7 +112,7 @@ overBoth("02b 11 values that a filter no longer matches stay, and are counted at
 });
 
 Deno.test("02b 12 a move that does not fit refuses the start, naming channel, provider and count", async () => {
-  const parts = (channels?: string) => (place: { directory: string }) =>
+  const config = (channels?: string) => (place: { directory: string }) =>
     configurationText({ ...place, port, database: "" }, {
       provider: "memory",
       snapshotDir: `${place.directory}/snapshots`,
@@ -124,7 +124,7 @@ Deno.test("02b 12 a move that does not fit refuses the start, naming channel, pr
   await using broker = await BrokerProcess.start((place) => {
     port = place.port;
     Deno.mkdirSync(`${place.directory}/snapshots`);
-    return parts()(place);
+    return config()(place);
   });
   using client = await WireClient.connected(port, { clientId: "w" });
   let values = 0;
@@ -135,7 +135,7 @@ Deno.test("02b 12 a move that does not fit refuses the start, naming channel, pr
   }
   await left(client);
   assert.equal((await broker.stop()).code, 0);
-  broker.configure(parts("state: {type: latest, filter: t/+}"));
+  broker.configure(config("state: {type: latest, filter: t/+}"));
   const { code, stderr } = await runToEnd(["--config", broker.configurationPath]);
   assert.equal(code, 1);
   assert.match(
@@ -143,7 +143,7 @@ Deno.test("02b 12 a move that does not fit refuses the start, naming channel, pr
     new RegExp(`channel "state": its storage provider "store" has no room for ${values} retained`),
   );
   // Nothing is lost by it: the configuration of before serves them all.
-  broker.configure(parts());
+  broker.configure(config());
   await broker.startAgain();
   using reader = await WireClient.connected(port, { clientId: "r" });
   await subscribed(reader, "t/+", 1);

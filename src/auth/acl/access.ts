@@ -2,7 +2,7 @@
 import type { PublishRates } from "../publish_rates.ts";
 import { type Acl, broadRates, channelsByName } from "./acl.ts";
 import { type ClientRules, EverythingAllowed } from "./client_rules.ts";
-import type { AclWorld } from "./read.ts";
+import type { AclContext } from "./read.ts";
 import type { Lapse } from "../login.ts";
 import type { Login } from "../../storage/contract.ts";
 
@@ -15,13 +15,13 @@ export class AccessControl {
 
   /** `acl` undefined: there is no `acl_file`, and everybody who is admitted may do everything. */
   constructor(
-    world: AclWorld,
+    aclContext: AclContext,
     acl: Acl | undefined,
     /** Why the password or certificate of an MQTT login counts no more. */
     readonly lapse: (login: Login) => Lapse | undefined = () => undefined,
   ) {
     this.#acl = acl;
-    this.#open = new EverythingAllowed(channelsByName(world.channels), broadRates(world));
+    this.#open = new EverythingAllowed(channelsByName(aclContext.channels), broadRates(aclContext));
   }
 
   /** The figures of everybody whom no entry of an ACL file gives other ones. */

@@ -7,7 +7,7 @@ import { type Channels, type ClientRules, GrantedRules } from "./client_rules.ts
 import type { AclDocument, Role, UserEntry } from "./document.ts";
 import { Grants, RoleGrants } from "./grants.ts";
 import { Pattern, PatternIndex } from "./pattern.ts";
-import type { AclWorld } from "./read.ts";
+import type { AclContext } from "./read.ts";
 import { atOnce, type Steps } from "../../platform/steps.ts";
 
 /** A role of no more rules is compiled for its first client: a file may have one for every device. */
@@ -26,26 +26,26 @@ export class Acl {
 
   private constructor(
     readonly document: AclDocument,
-    world: AclWorld,
+    aclContext: AclContext,
     private readonly roles: Map<Role, RoleGrants>,
   ) {
     this.amqp = new AmqpRules(document);
-    this.#channels = channelsByName(world.channels);
+    this.#channels = channelsByName(aclContext.channels);
     this.#holders = new TopicHolders(
-      world.channels.flatMap((channel) =>
+      aclContext.channels.flatMap((channel) =>
         channel.filters.map((filter) => [filter, channel] as const)
       ),
     );
-    this.broadRates = broadRates(world);
+    this.broadRates = broadRates(aclContext);
   }
 
   /** `document` was read against the same world without a finding. */
   static *compile(
     document: AclDocument,
-    world: AclWorld,
+    aclContext: AclContext,
     roles = new Map<Role, RoleGrants>(),
   ): Steps<Acl> {
-    const acl = new Acl(document, world, roles);
+    const acl = new Acl(document, aclContext, roles);
     for (const entry of document.entries) {
       const { pattern } = entry;
       if (pattern.exact) acl.#exact.set(pattern.text, entry);
@@ -57,7 +57,7 @@ export class Acl {
     }
     for (const [name, assignments] of document.listeners) {
       const own = { ...document, ...assignments, listeners: new Map() };
-      acl.#listeners.set(name, yield* Acl.compile(own, world, roles));
+      acl.#listeners.set(name, yield* Acl.compile(own, aclContext, roles));
     }
     return acl;
   }
@@ -140,6 +140,6 @@ export function channelsByName(channels: readonly Channel[]): Channels {
   return new Map(channels.map((channel) => [channel.name, channel]));
 }
 
-export function broadRates({ limits }: AclWorld): PublishRates {
+export function broadRates({ limits }: AclContext): PublishRates {
   return { messagesPerSecond: limits.publishRate, bytesPerSecond: limits.publishBytes };
 }

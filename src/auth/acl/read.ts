@@ -49,7 +49,7 @@ const KEYS = [
 const NOBODY: Assignments = { entries: [], anonymous: undefined };
 
 /** What an ACL file is read against. */
-export type AclWorld = Pick<Configuration, "channels" | "limits" | "mqtt">;
+export type AclContext = Pick<Configuration, "channels" | "limits" | "mqtt">;
 
 /**
  * Reads the bytes of `file`. What is wrong goes to `findings`, each with line and column; what is returned
@@ -58,22 +58,22 @@ export type AclWorld = Pick<Configuration, "channels" | "limits" | "mqtt">;
 export function readAcl(
   bytes: Uint8Array,
   file: string,
-  world: AclWorld,
+  aclContext: AclContext,
   findings: Findings,
 ): AclDocument {
-  return atOnce(readingAcl(bytes, file, world, findings));
+  return atOnce(readingAcl(bytes, file, aclContext, findings));
 }
 
 /** `readAcl` in steps. With `spawn`, a large file is parsed on another thread. */
 export function* readingAcl(
   bytes: Uint8Array,
   file: string,
-  world: AclWorld,
+  aclContext: AclContext,
   findings: Findings,
   spawn?: () => Worker,
 ): Steps<AclDocument> {
   const root = yield* readDocumentAside({ bytes, file }, findings, spawn);
-  return yield* new AclReader(file, world, findings).read(root);
+  return yield* new AclReader(file, aclContext, findings).read(root);
 }
 
 class AclReader {
@@ -82,10 +82,10 @@ class AclReader {
 
   constructor(
     private readonly file: string,
-    private readonly world: AclWorld,
+    private readonly aclContext: AclContext,
     private readonly findings: Findings,
   ) {
-    const { channels, limits, mqtt } = world;
+    const { channels, limits, mqtt } = aclContext;
     const systemTopics = mqtt.sysIntervalMs !== undefined;
     this.#rules = new RuleReader(
       { channels, maxTopicLevels: limits.maxTopicLevels, systemTopics },
@@ -134,7 +134,7 @@ class AclReader {
 
   *#readListeners(listeners: Entry | undefined): Steps<Map<string, Assignments>> {
     const { findings } = this;
-    const names = this.world.mqtt.listeners.map(({ name }) => name);
+    const names = this.aclContext.mqtt.listeners.map(({ name }) => name);
     const wanted = "names of MQTT listeners, each with users: and anonymous:";
     const read = new Map<string, Assignments>();
     const entries = listeners && entriesOf(listeners.value, "listeners", wanted, findings);

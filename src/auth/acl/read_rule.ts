@@ -32,7 +32,7 @@ const BROKER_SUBJECTS = ["sessions", "features", "amqp"];
 const RESERVED = ["$saguin", "$SYS", "$share"];
 
 /** What the rules are about. */
-export interface World {
+export interface RuleContext {
   /** As configured, derived dead-letter channels included. */
   readonly channels: readonly Channel[];
   readonly maxTopicLevels: number;
@@ -46,12 +46,12 @@ export class RuleReader {
   readonly #maxTopicLevels: number;
   readonly #systemTopics: boolean;
 
-  constructor(world: World, private readonly findings: Findings) {
-    this.#systemTopics = world.systemTopics;
-    this.#maxTopicLevels = world.maxTopicLevels;
-    this.#channels = new Map(world.channels.map((channel) => [channel.name, channel]));
+  constructor(aclContext: RuleContext, private readonly findings: Findings) {
+    this.#systemTopics = aclContext.systemTopics;
+    this.#maxTopicLevels = aclContext.maxTopicLevels;
+    this.#channels = new Map(aclContext.channels.map((channel) => [channel.name, channel]));
     this.#holders = new TopicHolders(
-      world.channels.flatMap((channel) =>
+      aclContext.channels.flatMap((channel) =>
         channel.filters.map((filter): [string, Channel] => [filter, channel])
       ),
     );

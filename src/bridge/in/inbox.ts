@@ -9,7 +9,7 @@ import type { Message } from "../../storage/record.ts";
 import { TopicMapping } from "../../topics/template.ts";
 import type { Connection } from "../client/connection.ts";
 import type { Incoming } from "../client/server_packets.ts";
-import { NO_TOPIC, type Parts } from "../parts.ts";
+import { type BridgeContext, NO_TOPIC } from "../context.ts";
 import { Retry } from "../retry.ts";
 import { Echoes, Redeliveries } from "./repeats.ts";
 
@@ -63,15 +63,15 @@ export class Inbox {
   #ackTimer: Timer | undefined;
   #resume: (() => void) | undefined;
 
-  constructor(private readonly parts: Parts, private readonly broker: Broker) {
-    const { name, rules, localUser } = parts.settings;
+  constructor(private readonly deps: BridgeContext, private readonly broker: Broker) {
+    const { name, rules, localUser } = deps.settings;
     this.#rules = rules.filter(({ direction }) => direction !== "out")
       .map(({ filter, topic }) => new TopicMapping(filter, topic));
     this.#clientId = `bridge:${name}`;
     this.#access = localUser === undefined ? undefined : broker.access.client(localUser, name);
-    this.#echoes = new Echoes(parts.context.clock);
-    this.retry = new Retry(STORE_RETRY, parts.context.timers, () => {
-      if (!parts.stopped) { for (const entry of this.#due.splice(0)) this.#store(entry); }
+    this.#echoes = new Echoes(deps.context.clock);
+    this.retry = new Retry(STORE_RETRY, deps.context.timers, () => {
+      if (!deps.stopped) { for (const entry of this.#due.splice(0)) this.#store(entry); }
     });
   }
 
@@ -115,14 +115,14 @@ export class Inbox {
   }
 
   take(packet: Incoming): void {
-    const { parts } = this;
-    if (parts.stopped) return;
-    parts.received++;
-    parts.context.counters.publishesReceived++;
+    const { deps } = this;
+    if (deps.stopped) return;
+    deps.received++;
+    deps.context.counters.publishesReceived++;
     if (packet.qos === 0 && this.reason !== undefined) {
       if (this.#storageAway && this.#overtakes(packet)) return;
-      if (this.lag >= parts.settings.receiveMaximum) {
-        return parts.notStored("queue_full", packet.topic, `QoS 0 cannot wait for ${this.reason}`);
+      if (this.lag >= deps.settings.receiveMaximum) {
+        return deps.notStored("queue_full", packet.topic, `QoS 0 cannot wait for ${this.reason}`);
       }
     }
     const request = this.#request(packet);
@@ -176,7 +176,7 @@ export class Inbox {
 
   get #full(): boolean {
     return this.#bytes > WAITING_BYTES ||
-      this.lag > 3 * this.parts.settings.receiveMaximum + BEYOND_WINDOW;
+      this.lag > 3 * this.deps.settings.receiveMaximum + BEYOND_WINDOW;
   }
 
   #rule(topic: string): TopicMapping | undefined {
@@ -185,15 +185,15 @@ export class Inbox {
 
   /** Undefined for a repeat, and for what is dropped and counted. */
   #request(packet: Incoming): PublishRequest | undefined {
-    const { parts, broker: { publisher, routes } } = this;
-    const { name, receiveMaximum } = parts.settings;
-    const drop = (cause: keyof Parts["unstored"], reason: string) =>
-      void parts.notStored(cause, packet.topic, reason);
+    const { deps, broker: { publisher, routes } } = this;
+    const { name, receiveMaximum } = deps.settings;
+    const drop = (cause: keyof BridgeContext["unstored"], reason: string) =>
+      void deps.notStored(cause, packet.topic, reason);
     const arrival = arrivalOf(packet, name)!;
     const remembered = receiveMaximum + this.lag;
     if (this.#redeliveries.repeats(packet, arrival.id, remembered)) return undefined;
     if (publisher.relays.returned(arrival.mark) || this.#echoes.swallows(packet)) {
-      return void parts.loopsSkipped++;
+      return void deps.loopsSkipped++;
     }
     if (packet.topic === "") return drop("unmappable", "it has no topic");
     const rule = this.#rule(packet.topic);
@@ -214,8 +214,8 @@ export class Inbox {
     for (let next; this.reason === undefined && (next = this.#fresh.peek());) {
       const { topic } = next.request!;
       const busy = this.#busy.get(topic) ?? 0;
-      const waits = next.packet.qos > 0 && busy >= this.parts.settings.inflightPerTopic;
-      if (waits || this.parts.stopped) break;
+      const waits = next.packet.qos > 0 && busy >= this.deps.settings.inflightPerTopic;
+      if (waits || this.deps.stopped) break;
       this.#busy.set(topic, busy + 1);
       this.#store(this.#fresh.shift()!);
     }
@@ -241,7 +241,7 @@ export class Inbox {
     if (this.#refused.delete(entry) && this.#refused.size === 0) {
       this.reason = undefined;
       this.retry.reset();
-      this.parts.warn("a bridge stores what comes in again");
+      this.deps.warn("a bridge stores what comes in again");
     }
     // The record is delivered right after this answer, and the next one must not come first.
     if (!this.#pumping) queueMicrotask(() => this.#pump());
@@ -251,7 +251,7 @@ export class Inbox {
     this.#storageAway = storageAway === true;
     const { topic } = entry.request!;
     if (this.reason === undefined) {
-      this.parts.warn("a bridge cannot store what comes in; the peer keeps it", { topic, reason });
+      this.deps.warn("a bridge cannot store what comes in; the peer keeps it", { topic, reason });
     }
     this.reason = `${topic}: ${reason}`;
     this.#refused.add(entry);
@@ -273,7 +273,7 @@ export class Inbox {
       this.#resume = undefined;
     }
     if (this.#unflushed === 0) return;
-    const { settings, context } = this.parts;
+    const { settings, context } = this.deps;
     // Answers gather only while the store has more work than that.
     if (this.#unflushed >= this.lag) this.#flush();
     else this.#ackTimer ??= context.timers.after(settings.ackIntervalMs, () => this.#flush());

@@ -7,7 +7,7 @@ import type { Connection, Terms } from "../client/connection.ts";
 import { type Answer, refusalText } from "../client/server_packets.ts";
 import { Note } from "../notes.ts";
 import { LAST_PUBLISH_ID } from "../out/outbox.ts";
-import type { Parts } from "../parts.ts";
+import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
 
 /**
@@ -29,12 +29,12 @@ export class Subscriptions {
   readonly #asked = new Map<number, string>();
   #link: { readonly connection: Connection; readonly qos: number } | undefined;
 
-  constructor(private readonly parts: Parts, home: Provider) {
-    const { name, peer, clientId, rules } = parts.settings;
+  constructor(private readonly deps: BridgeContext, home: Provider) {
+    const { name, peer, clientId, rules } = deps.settings;
     const inbound = rules.filter(({ direction }) => direction !== "out");
     this.#filters = [...new Set(inbound.map(({ filter }) => filter))];
     this.#note = new Note(home, name, peer.text, clientId);
-    this.retry = new Retry(parts.settings, parts.context.timers, () => {
+    this.retry = new Retry(deps.settings, deps.context.timers, () => {
       for (const filter of this.refused.keys()) this.#settled.delete(filter);
       this.#ask();
     });
@@ -53,7 +53,7 @@ export class Subscriptions {
 
   opened(connection: Connection, { sessionPresent, maxQos, relays }: Terms): void {
     if (!sessionPresent && this.#held.size > 0) {
-      this.parts.warn("the peer of a bridge has lost its session, and what waited in it");
+      this.deps.warn("the peer of a bridge has lost its session, and what waited in it");
       this.#held.clear();
       this.#save();
     }
@@ -74,12 +74,12 @@ export class Subscriptions {
     if (answer.type === PacketType.Unsuback) this.#held.delete(filter);
     else if (answer.code < 0x80) {
       this.#held.add(filter);
-      if (this.refused.delete(filter)) this.parts.warn("a bridge rule goes on", { filter });
+      if (this.refused.delete(filter)) this.deps.warn("a bridge rule goes on", { filter });
       if (this.refused.size === 0) this.retry.reset();
     } else {
       const reason = `the peer refused the subscription: ${refusalText(answer)}`;
       if (!this.refused.has(filter)) {
-        this.parts.warn("a bridge rule is held and tries again", { filter, reason });
+        this.deps.warn("a bridge rule is held and tries again", { filter, reason });
       }
       this.refused.set(filter, reason);
       this.retry.failed();
@@ -118,11 +118,11 @@ export class Subscriptions {
 
   #save(): void {
     const held = [...this.#held];
-    if (JSON.stringify(held) === this.#noted || this.parts.stopped) return;
+    if (JSON.stringify(held) === this.#noted || this.deps.stopped) return;
     this.#noted = JSON.stringify(held);
     this.#note.write(held).catch((error) => {
       this.#noted = "";
-      this.parts.warn("a bridge cannot store what it is subscribed to", {
+      this.deps.warn("a bridge cannot store what it is subscribed to", {
         error: errorText(error),
       });
     });

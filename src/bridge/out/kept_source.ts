@@ -41,7 +41,7 @@ export class KeptSource implements Source {
       start: store.floor(),
       perishable: true,
       passed: (position, floor) =>
-        rule.parts.notSent("keep_full", rule.filter, "more waited than keep", floor - position),
+        rule.deps.notSent("keep_full", rule.filter, "more waited than keep", floor - position),
     }, lane);
     return new KeptSource(rule, provider, store, tail, reader, lane);
   }
@@ -81,10 +81,10 @@ export class KeptSource implements Source {
   async #remove(): Promise<void> {
     const { store, rule } = this;
     const end = this.reader.stored;
-    for (let from = store.floor(); from < end && !rule.parts.stopped; from += REMOVED_AT_ONCE) {
+    for (let from = store.floor(); from < end && !rule.deps.stopped; from += REMOVED_AT_ONCE) {
       const length = Math.min(REMOVED_AT_ONCE, end - from);
       await store.removeMany(Array.from({ length }, (_, at) => from + at));
     }
-    if (!rule.parts.stopped) await store.trim(0n, rule.settings.keep!.bytes);
+    if (!rule.deps.stopped) await store.trim(0n, rule.settings.keep!.bytes);
   }
 }

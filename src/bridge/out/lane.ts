@@ -1,6 +1,6 @@
 import { Fifo } from "../../platform/fifo.ts";
 import type { Message } from "../../storage/record.ts";
-import type { Parts } from "../parts.ts";
+import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
@@ -53,19 +53,19 @@ export class Lane {
 
   /** `stored`: false for messages that exist in memory only, which a refusal drops. */
   constructor(
-    private readonly parts: Parts,
+    private readonly deps: BridgeContext,
     private readonly filter: string,
     readonly stored: boolean,
     private readonly wake: (lane: Lane) => void,
   ) {
-    this.retry = new Retry(parts.settings, parts.context.timers, () => {
+    this.retry = new Retry(deps.settings, deps.context.timers, () => {
       for (const parcel of this.#due.splice(0)) this.ready.push(parcel);
       wake(this);
     });
   }
 
   get chained(): boolean {
-    return this.stored && this.parts.chained;
+    return this.stored && this.deps.chained;
   }
 
   add(parcel: Parcel): void {
@@ -92,7 +92,7 @@ export class Lane {
     if (this.#refused.delete(parcel) && this.#refused.size === 0) {
       this.reason = undefined;
       this.retry.reset();
-      this.parts.warn("a bridge rule goes on", { filter: this.filter });
+      this.deps.warn("a bridge rule goes on", { filter: this.filter });
     }
     this.#advance(line);
     if (line.out === 0) this.#lines.delete(topic);
@@ -108,11 +108,11 @@ export class Lane {
   refuse(parcel: Parcel, reason: string): void {
     const { topic } = parcel.message;
     if (!this.stored) {
-      this.parts.notSent("broadcast_refused", topic, reason);
+      this.deps.notSent("broadcast_refused", topic, reason);
       return this.finish(parcel);
     }
     if (this.reason === undefined) {
-      this.parts.warn("a bridge rule is held and tries again", {
+      this.deps.warn("a bridge rule is held and tries again", {
         filter: this.filter,
         topic,
         reason,
@@ -126,7 +126,7 @@ export class Lane {
 
   #advance(line: Line): void {
     // What is never tried again cannot be overtaken, so it need not wait for an answer.
-    const most = this.stored && !this.chained ? this.parts.settings.inflightPerTopic : Infinity;
+    const most = this.stored && !this.chained ? this.deps.settings.inflightPerTopic : Infinity;
     for (let next; line.out < most && !line.bounced && (next = line.waiting?.peek());) {
       // A peer keeps the order only within one QoS.
       if (line.out > 0 && (next.message.qos !== line.qos || this.reason !== undefined)) return;

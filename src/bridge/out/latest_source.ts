@@ -45,7 +45,7 @@ export class LatestSource implements Source {
       stored: { offset: stored },
       current: () => ({ offset: this.#oldest?.offset ?? this.#next }),
       save: ({ offset }) => note.write(offset),
-    }, rule.parts.context.drain);
+    }, rule.deps.context.drain);
   }
 
   /** Before anything is published. @throws StorageFailure */
@@ -91,11 +91,11 @@ export class LatestSource implements Source {
   /** `offset` is 0 for a deletion that found no value here; the peer may have one. */
   changed(offset: Offset, message: Message): void {
     const { topic, timestamp, payload } = message;
-    if (this.#waiting.delete(topic)) this.rule.parts.unsent.superseded++;
+    if (this.#waiting.delete(topic)) this.rule.deps.unsent.superseded++;
     if (!this.rule.takes(message)) return;
     const inHand = this.#waiting.size < VALUES_IN_HAND && payload.length <= SMALL_BYTES;
     if (offset === 0 && !inHand) {
-      return this.rule.parts.notSent(
+      return this.rule.deps.notSent(
         "live_queue_full",
         topic,
         "it deletes nothing, and much waits",
@@ -126,7 +126,7 @@ export class LatestSource implements Source {
 
   /** While the link is down values stay where newer ones replace them. */
   get #hasRoom(): boolean {
-    const { settings, connected, stopped } = this.rule.parts;
+    const { settings, connected, stopped } = this.rule.deps;
     // Topics that the peer refuses do not keep the others from it.
     const most = settings.receiveMaximum + (this.lane.reason === undefined ? 0 : VALUES_IN_HAND);
     return connected && !stopped && !this.#reading && this.#sending.size < most &&
@@ -152,7 +152,7 @@ export class LatestSource implements Source {
     this.#waiting.delete(topic);
     this.#position.touch();
     if (value === undefined || this.channel.isPast(value)) {
-      return void this.rule.parts.unsent.expired++;
+      return void this.rule.deps.unsent.expired++;
     }
     const message = this.rule.addressed(value);
     if (message === undefined) return;

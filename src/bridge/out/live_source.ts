@@ -40,14 +40,14 @@ export class LiveSource implements Source {
 
   /** Of a broadcast that the rule takes. */
   copies(published: Message): Copies | undefined {
-    const { parts } = this.rule;
-    if (parts.whyDown !== undefined) {
+    const { deps } = this.rule;
+    if (deps.whyDown !== undefined) {
       const reason = "the link is down, and the rule has no keep";
-      return void parts.notSent("broadcast_refused", published.topic, reason);
+      return void deps.notSent("broadcast_refused", published.topic, reason);
     }
     if (this.#bytes >= QUEUE_BYTES) {
       const reason = "the link is too slow, and the rule has no keep";
-      return void parts.notSent("live_queue_full", published.topic, reason);
+      return void deps.notSent("live_queue_full", published.topic, reason);
     }
     const message = this.rule.addressed(ownedMessage(published));
     if (message === undefined) return undefined;

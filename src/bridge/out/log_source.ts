@@ -56,10 +56,10 @@ export class LogSource implements Source {
     readonly lane: Lane,
     stored: Offset | undefined,
   ) {
-    const { reader, parts: { context: { clock, drain } } } = rule;
+    const { reader, deps: { context: { clock, drain } } } = rule;
     const filters = [rule.filter];
     this.#cursor = new AppendCursor(log.channel, stored ?? log.start, () => filters, log.passed);
-    this.#readSize = new ReadSize(rule.parts.context);
+    this.#readSize = new ReadSize(rule.deps.context);
     const save = saveTo(log.channel.store, reader, clock);
     this.#position = new StoredPosition({
       label: `${reader} on ${log.channel.store.channel}`,
@@ -127,7 +127,7 @@ export class LogSource implements Source {
 
   /** Sends and reads what there is room for. */
   fill(): void {
-    const { settings: { receiveMaximum: window }, stopped } = this.rule.parts;
+    const { settings: { receiveMaximum: window }, stopped } = this.rule.deps;
     if (stopped) return;
     for (let record;;) {
       if (this.#read.length > 0 && this.#unstored.length + this.#open.length < window) {

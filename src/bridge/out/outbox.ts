@@ -7,7 +7,7 @@ import { Fifo } from "../../platform/fifo.ts";
 import { type Message, NO_HEADERS, type QoS } from "../../storage/record.ts";
 import type { Connection, Terms } from "../client/connection.ts";
 import { type Answer, refusalText } from "../client/server_packets.ts";
-import type { Parts } from "../parts.ts";
+import type { BridgeContext } from "../context.ts";
 import { aheadOf, Lane, type Parcel } from "./lane.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
@@ -64,13 +64,13 @@ export class Outbox {
 
   /** `left` hears of every message that is written to the peer. */
   constructor(
-    private readonly parts: Parts,
+    private readonly deps: BridgeContext,
     private readonly relays: Relays,
     private readonly left: (message: Message) => void,
   ) {}
 
   lane(filter: string, stored: boolean): Lane {
-    return new Lane(this.parts, filter, stored, (lane) => {
+    return new Lane(this.deps, filter, stored, (lane) => {
       this.#turns.add(lane);
       if (this.#planned) return;
       this.#planned = true;
@@ -92,7 +92,7 @@ export class Outbox {
 
   opened(connection: Connection, terms: Terms): void {
     this.#link = { connection, terms };
-    this.parts.chained = terms.relays && this.parts.settings.inflightPerTopic === 1;
+    this.deps.chained = terms.relays && this.deps.settings.inflightPerTopic === 1;
     this.#saidNoRetain = this.#releasing = false;
     const flights = [...this.#flights.values()];
     if (terms.sessionPresent) { for (const flight of flights) this.#again.push(flight); }
@@ -141,7 +141,7 @@ export class Outbox {
     const { lane, parcel } = flight;
     this.#flights.delete(packetId);
     if (code < 0x80) {
-      if (parcel.message.messageId !== "") this.parts.sent++;
+      if (parcel.message.messageId !== "") this.deps.sent++;
       return lane.finish(parcel);
     }
     // The peer knows of no such exchange: it was finished, or forgotten. A repeat beats a loss.
@@ -196,8 +196,8 @@ export class Outbox {
     const packetId = qos === 0 ? 0 : qos === 1 ? this.#nextId() : this.#nextQos2Id();
     if (packetId === undefined) return false;
     lane.ready.shift();
-    if (parcel.perishable && isExpired(parcel.message, this.parts.context.clock.wall())) {
-      this.parts.unsent.expired++;
+    if (parcel.perishable && isExpired(parcel.message, this.deps.context.clock.wall())) {
+      this.deps.unsent.expired++;
       lane.finish(parcel);
       return true;
     }
@@ -236,7 +236,7 @@ export class Outbox {
     const { packetId, qos, lane, parcel, parcel: { message } } = flight;
     if (message.retain && !terms.retains && !this.#saidNoRetain) {
       this.#saidNoRetain = true;
-      this.parts.warn("the peer of a bridge retains nothing; values cross without the flag");
+      this.deps.warn("the peer of a bridge retains nothing; values cross without the flag");
     }
     const bare = connection.level === 4 || message.messageId === "";
     const delivery = {
@@ -245,7 +245,7 @@ export class Outbox {
       retain: message.retain && terms.retains,
       identifiers: [],
       labels: NO_HEADERS,
-      expiry: channelExpiry(message, this.parts.context.clock),
+      expiry: channelExpiry(message, this.deps.context.clock),
     };
     const labelled = bare ? delivery : this.relays.labelled(delivery, this.#turnOf(flight));
     if (!connection.packets.publish(labelled, packetId, dup)) {
@@ -256,7 +256,7 @@ export class Outbox {
     if (qos > 0 && this.#burst++ === 0) setImmediate(this.#rested);
     this.left(message);
     if (qos > 0) return;
-    this.parts.sent++;
+    this.deps.sent++;
     lane.finish(parcel);
   }
 
@@ -271,7 +271,7 @@ export class Outbox {
 
   #drop({ packetId, lane, parcel }: Flight, reason: string): void {
     this.#flights.delete(packetId);
-    this.parts.notSent("peer_refused", parcel.message.topic, reason);
+    this.deps.notSent("peer_refused", parcel.message.topic, reason);
     lane.finish(parcel);
   }
 }

@@ -6,7 +6,7 @@ import { errorText } from "../../platform/log.ts";
 import { type Message, utf8Length } from "../../storage/record.ts";
 import { intersects } from "../../topics/filter.ts";
 import { TopicMapping } from "../../topics/template.ts";
-import { NO_TOPIC, type Parts } from "../parts.ts";
+import { type BridgeContext, NO_TOPIC } from "../context.ts";
 import type { Lane } from "./lane.ts";
 
 /** What one source holds in memory at most, unless a single message is larger. */
@@ -37,12 +37,12 @@ export class OutboundRule {
   constructor(
     readonly settings: BridgeRule,
     earlier: readonly OutboundRule[],
-    readonly parts: Parts,
+    readonly deps: BridgeContext,
     private readonly relays: Relays,
   ) {
     const { filter, topic } = settings;
     this.filter = filter;
-    this.reader = `bridge:${parts.settings.name} ${filter}${topic ? " " + topic : ""}`;
+    this.reader = `bridge:${deps.settings.name} ${filter}${topic ? " " + topic : ""}`;
     this.#mapping = new TopicMapping(filter, topic);
     this.#ahead = earlier.map((rule) => rule.#mapping)
       .filter((other) => intersects(other.filter, filter));
@@ -52,7 +52,7 @@ export class OutboundRule {
   takes(message: Message): boolean {
     if (!this.carries(message.topic)) return false;
     if (this.relays.mayLeave(message)) return true;
-    this.parts.loopsSkipped++;
+    this.deps.loopsSkipped++;
     return false;
   }
 
@@ -69,12 +69,12 @@ export class OutboundRule {
       return { ...message, topic };
     }
     const reason = topic === undefined ? NO_TOPIC : "its rule makes a topic too long for MQTT";
-    this.parts.notSent("unmappable", message.topic, reason);
+    this.deps.notSent("unmappable", message.topic, reason);
   }
 
   /** Runs work on a store; a failure is counted, said once, and left to the next tick. */
   async guarded(channel: string, work: () => Promise<void>): Promise<boolean> {
-    const { log } = this.parts.context;
+    const { log } = this.deps.context;
     try {
       await work();
       this.failures.delete(channel);

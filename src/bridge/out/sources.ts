@@ -44,7 +44,7 @@ export async function openSources(
   });
 }
 
-function readable({ parts, reader, filter }: OutboundRule, channel: AppendChannel): Readable {
+function readable({ deps, reader, filter }: OutboundRule, channel: AppendChannel): Readable {
   return {
     channel,
     start: channel.start,
@@ -52,7 +52,7 @@ function readable({ parts, reader, filter }: OutboundRule, channel: AppendChanne
     passed: (position, floor) => {
       channel.passed(reader, "bridge", position, floor);
       const reason = `retention removed records of ${channel.name} before they were sent`;
-      parts.notSent("retention", filter, reason, floor - position);
+      deps.notSent("retention", filter, reason, floor - position);
     },
   };
 }

@@ -18,7 +18,7 @@ import type { PublishOrder, WasRetained } from "./publish_order.ts";
 const COPIED_SHARE = 1 / 4;
 
 /** Where retained values are kept, and the log that durable sessions get them through. */
-export interface RetainedParts {
+export interface RetainedDependencies {
   readonly store: LatestStore;
   readonly order: PublishOrder;
   readonly broadcastLog: BroadcastLog;
@@ -41,11 +41,11 @@ const serving = new SessionSlot<RetainedValues>();
 export function serveRetained(
   session: Session,
   filters: readonly string[],
-  parts: RetainedParts,
+  deps: RetainedDependencies,
   context: Context,
 ): void {
-  if (parts.store.size() === 0 && parts.order.retainedSettled) return;
-  (serving.of(session) ?? new RetainedValues(session, parts, context)).ask(filters);
+  if (deps.store.size() === 0 && deps.order.retainedSettled) return;
+  (serving.of(session) ?? new RetainedValues(session, deps, context)).ask(filters);
 }
 
 /**
@@ -66,7 +66,7 @@ class RetainedValues implements Source {
 
   constructor(
     private readonly session: Session,
-    private readonly parts: RetainedParts,
+    private readonly deps: RetainedDependencies,
     private readonly context: Context,
   ) {
     const live = liveQueues.of(session)!;
@@ -76,7 +76,7 @@ class RetainedValues implements Source {
   }
 
   ask(filters: readonly string[]): void {
-    const { session, parts: { store, order } } = this;
+    const { session, deps: { store, order } } = this;
     const wanted = filters.map((filter) => ({ filter, from: 0, deletions: false }));
     const request: Request = {
       scan: new LatestScan("state", store, wanted, undefined),
@@ -167,7 +167,7 @@ class RetainedValues implements Source {
   }
 
   #write(): void {
-    const { broadcastLog, logProvider } = this.parts;
+    const { broadcastLog, logProvider } = this.deps;
     const { store } = broadcastLog;
     const rows = this.#copies.map((message) => ({
       kind: "append" as const,

@@ -1,7 +1,7 @@
 import type { Refusal } from "../reason.ts";
 import {
   answer,
-  type ControlParts,
+  type ControlDependencies,
   type ControlRequest,
   correlationData,
   EMPTY,
@@ -14,7 +14,7 @@ import {
  * answered like one that does not exist.
  */
 export function catalogue(
-  parts: ControlParts,
+  deps: ControlDependencies,
   request: ControlRequest,
   name: string,
 ): Refusal | undefined {
@@ -23,16 +23,16 @@ export function catalogue(
   if (request.publish.qos === 0) return undefined;
   return answer(request, {
     topic,
-    payload: describe(parts, request, name),
+    payload: describe(deps, request, name),
     correlationData: correlationData(request),
   });
 }
 
-function describe(parts: ControlParts, request: ControlRequest, name: string): Uint8Array {
-  const channel = parts.routes.channel(name);
-  const configuration = parts.channels.get(name);
+function describe(deps: ControlDependencies, request: ControlRequest, name: string): Uint8Array {
+  const channel = deps.routes.channel(name);
+  const configuration = deps.channels.get(name);
   if (channel === undefined || configuration === undefined) return EMPTY;
-  const verbs = parts.verbs(request.session, channel);
+  const verbs = deps.verbs(request.session, channel);
   if (verbs.length === 0) return EMPTY;
   return utf8(JSON.stringify({
     name,

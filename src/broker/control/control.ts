@@ -3,7 +3,7 @@ import type { Context } from "../context.ts";
 import { catalogue } from "./catalogue.ts";
 import { disconnect } from "./disconnect.ts";
 import { get } from "./get.ts";
-import { type ControlParts, type ControlRequest, VERBS, type Verbs } from "./request.ts";
+import { type ControlDependencies, type ControlRequest, VERBS, type Verbs } from "./request.ts";
 import { response } from "./response.ts";
 import { seek } from "./seek.ts";
 import type { ClientLink } from "../session/link.ts";
@@ -18,7 +18,7 @@ import type { Channel } from "../channels/channel.ts";
  * which topic is which request is decided by `Routes`.
  */
 export class ControlTopics {
-  readonly #parts: ControlParts;
+  readonly #deps: ControlDependencies;
 
   /**
    * `hangUp` ends a client's connection and says whether there was one. `verbs`: what a session may do
@@ -27,13 +27,13 @@ export class ControlTopics {
   constructor(
     context: Context,
     routes: Routes<Channel>,
-    groups: ControlParts["groups"],
+    groups: ControlDependencies["groups"],
     channels: readonly ChannelConfiguration[],
     hangUp: (clientId: string) => boolean,
     verbs: Verbs = (_session, channel) => VERBS[channel.kind],
     mayHangUp: (session: Session) => boolean = () => true,
   ) {
-    this.#parts = {
+    this.#deps = {
       context,
       routes,
       groups,
@@ -57,15 +57,15 @@ export class ControlTopics {
     const request: ControlRequest = { session, link, publish };
     switch (topic.verb) {
       case "catalogue":
-        return catalogue(this.#parts, request, topic.channel);
+        return catalogue(this.#deps, request, topic.channel);
       case "get":
-        return await get(this.#parts, request);
+        return await get(this.#deps, request);
       case "seek":
-        return await seek(this.#parts, request, topic.channel);
+        return await seek(this.#deps, request, topic.channel);
       case "response":
-        return await response(this.#parts, request, topic.queue);
+        return await response(this.#deps, request, topic.queue);
       case "disconnect":
-        return disconnect(this.#parts, request);
+        return disconnect(this.#deps, request);
     }
   }
 }

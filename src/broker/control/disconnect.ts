@@ -1,7 +1,7 @@
 import { Reason, type Refusal } from "../reason.ts";
 import {
   answer,
-  type ControlParts,
+  type ControlDependencies,
   type ControlRequest,
   correlationData,
   payloadText,
@@ -11,19 +11,22 @@ import {
 } from "./request.ts";
 
 /** Hangs up another client; its session stays. Works at QoS 0 too. */
-export function disconnect(parts: ControlParts, request: ControlRequest): Refusal | undefined {
+export function disconnect(
+  deps: ControlDependencies,
+  request: ControlRequest,
+): Refusal | undefined {
   const topic = responseTopic(request);
   if (typeof topic !== "string") return topic;
   const { session, publish } = request;
-  if (!parts.mayHangUp(session)) {
+  if (!deps.mayHangUp(session)) {
     return { code: Reason.NotAuthorized, reason: "no grant to disconnect other clients" };
   }
   if (publish.payload.byteLength === 0) return refusal("the payload must be a client id");
   const clientId = payloadText(publish.payload);
   if (clientId === session.clientId) return refusal("a client cannot hang itself up");
-  const hungUp = clientId !== undefined && parts.hangUp(clientId);
+  const hungUp = clientId !== undefined && deps.hangUp(clientId);
   if (hungUp) {
-    parts.context.log.info("hung up a client on request", {
+    deps.context.log.info("hung up a client on request", {
       client: clientId,
       by: session.clientId,
     });

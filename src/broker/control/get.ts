@@ -4,7 +4,7 @@ import type { LatestChannel } from "../channels/latest.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import {
   answer,
-  type ControlParts,
+  type ControlDependencies,
   type ControlRequest,
   correlationData,
   EMPTY,
@@ -17,7 +17,7 @@ import {
 
 /** Point read of one current value. The caller becomes no subscriber. */
 export async function get(
-  parts: ControlParts,
+  deps: ControlDependencies,
   request: ControlRequest,
 ): Promise<Refusal | undefined> {
   const topic = responseTopic(request);
@@ -27,10 +27,10 @@ export async function get(
   if (payload.byteLength === 0) return refusal("the payload must be the topic to read");
   const key = payloadText(payload);
   if (key === undefined) return notAKey("the payload is not UTF-8, so it is no topic");
-  const channel = latestChannel(parts, key);
+  const channel = latestChannel(deps, key);
   if ("code" in channel) return channel;
   const { session } = request;
-  if (!parts.verbs(session, channel).includes("read") || !session.mayRead(key, channel.name)) {
+  if (!deps.verbs(session, channel).includes("read") || !session.mayRead(key, channel.name)) {
     return notAllowed("read", channel.name);
   }
   const correlation = correlationData(request) ?? utf8(key);
@@ -40,7 +40,7 @@ export async function get(
     value = record === undefined || channel.isPast(record.message) ? EMPTY : record.message.payload;
   } catch (error) {
     if (!(error instanceof StorageFailure)) throw error;
-    parts.context.log.error("cannot read a value for a client", {
+    deps.context.log.error("cannot read a value for a client", {
       channel: channel.name,
       client: request.session.clientId,
       error: errorText(error),
@@ -51,11 +51,11 @@ export async function get(
 }
 
 /** The `latest` channel that holds `key`, or why it cannot be read. */
-function latestChannel(parts: ControlParts, key: string): LatestChannel | Refusal {
+function latestChannel(deps: ControlDependencies, key: string): LatestChannel | Refusal {
   if (key.startsWith("$")) return notAKey("a topic that starts with $ has no current value");
-  const refused = parts.routes.topicRefusal(key);
+  const refused = deps.routes.topicRefusal(key);
   if (refused !== undefined) return refused;
-  const channel = parts.routes.holder(key);
+  const channel = deps.routes.holder(key);
   if (channel === undefined) return notAKey("no channel holds that topic");
   if (channel.kind === "latest") return channel;
   return notAKey(

@@ -30,7 +30,7 @@ export const VERBS: Readonly<Record<Channel["kind"], readonly Verb[]>> = {
 export type Verbs = (session: Session, channel: Channel) => readonly Verb[];
 
 /** What the verbs work with. */
-export interface ControlParts {
+export interface ControlDependencies {
   readonly context: Context;
   readonly routes: Routes<Channel>;
   readonly groups: Pick<ConsumerGroups, "readers" | "forget">;

@@ -1,18 +1,18 @@
 import type { Refusal } from "../reason.ts";
-import { type ControlParts, type ControlRequest, notAllowed, refusal } from "./request.ts";
+import { type ControlDependencies, type ControlRequest, notAllowed, refusal } from "./request.ts";
 
 const LAPSED = refusal("the lease of this job is no longer current: the answer changes nothing");
 
 /** A worker's answer for a job it holds. One that comes too late is told so. */
 export async function response(
-  parts: ControlParts,
+  deps: ControlDependencies,
   request: ControlRequest,
   name: string,
 ): Promise<Refusal | undefined> {
   const { session, link, publish } = request;
-  const queue = parts.routes.channel(name);
+  const queue = deps.routes.channel(name);
   if (queue?.kind !== "queue") throw new Error(`${name} is routed as a queue and is none`);
-  if (!parts.verbs(session, queue).includes("consume")) return notAllowed("consume", name);
+  if (!deps.verbs(session, queue).includes("consume")) return notAllowed("consume", name);
   // What a connection held went back when another took over its session.
   if (session.link !== link) return undefined;
   const current = await queue.answer(session, publish.properties.correlationData, publish.payload);

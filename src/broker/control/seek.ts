@@ -13,7 +13,7 @@ import type { AppendChannel } from "../channels/append.ts";
 import type { Refusal } from "../reason.ts";
 import type { Session } from "../session/session.ts";
 import {
-  type ControlParts,
+  type ControlDependencies,
   type ControlRequest,
   correlationData,
   notAllowed,
@@ -45,14 +45,14 @@ interface Refused {
  * reply; a refusal is told twice, but not to a 3.1.1 client, whose connection it would cost.
  */
 export async function seek(
-  parts: ControlParts,
+  deps: ControlDependencies,
   request: ControlRequest,
   name: string,
 ): Promise<Refusal | undefined> {
-  const channel = parts.routes.channel(name);
+  const channel = deps.routes.channel(name);
   if (channel?.kind !== "append") throw new Error(`${name} is routed as a log and is none`);
   const { session, link, publish } = request;
-  if (!parts.verbs(session, channel).includes("seek")) return notAllowed("seek", name);
+  if (!deps.verbs(session, channel).includes("seek")) return notAllowed("seek", name);
   const { responseTopic } = publish.properties;
   const topic = responseTopic === undefined || responseTopic === ""
     ? `$saguin/consumer/${name}/seek/reply`
@@ -66,7 +66,7 @@ export async function seek(
       labels: link.level === 5 ? labels : undefined,
     });
   };
-  const refused = await move(parts, request, channel, say);
+  const refused = await move(deps, request, channel, say);
   if (refused === undefined) return undefined;
   say(refused.word, refused.labels);
   return link.level === 4 ? undefined : refusal(refused.reason);
@@ -74,16 +74,16 @@ export async function seek(
 
 /** `say` is told the offset once it is stored, before any record from there is sent. */
 async function move(
-  parts: ControlParts,
+  deps: ControlDependencies,
   request: ControlRequest,
   channel: AppendChannel,
   say: (word: string) => void,
 ): Promise<Refused | undefined> {
   const { session, link, publish } = request;
-  const { context } = parts;
+  const { context } = deps;
   const { clock } = context;
   const payload = publish.payload.slice();
-  const groups = soughtGroups(parts, request, channel);
+  const groups = soughtGroups(deps, request, channel);
   if (groups?.length === 0) {
     return {
       word: "no-group",
@@ -104,7 +104,7 @@ async function move(
     };
   }
   try {
-    if (forgets) return await forget(parts, groups, say);
+    if (forgets) return await forget(deps, groups, say);
     // A duration counts back from the time after a step that is under way.
     const place = await withoutStep(clock, () => resolve(channel.store, payload, clock));
     if (typeof place !== "number") return place;
@@ -113,7 +113,7 @@ async function move(
       return { word: "no-session", reason: "another connection has taken the client id over" };
     }
     const moved = () => say(String(place));
-    if (groups === undefined) await store(parts, session, channel, place, moved);
+    if (groups === undefined) await store(deps, session, channel, place, moved);
     for (const group of groups ?? []) {
       await group.seek(place, group === groups?.at(-1) ? moved : () => {});
     }
@@ -188,7 +188,7 @@ function rangesEnd(store: AppendStore): Refused {
 }
 
 async function store(
-  parts: ControlParts,
+  deps: ControlDependencies,
   session: Session,
   channel: AppendChannel,
   offset: Offset,
@@ -200,7 +200,7 @@ async function store(
     reader: sessionReader(session.clientId),
     offset,
     expiry: session.lifetime.expiry,
-    lastSeen: parts.context.clock.wall(),
+    lastSeen: deps.context.clock.wall(),
   }, "answering");
   // It may have begun to read while this was written; it begins where it asked to.
   const begun = channel.consumer(session);
@@ -213,12 +213,12 @@ async function store(
 }
 
 async function forget(
-  parts: ControlParts,
+  deps: ControlDependencies,
   groups: readonly GroupReader[],
   say: (word: string) => void,
 ): Promise<Refused | undefined> {
   for (const reader of groups) {
-    if (await parts.groups.forget(reader)) continue;
+    if (await deps.groups.forget(reader)) continue;
     return { word: "has-members", reason: "a session still subscribes to the group" };
   }
   say("forgotten");

@@ -1,7 +1,7 @@
 /** Which groups a seek is meant for. */
 import type { AppendChannel } from "../channels/append.ts";
 import type { GroupReader } from "../channels/group_reader.ts";
-import type { ControlParts, ControlRequest } from "./request.ts";
+import type { ControlDependencies, ControlRequest } from "./request.ts";
 
 /** The User Property that names a group: its ShareName, or the whole `$share/<ShareName>/<filter>`. */
 const GROUP_PROPERTY = "saguin-group";
@@ -11,7 +11,7 @@ const GROUP_PROPERTY = "saguin-group";
  * reads the channel as a member and in no other way. Undefined: the seek is for the session itself.
  */
 export function soughtGroups(
-  { groups, routes }: ControlParts,
+  { groups, routes }: ControlDependencies,
   { session, publish }: ControlRequest,
   channel: AppendChannel,
 ): GroupReader[] | undefined {

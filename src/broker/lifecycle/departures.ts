@@ -5,7 +5,7 @@ import type { Context } from "../context.ts";
 import type { WillCause } from "../counters.ts";
 import type { Endings } from "./endings.ts";
 import type { ClientLink } from "../session/link.ts";
-import type { Parts } from "./parts.ts";
+import type { LifecycleDependencies } from "./dependencies.ts";
 import { Reason } from "../reason.ts";
 import type { SessionRegistry } from "./registry.ts";
 import type { Session } from "../session/session.ts";
@@ -30,7 +30,7 @@ export class Departures {
     private readonly context: Context,
     private readonly store: SessionStore,
     private readonly registry: SessionRegistry,
-    private readonly parts: Parts,
+    private readonly deps: LifecycleDependencies,
     private readonly endings: Endings,
     private readonly grantedExpiry: (requested: number) => number,
   ) {}
@@ -41,7 +41,7 @@ export class Departures {
    */
   announced(session: Session, link: ClientLink, how: Departure): void {
     if (session.link === link && how.kind === "clean" && !how.will) {
-      this.parts.wills.discard(session);
+      this.deps.wills.discard(session);
     }
   }
 
@@ -53,7 +53,7 @@ export class Departures {
     if (session.link !== link) return;
     this.announced(session, link, how);
     this.detach(session);
-    const { wills } = this.parts;
+    const { wills } = this.deps;
     if (how.kind === "clean" && how.expiry !== undefined && session.durable) {
       session.lifetime.expiry = this.grantedExpiry(how.expiry);
     }
@@ -80,7 +80,7 @@ export class Departures {
 
   /** Stores the departure now, and once more when a Will that has to be retried is published. */
   #storeAfterWill(session: Session): Promise<void> {
-    void this.parts.wills.retries.done(session.clientId)?.then(() => this.#storeDeparture(session));
+    void this.deps.wills.retries.done(session.clientId)?.then(() => this.#storeDeparture(session));
     return this.#storeDeparture(session);
   }
 
@@ -100,18 +100,18 @@ export class Departures {
   detach(session: Session): void {
     session.detach();
     liveQueues.of(session)!.clear();
-    for (const queue of this.parts.queueChannels) queue.connectionEnded(session);
+    for (const queue of this.deps.queueChannels) queue.connectionEnded(session);
   }
 
   /** The Will is published after `delayMs`, unless the session is resumed before. */
   waitWill(session: Session, delayMs: number): void {
-    this.parts.wills.wait(session, delayMs, () => void this.fireWill(session, "delayed"));
+    this.deps.wills.wait(session, delayMs, () => void this.fireWill(session, "delayed"));
   }
 
   /** Publishes a Will that was waiting; then its removal from the record is stored. */
   async fireWill(session: Session, cause: WillCause): Promise<void> {
     if (session.link !== undefined || session.ended) return;
-    await this.parts.wills.publish(session, cause);
+    await this.deps.wills.publish(session, cause);
     await this.#storeAfterWill(session);
   }
 
@@ -184,7 +184,7 @@ export class Departures {
     const writes: Promise<void>[] = [];
     const reader = logReaders.of(session);
     if (reader !== undefined) writes.push(reader.window.flush("departed"));
-    for (const channel of this.parts.appendChannels) {
+    for (const channel of this.deps.appendChannels) {
       const consumer = channel.consumer(session);
       if (consumer?.dirty) writes.push(consumer.flush("departed"));
     }
@@ -202,7 +202,7 @@ export class Departures {
    */
   async stop(): Promise<void> {
     this.#stopping = true;
-    this.parts.wills.retries.stop();
+    this.deps.wills.retries.stop();
     const writes = [...this.#unwritten].filter(({ ended }) => !ended);
     this.#unwritten.clear();
     for (const session of [...this.registry.values()]) {

@@ -7,7 +7,7 @@ import {
 import type { AppendChannel } from "../channels/append.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../counters.ts";
-import type { Parts } from "./parts.ts";
+import type { LifecycleDependencies } from "./dependencies.ts";
 import type { SessionRegistry } from "./registry.ts";
 import { Remains } from "./remains.ts";
 import type { Session } from "../session/session.ts";
@@ -35,7 +35,7 @@ export class Endings {
     private readonly context: Context,
     private readonly store: SessionStore,
     private readonly registry: SessionRegistry,
-    private readonly parts: Parts,
+    private readonly deps: LifecycleDependencies,
   ) {
     this.remains = new Remains(context);
   }
@@ -46,7 +46,7 @@ export class Endings {
    */
   end(session: Session, cause: WillCause = "session_ended"): Promise<boolean> {
     if (session.ended) return Promise.resolve(true);
-    const channels = session.lifetime.stored ? this.parts.appendChannels : [];
+    const channels = session.lifetime.stored ? this.deps.appendChannels : [];
     const retired = this.#retire(session, cause);
     const writes = this.#remainsOf(session, channels);
     if (session.lifetime.stored) writes.push(() => this.#endRecord(retired));
@@ -72,7 +72,7 @@ export class Endings {
     const retired = this.#retire(session, "session_ended");
     const writes = this.#remainsOf(session, session.lifetime.stored ? channels : []);
     // Its record is gone, and with it the groups it was the last member of.
-    const ended = this.parts.shares.lastOf(session, retired.groups);
+    const ended = this.deps.shares.lastOf(session, retired.groups);
     this.#finishGroups(retired, ended, rows);
     return this.remains.leave(session.clientId, writes);
   }
@@ -82,12 +82,12 @@ export class Endings {
     session.lifetime.ended = true;
     this.registry.release(session);
     session.lifetime.expiryTimer?.cancel();
-    const will = this.parts.wills.publish(session, cause);
+    const will = this.deps.wills.publish(session, cause);
     const { groups, inMemory } = this.#leaveGroups(session);
     const reader = logReaders.of(session);
     const handed = reader === undefined ? NOTHING_HANDED : handedAtEnd(reader.window);
-    this.parts.joins.leaveAll(session);
-    for (const channel of this.parts.appendChannels) channel.leave(session);
+    this.deps.joins.leaveAll(session);
+    for (const channel of this.deps.appendChannels) channel.leave(session);
     reader?.close();
     for (const [member, entries] of inMemory) member.ended(entries);
     return { session, will, groups, handed };
@@ -100,7 +100,7 @@ export class Endings {
   #leaveGroups(session: Session) {
     const groups: string[] = [];
     for (const filter of session.subscriptions.keys()) {
-      const member = this.parts.shares.get(filter)?.member(session);
+      const member = this.deps.shares.get(filter)?.member(session);
       if (member === undefined) continue;
       groups.push(filter);
       member.leave();
@@ -122,7 +122,7 @@ export class Endings {
    */
   async #willPublished({ session, will }: Retired): Promise<void> {
     await will;
-    if (!this.parts.wills.retries.pinsRecord(session.clientId)) return;
+    if (!this.deps.wills.retries.pinsRecord(session.clientId)) return;
     throw new StorageFailure("failed", "the session's Will has not been published yet");
   }
 
@@ -131,7 +131,7 @@ export class Endings {
     const writes = channels.map(({ store }) => async () => {
       await store.dropPosition(reader, "departed");
     });
-    return [...writes, ...this.parts.exactlyOnce.sessionEnded(session)];
+    return [...writes, ...this.deps.exactlyOnce.sessionEnded(session)];
   }
 
   // --------------------------------------------------------------------------------- shared groups
@@ -139,7 +139,7 @@ export class Endings {
   /** The record, the window, the cursors of groups it was the last of, what it gives back. */
   async #endRecord(retired: Retired): Promise<void> {
     const { session, groups, handed } = retired;
-    const { shares } = this.parts;
+    const { shares } = this.deps;
     await this.#willPublished(retired);
     const release = await shares.lock(groups);
     try {
@@ -176,7 +176,7 @@ export class Endings {
     ended: readonly string[],
     rows: readonly Returning[] = [],
   ): void {
-    const { shares } = this.parts;
+    const { shares } = this.deps;
     const { counters } = this.context;
     const stored = new Set(rows.map(key));
     for (const returning of handed.returning) {

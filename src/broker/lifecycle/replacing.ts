@@ -1,5 +1,5 @@
 import { type GroupImage, isAtBound, type SessionStore } from "../../storage/contract.ts";
-import type { Parts } from "./parts.ts";
+import type { LifecycleDependencies } from "./dependencies.ts";
 import type { Session } from "../session/session.ts";
 import { handedAtEnd, type Returning } from "../share/handed.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
@@ -16,7 +16,7 @@ export class Replacing {
   private constructor(
     private readonly old: Session,
     private readonly store: SessionStore,
-    private readonly parts: Parts,
+    private readonly deps: LifecycleDependencies,
     /** Deliveries of shared groups that were stored as returned before the record goes. */
     readonly rows: readonly Returning[],
     /** Groups that end with it, as they are. */
@@ -25,8 +25,12 @@ export class Replacing {
   ) {}
 
   /** @throws StorageFailure; the session is then as it was */
-  static async begin(old: Session, store: SessionStore, parts: Parts): Promise<Replacing> {
-    const { shares } = parts;
+  static async begin(
+    old: Session,
+    store: SessionStore,
+    deps: LifecycleDependencies,
+  ): Promise<Replacing> {
+    const { shares } = deps;
     const names = [...old.subscriptions.keys()].filter((filter) => filter.startsWith("$share/"));
     const unlock = await shares.lock(names);
     const ending = old.lifetime.stored ? shares.lastOf(old, names) : [];
@@ -34,7 +38,7 @@ export class Replacing {
       const rows = await storeReturns(old, store, ending);
       const groups = ending.map((name) => shares.image(name));
       old.lifetime.frozen = true;
-      return new Replacing(old, store, parts, rows, groups, unlock);
+      return new Replacing(old, store, deps, rows, groups, unlock);
     } catch (error) {
       unlock();
       throw error;
@@ -64,7 +68,7 @@ export class Replacing {
     const { old, store } = this;
     const { clientId } = old;
     const image = logReaders.of(old)?.window.image() ??
-      { cursor: this.parts.broadcastLog.end, inFlight: [] };
+      { cursor: this.deps.broadcastLog.end, inFlight: [] };
     const record = sessionRecord(old);
     await store.begin(
       old.lifetime.stored ? record : { ...record, subscriptions: [] },

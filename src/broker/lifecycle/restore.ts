@@ -9,7 +9,7 @@ import type { SessionDropCause } from "../counters.ts";
 import { channelLabels } from "../session/delivery.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import { LOG_ENTRY_BYTES } from "../broadcast/log_window.ts";
-import type { Parts } from "./parts.ts";
+import type { LifecycleDependencies } from "./dependencies.ts";
 import type { Session } from "../session/session.ts";
 import type { Sessions } from "./sessions.ts";
 import type { ShareGroup } from "../share/group.ts";
@@ -52,24 +52,24 @@ export class Restoration {
     private readonly context: Context,
     private readonly store: SessionStore,
     private readonly sessions: Sessions,
-    private readonly parts: Parts,
+    private readonly deps: LifecycleDependencies,
   ) {}
 
   async load(): Promise<void> {
     const before = this.context.clock.wall();
     const { sessions, groups } = await this.store.load();
-    this.parts.shares.restore(groups);
+    this.deps.shares.restore(groups);
     // Whoever was connected when the broker was killed is away from this load on.
     for (const image of sessions) this.#restoreSession(image, image.record.awaySince >= before);
     for (const image of groups) {
-      const group = this.parts.shares.get(image.name);
+      const group = this.deps.shares.get(image.name);
       if (group === undefined) continue;
       this.#groups.push({ group, image, returned: new Set(image.returned) });
     }
     await this.#readLog();
     this.handedByGroups = await restoreChannelRows(
       this.#channelRows,
-      this.parts.routes,
+      this.deps.routes,
       this.context,
     );
   }
@@ -79,7 +79,7 @@ export class Restoration {
     const login = record.login ??
       (record.will && { user: record.will.user, listener: "", keepAlive: 0 });
     if (login === undefined) return;
-    const { access, routes } = this.parts;
+    const { access, routes } = this.deps;
     const { user, listener } = session.lifetime.login = login;
     session.identify(
       user,
@@ -98,18 +98,18 @@ export class Restoration {
     // The limit may have been lowered since the session was stored.
     session.lifetime.expiry = this.sessions.grantedExpiry(record.expiry);
     session.lifetime.awaySince = record.awaySince;
-    this.parts.wills.arm(session, record.will, record.willDue);
+    this.deps.wills.arm(session, record.will, record.willDue);
     session.outbox.window.receiveMaximum = record.window;
     session.lifetime.joined = false;
     session.lifetime.stored = true;
-    const { broadcastLog } = this.parts;
+    const { broadcastLog } = this.deps;
     logReaders.set(
       session,
       new LogReader(session, broadcastLog, image.cursor, cut ? broadcastLog.store.next() : 0),
     );
     this.sessions.registry.add(session);
     for (const subscription of record.subscriptions) {
-      this.parts.joins.record(session, subscription);
+      this.deps.joins.record(session, subscription);
     }
     const inFlight = new Map<Offset, SessionImage["inFlight"][number][]>();
     for (const row of image.inFlight) {
@@ -132,7 +132,7 @@ export class Restoration {
    * wire goes again under its packet identifiers.
    */
   async #readLog(): Promise<void> {
-    const { broadcastLog } = this.parts;
+    const { broadcastLog } = this.deps;
     const { store } = broadcastLog;
     for (let from = store.floor(); from < store.next();) {
       const window = await store.readFrom(from, READ_RECORDS, READ_BYTES);
@@ -190,7 +190,7 @@ export class Restoration {
     session.outbox.window.add(entry);
     // A retained value left before messages with lower offsets, and does so again.
     if (message.onlyFor !== "") entry.order -= Number.MAX_SAFE_INTEGER;
-    window.restore(entry, row.group === "" ? undefined : this.parts.shares.heir(row.group));
+    window.restore(entry, row.group === "" ? undefined : this.deps.shares.heir(row.group));
   }
 
   #groupOwed({ group, image, returned }: RestoredGroup, { offset, message }: StoredRecord) {
@@ -221,7 +221,7 @@ export class Restoration {
       const leftMs = session.lifetime.expiry * 1_000 - awayMs;
       if (session.ended) continue;
       const cut = session.will.armed !== undefined && session.will.due === 0n;
-      if (cut) this.parts.wills.cutByRestart(session);
+      if (cut) this.deps.wills.cutByRestart(session);
       // One that ended with its connection stays for as long as its Will waits.
       if (cut && !session.durable) continue;
       const cause = this.#endCause(session, leftMs);
@@ -260,7 +260,7 @@ export class Restoration {
   #endCause(session: Session, leftMs: number): SessionDropCause | undefined {
     if (leftMs <= 0) return "expired_while_stopped";
     for (const subscription of session.subscriptions.values()) {
-      const refusal = this.parts.subscriptions.refusalNow(session, subscription);
+      const refusal = this.deps.subscriptions.refusalNow(session, subscription);
       if (refusal === undefined) continue;
       this.context.log.warn("ended a session that holds a subscription refused now", {
         client: session.clientId,
@@ -274,7 +274,7 @@ export class Restoration {
 
   /** Ends the groups that no session holds any more. */
   async #endGroups(): Promise<void> {
-    const { shares } = this.parts;
+    const { shares } = this.deps;
     const end = shares.memberless();
     if (end.length === 0) return;
     await this.store.end(NO_SESSION, "departed", { end, returned: [] });

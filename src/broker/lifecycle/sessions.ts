@@ -14,7 +14,7 @@ import { Endings } from "./endings.ts";
 import type { ClientLink } from "../session/link.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import { LateWrites } from "./late_writes.ts";
-import type { Parts } from "./parts.ts";
+import type { LifecycleDependencies } from "./dependencies.ts";
 import { Reason, type Refusal } from "../reason.ts";
 import { SessionRegistry } from "./registry.ts";
 import { Replacing } from "./replacing.ts";
@@ -64,16 +64,16 @@ export class Sessions {
   constructor(
     private readonly context: Context,
     private readonly store: SessionStore,
-    private readonly parts: Parts,
+    private readonly deps: LifecycleDependencies,
   ) {
     this.registry = new SessionRegistry(context);
     this.#lateWrites = new LateWrites(context, store, this.registry);
-    this.endings = new Endings(context, store, this.registry, parts);
+    this.endings = new Endings(context, store, this.registry, deps);
     this.departures = new Departures(
       context,
       store,
       this.registry,
-      parts,
+      deps,
       this.endings,
       (requested) => this.grantedExpiry(requested),
     );
@@ -122,7 +122,7 @@ export class Sessions {
       const owned = await decided;
       if (owned === "again") continue;
       this.store.unmark(clientId);
-      if (rightTo(this.get(clientId), request.user, this.parts.access) === "none") {
+      if (rightTo(this.get(clientId), request.user, this.deps.access) === "none") {
         return ANOTHER_USERS;
       }
       this.context.counters.connections++;
@@ -134,7 +134,7 @@ export class Sessions {
   /** As for a connection that was taken over: published, or dropped with its delay. */
   #passedWill({ clientId, will, login }: ConnectRequest, sessionPresent: boolean): void {
     if (will === undefined || (sessionPresent && will.delay > 0)) return;
-    void this.parts.wills.fire(
+    void this.deps.wills.fire(
       clientId,
       will,
       sessionPresent ? "immediate" : "session_ended",
@@ -174,9 +174,9 @@ export class Sessions {
       await this.endings.end(held);
       held = undefined;
     }
-    const right = rightTo(held, request.user, this.parts.access);
+    const right = rightTo(held, request.user, this.deps.access);
     if (right === "none") return ANOTHER_USERS;
-    const retriedWill = this.parts.wills.retries.reconnecting(clientId);
+    const retriedWill = this.deps.wills.retries.reconnecting(clientId);
     if (retriedWill !== undefined) await retriedWill;
     // What an ended session of this id left goes first, or nothing is begun.
     if (!await this.endings.remains.settle(clientId)) return REMAINS;
@@ -217,7 +217,7 @@ export class Sessions {
       willDue: 0n,
       window: storedWindow(session, Math.max(receiveMaximum, request.receiveMaximum)),
     };
-    const { shares } = this.parts;
+    const { shares } = this.deps;
     const groups = sharedFilters(session);
     const unlock = await shares.lock(groups);
     const found = shares.missing(groups);
@@ -242,16 +242,16 @@ export class Sessions {
         unlock();
         const takenOver = session.link !== undefined;
         this.#handOver(session);
-        this.parts.wills.resumed(session, takenOver);
+        this.deps.wills.resumed(session, takenOver);
         session.lifetime.expiryTimer?.cancel();
         session.lifetime.expiresAt = undefined;
         session.lifetime.expiry = expiry;
         session.lifetime.awaySince = 0n;
-        this.parts.wills.arm(session, request.will);
+        this.deps.wills.arm(session, request.will);
         session.outbox.window.receiveMaximum = request.receiveMaximum;
         const { user, listener } = session.lifetime.login ?? {};
         const sameRules = user === request.user && listener === request.login?.listener;
-        if (!sameRules && request.access?.rules.narrows) this.parts.broadcast.forget();
+        if (!sameRules && request.access?.rules.narrows) this.deps.broadcast.forget();
         logIn(session, request);
         noteConnection(session, request, link);
         this.#rejoin(session);
@@ -293,11 +293,11 @@ export class Sessions {
     const session = this.registry.make(request.clientId, request.user);
     logIn(session, request);
     session.outbox.window.receiveMaximum = request.receiveMaximum;
-    this.parts.wills.arm(session, request.will);
+    this.deps.wills.arm(session, request.will);
     session.lifetime.expiry = requestedExpiry;
     const replacing = old === undefined
       ? undefined
-      : await Replacing.begin(old, this.store, this.parts);
+      : await Replacing.begin(old, this.store, this.deps);
     try {
       const ends = old !== undefined && hasRecord(old) ? replacing!.ends : undefined;
       await this.#store(session, request.level, ends);
@@ -312,14 +312,14 @@ export class Sessions {
       complete: (link) => {
         if (old !== undefined) {
           this.#handOver(old);
-          if (old.user === session.user) this.parts.wills.returned(old);
+          if (old.user === session.user) this.deps.wills.returned(old);
           session.lifetime.ready = this.#retire(session, old, passed, replacing!);
         }
         this.registry.add(session);
         if (session.lifetime.stored) {
           logReaders.set(
             session,
-            new LogReader(session, this.parts.broadcastLog, this.parts.broadcastLog.end),
+            new LogReader(session, this.deps.broadcastLog, this.deps.broadcastLog.end),
           );
         }
         noteConnection(session, request, link);
@@ -339,7 +339,7 @@ export class Sessions {
     passed: ReadonlySet<AppendChannel> | undefined,
     replacing: Replacing,
   ): Promise<boolean> {
-    const { appendChannels } = this.parts;
+    const { appendChannels } = this.deps;
     if (passed !== undefined) {
       session.lifetime.inherited = this.#keptPositions(old, passed);
       for (const channel of passed) {
@@ -381,7 +381,7 @@ export class Sessions {
   async #store(session: Session, level: 4 | 5, ends: readonly string[] | undefined): Promise<void> {
     if (session.durable) {
       try {
-        await this.store.begin(sessionRecord(session), this.parts.broadcastLog.end, "answering");
+        await this.store.begin(sessionRecord(session), this.deps.broadcastLog.end, "answering");
         session.lifetime.stored = true;
         return;
       } catch (error) {
@@ -405,7 +405,7 @@ export class Sessions {
    */
   async #storeWill(session: Session): Promise<boolean> {
     try {
-      await this.store.begin(sessionRecord(session), this.parts.broadcastLog.end, "answering");
+      await this.store.begin(sessionRecord(session), this.deps.broadcastLog.end, "answering");
       return session.lifetime.willStored = true;
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;
@@ -423,7 +423,7 @@ export class Sessions {
   async #joinStored(session: Session): Promise<void> {
     if (session.lifetime.joined) return;
     const reader = sessionReader(session.clientId);
-    for (const channel of this.parts.appendChannels) {
+    for (const channel of this.deps.appendChannels) {
       if (channel.consumer(session) !== undefined) continue;
       const position = await channel.store.position(reader);
       if (position !== undefined) channel.restore(session, position);
@@ -432,7 +432,7 @@ export class Sessions {
 
   #passedPositions(session: Session): Set<AppendChannel> {
     const passed = new Set<AppendChannel>();
-    for (const channel of this.parts.appendChannels) {
+    for (const channel of this.deps.appendChannels) {
       const consumer = channel.consumer(session);
       if (consumer !== undefined && consumer.position < channel.store.floor()) passed.add(channel);
     }
@@ -455,7 +455,7 @@ export class Sessions {
     passed: ReadonlySet<AppendChannel>,
   ): ReadonlyMap<string, Offset> {
     const kept = new Map<string, Offset>();
-    for (const channel of this.parts.appendChannels) {
+    for (const channel of this.deps.appendChannels) {
       const consumer = channel.consumer(session);
       if (consumer !== undefined && !passed.has(channel)) kept.set(channel.name, consumer.position);
     }
@@ -466,7 +466,7 @@ export class Sessions {
   #rejoin(session: Session): void {
     if (session.lifetime.joined) return;
     session.lifetime.joined = true;
-    this.parts.joins.joinAll(session);
+    this.deps.joins.joinAll(session);
   }
 }
 

@@ -5,7 +5,7 @@ import type { Context } from "../context.ts";
 import { Reason } from "../reason.ts";
 import type { Session } from "../session/session.ts";
 import { sessionLapse } from "./ownership.ts";
-import type { Parts } from "./parts.ts";
+import type { LifecycleDependencies } from "./dependencies.ts";
 import { type Sessions, sharedFilters } from "./sessions.ts";
 
 /** What one review has ended, and the writes that it waits for. */
@@ -22,7 +22,7 @@ export class Withdrawals {
   constructor(
     private readonly context: Context,
     private readonly sessions: Sessions,
-    private readonly parts: Parts,
+    private readonly deps: LifecycleDependencies,
   ) {}
 
   /** Looks at every session, after a reload and at the start. Resolves when the stores were told. */
@@ -45,7 +45,7 @@ export class Withdrawals {
 
   #check(session: Session, { counts, writes }: Ended): void {
     if (session.ended) return;
-    const { sessions, parts: { access, wills, subscriptions } } = this;
+    const { sessions, deps: { access, wills, subscriptions } } = this;
     const rules = session.access?.rules;
     const inTurn = (work: () => Promise<unknown>) =>
       writes.push(sessions.inTurn(session.clientId, async () => session.ended || await work()));

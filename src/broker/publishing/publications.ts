@@ -149,7 +149,7 @@ abstract class LoggedPublication {
     const logHome = logRow === undefined ? undefined : publisher.homeOf(logRow.store);
     this.#pending = 1;
     let logged = logRow === undefined;
-    for (const part of this.#requiredParts(release)) {
+    for (const part of this.#requiredDependencies(release)) {
       const logs = part.home === logHome;
       logged ||= logs;
       const enter = () => this.#write(part, logs ? logRow : undefined);
@@ -173,7 +173,7 @@ abstract class LoggedPublication {
   }
 
   /** What the publish cannot do without, by provider. */
-  #requiredParts(release: Release | undefined): readonly Part[] {
+  #requiredDependencies(release: Release | undefined): readonly Part[] {
     const { required, copies, publisher } = this;
     const parts: Part[] = release === undefined
       ? []

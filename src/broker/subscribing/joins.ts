@@ -9,7 +9,7 @@ import type { Context } from "../context.ts";
 import { DeclaredSlices } from "./declared_slices.ts";
 import { type FilterRequest, isPlain, isShared, QUEUE_FORM } from "./filter_admission.ts";
 import type { ReasonCode } from "../reason.ts";
-import { type RetainedParts, serveRetained } from "../broadcast/retained.ts";
+import { type RetainedDependencies, serveRetained } from "../broadcast/retained.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import type { Shares } from "../share/shares.ts";
@@ -33,7 +33,7 @@ export class Joins {
     private readonly routes: Routes<Channel>,
     private readonly broadcast: Broadcast,
     private readonly shares: Shares,
-    private readonly retained: RetainedParts,
+    private readonly retained: RetainedDependencies,
     readonly system: SystemTopics | undefined,
   ) {}
 

@@ -29,7 +29,7 @@ const LONGEST_BODY_BYTES = 4 * 1024 * 1024;
 const UNREAD_BODY_BYTES = 64 * 1024;
 const UNREAD_BODY_MS = 1_000;
 
-export interface HttpSurroundings {
+export interface HttpOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly answer: (request: HttpRequest) => Promise<HttpResponse>;
@@ -47,7 +47,7 @@ export class HttpConnection {
   #deadline: Timer | undefined;
   #idle = true;
 
-  constructor(private readonly link: ByteLink, private readonly on: HttpSurroundings) {}
+  constructor(private readonly link: ByteLink, private readonly on: HttpOptions) {}
 
   /** No request is being read or answered. */
   get idle(): boolean {

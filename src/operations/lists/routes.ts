@@ -24,7 +24,7 @@ export function pageAnswers(
   version: string,
   startedAt: number,
 ): Answers {
-  const { broker, configuration, amqp, bridges } = dashboard.parts;
+  const { broker, configuration, amqp, bridges } = dashboard.deps;
   const { clock } = broker.context;
   return {
     ...lists(dashboard),
@@ -69,7 +69,7 @@ export function pageAnswers(
       );
     },
     "amqp-messages": (request, _rest, _operator, caller) => {
-      const messages = amqpQueueNamed(dashboard.parts, request.query.get("queue") ?? "");
+      const messages = amqpQueueNamed(dashboard.deps, request.query.get("queue") ?? "");
       return listMessages(messages, request.query, gate.look(request, caller), clock);
     },
   };
@@ -77,14 +77,14 @@ export function pageAnswers(
 
 /** `queues/<name>?list=`. */
 export function queueList(
-  { parts }: Dashboard,
+  { deps }: Dashboard,
   gate: Actions,
   name: string,
   request: HttpRequest,
   caller?: Caller,
 ) {
-  const { clock } = parts.broker.context;
-  const queue = queueNamed(parts, name);
+  const { clock } = deps.broker.context;
+  const queue = queueNamed(deps, name);
   const which = request.query.get("list");
   if (which !== "jobs" && which !== "dead-letters") {
     throw new Refused(400, "list is jobs or dead-letters");
@@ -94,7 +94,7 @@ export function queueList(
 }
 
 function lists(dashboard: Dashboard): Answers {
-  const { broker, amqp, bridges } = dashboard.parts;
+  const { broker, amqp, bridges } = dashboard.deps;
   const { clock, counters } = broker.context;
   const of = (rows: Parameters<typeof list>[3], shape: Shape): Route["answer"] => ({ query }) =>
     list(query, shape, clock, rows);

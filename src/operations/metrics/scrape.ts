@@ -12,7 +12,7 @@ import { readRuntime } from "./runtime.ts";
 /** Bytes that are compressed in one go: half a millisecond of work. */
 const ZIPPED_AT_ONCE = 64 * 1024;
 
-export interface ScrapeSurroundings {
+export interface ScrapeOptions {
   readonly collector: StatsCollector;
   readonly configuration: Configuration;
   readonly version: string;
@@ -37,7 +37,7 @@ export class Scrapes {
   #computing: Promise<HttpResponse> | undefined;
 
   constructor(
-    private readonly on: ScrapeSurroundings,
+    private readonly on: ScrapeOptions,
     private readonly intervalMs: number,
   ) {}
 

@@ -4,7 +4,7 @@ import { forgetPosition, forgetSession } from "../../broker/lifecycle/forgetting
 import { single } from "../../listeners/request_head.ts";
 import { clientOfReader, GROUP_START, groupOfReader } from "../../storage/readers.ts";
 import type { Actions } from "../actions.ts";
-import type { Dashboard, DashboardParts } from "../dashboard.ts";
+import type { Dashboard, DashboardDependencies } from "../dashboard.ts";
 import {
   failureResponse,
   type HttpRequest,
@@ -28,7 +28,7 @@ interface Action {
 }
 
 export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Route][] {
-  return Object.entries(actionsOf(dashboard.parts)).map(([name, action]) => {
+  return Object.entries(actionsOf(dashboard.deps)).map(([name, action]) => {
     const answer: Route["answer"] = (request, _rest, operator) => {
       let done = 0;
       const work = gate.run(request, operator, async (logged) => {
@@ -45,7 +45,7 @@ export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Rout
         }
       });
       return new Promise((resolve, reject) => {
-        const timer = dashboard.parts.broker.context.timers.after(
+        const timer = dashboard.deps.broker.context.timers.after(
           ANSWER_WITHIN_MS,
           () => resolve(jsonResponse(202, { done, running: true })),
         );
@@ -116,44 +116,44 @@ function onMessages(queueActionOf: (queue: string) => QueueAction): Action {
   };
 }
 
-export function queueNamed({ broker }: DashboardParts, name: string) {
+export function queueNamed({ broker }: DashboardDependencies, name: string) {
   const channel = broker.routes.channel(name);
   if (channel?.kind === "queue") return channel;
   throw new Refused(404, "there is no such queue");
 }
 
-export function amqpQueueNamed({ amqp }: DashboardParts, name: string) {
+export function amqpQueueNamed({ amqp }: DashboardDependencies, name: string) {
   const messages = amqp?.messages(name);
   if (messages !== undefined) return messages;
   throw new Refused(404, "there is no such AMQP queue");
 }
 
-function actionsOf(parts: DashboardParts): Record<ActionName, Action> {
-  const { broker, amqp } = parts;
+function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
+  const { broker, amqp } = deps;
   return {
     "disconnect": onOne("connected client", ["client_id"], (id) => broker.hangUp(id)),
     "forget-session": onOne("session", ["client_id"], (id) => forgetSession(broker.sessions, id)),
     "forget-reader": onOne(
       "reader",
       ["channel", "reader"],
-      (channel, reader) => forgetReader(parts, channel, reader),
+      (channel, reader) => forgetReader(deps, channel, reader),
     ),
-    "purge-jobs": onMessages((name) => jobsOf(queueNamed(parts, name), broker.context.clock).purge),
-    "retry-dead-letters": onMessages((name) => deadLettersOf(queueNamed(parts, name)).retry),
-    "purge-dead-letters": onMessages((name) => deadLettersOf(queueNamed(parts, name)).purge),
+    "purge-jobs": onMessages((name) => jobsOf(queueNamed(deps, name), broker.context.clock).purge),
+    "retry-dead-letters": onMessages((name) => deadLettersOf(queueNamed(deps, name)).retry),
+    "purge-dead-letters": onMessages((name) => deadLettersOf(queueNamed(deps, name)).purge),
     "disconnect-amqp": onOne(
       "connection",
       ["connection"],
       (name) => amqp?.disconnect(name) ?? false,
     ),
-    "retry-amqp": onMessages((name) => amqpQueueNamed(parts, name).retry),
-    "purge-amqp": onMessages((name) => amqpQueueNamed(parts, name).purge),
+    "retry-amqp": onMessages((name) => amqpQueueNamed(deps, name).retry),
+    "purge-amqp": onMessages((name) => amqpQueueNamed(deps, name).purge),
   };
 }
 
 /** A reader that is at work would only write its position again. */
 async function forgetReader(
-  { broker, bridges }: DashboardParts,
+  { broker, bridges }: DashboardDependencies,
   name: string,
   reader: string,
 ): Promise<boolean> {

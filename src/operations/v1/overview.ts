@@ -19,7 +19,7 @@ import type { AmqpView } from "../views.ts";
 /** A page asks every few seconds, and there may be many. */
 const INTERVAL_MS = 1_000;
 
-export interface OverviewSurroundings {
+export interface OverviewOptions {
   readonly collector: StatsCollector;
   readonly brokerId: string;
   readonly version: string;
@@ -37,7 +37,7 @@ export class Overview {
   #madeAt = -Infinity;
   #making: Promise<HttpResponse> | undefined;
 
-  constructor(private readonly on: OverviewSurroundings) {}
+  constructor(private readonly on: OverviewOptions) {}
 
   answer(): Promise<HttpResponse> {
     if (this.#latest !== undefined && this.on.clock.monotonic() - this.#madeAt < INTERVAL_MS) {

@@ -26,11 +26,11 @@ import { DatabaseAmqp } from "./stores/amqp_store.ts";
 import { DatabaseAppend } from "./stores/append.ts";
 import { DatabaseJobs } from "./stores/jobs.ts";
 import { DatabaseLatest } from "./stores/latest.ts";
-import type { StoreParts } from "./stores/record_store.ts";
+import type { StoreDependencies } from "./stores/record_store.ts";
 import { DatabaseSessions } from "./stores/sessions.ts";
 
 /** What every provider has while its database is open. */
-export interface OpenDatabase extends StoreParts {
+export interface OpenDatabase extends StoreDependencies {
   readonly stores: ReadonlyMap<string, AppendStore | LatestStore | QueueStore>;
   readonly restamping: Restamping;
   readonly sessions: SessionStore;
@@ -44,21 +44,21 @@ export type Measured = Pick<FileStatistics, "unflushedMs" | "flushFailing" | "wo
 };
 
 export function makeStores(
-  parts: StoreParts,
+  deps: StoreDependencies,
   states: readonly ChannelState[],
   found: Found,
   ingest: IngestStore | undefined,
   options: { readonly clock: Clock; readonly timers: Timers; readonly amqp?: boolean },
 ): OpenDatabase {
-  const { writes, reads } = parts;
+  const { writes, reads } = deps;
   const stores = new Map<string, AppendStore | LatestStore | QueueStore>();
   states.forEach((state, i) => {
     if (state.kind === "append") {
-      const store = new DatabaseAppend(parts, state);
+      const store = new DatabaseAppend(deps, state);
       for (const [reader, offset] of found.positions[i]) store.positions.set(reader, offset);
       stores.set(state.channel, store);
-    } else if (state.kind === "latest") stores.set(state.channel, new DatabaseLatest(parts, state));
-    else stores.set(state.channel, new QueueLeases(new DatabaseJobs(parts, state)));
+    } else if (state.kind === "latest") stores.set(state.channel, new DatabaseLatest(deps, state));
+    else stores.set(state.channel, new QueueLeases(new DatabaseJobs(deps, state)));
   });
   const broadcastLog = stores.get(BROADCAST_LOG) as DatabaseAppend | undefined;
   const sessions = new DatabaseSessions(writes, options.clock, broadcastLog);
@@ -69,13 +69,13 @@ export function makeStores(
     ingest?.tables.length ?? 0,
     options.timers,
   );
-  return { ...parts, stores, restamping, sessions, amqp, ingest };
+  return { ...deps, stores, restamping, sessions, amqp, ingest };
 }
 
 /** A provider in any SQL database, as the broker knows it. Statements and connections are the subclass's. */
 export abstract class DatabaseProvider<Open extends OpenDatabase> implements Provider {
   abstract readonly kind: Provider["kind"];
-  protected parts: Open | undefined;
+  protected deps: Open | undefined;
   protected failures = 0;
   /** No transaction has committed since one failed. */
   protected failing = false;
@@ -107,7 +107,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
 
   /** Transactions and reads that failed since the start. */
   get errors(): number {
-    return this.failures + (this.parts?.reads.failures ?? 0);
+    return this.failures + (this.deps?.reads.failures ?? 0);
   }
 
   statistics(): ProviderStatistics {
@@ -167,8 +167,8 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   }
 
   protected opened(): Open {
-    if (this.parts === undefined) throw new TypeError(`provider "${this.name}" is not open`);
-    return this.parts;
+    if (this.deps === undefined) throw new TypeError(`provider "${this.name}" is not open`);
+    return this.deps;
   }
 
   // ----------------------------------------------------------------------------------- publishes

@@ -127,7 +127,7 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
   async open(specs: readonly StoreSpec[]): Promise<void> {
     try {
       const ownership = await this.#claim(AT_ONCE);
-      this.parts = await this.#assemble(ownership, specs);
+      this.deps = await this.#assemble(ownership, specs);
       ownership.onLost = ({ message }) => {
         const failure = new OwnershipLost("failed", `storage ${this.#place}: ${message}`);
         this.options.onFatal(failure);
@@ -314,8 +314,8 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
     const closed = storageFailure(new Error("is closed"), this.#place);
     this.stopWaiting();
     this.#measuring?.cancel();
-    await this.parts?.restamping.close();
-    await this.parts?.writes.drain(closed);
-    await Promise.all([this.parts?.reads.drain(closed), this.#ownership?.release()]);
+    await this.deps?.restamping.close();
+    await this.deps?.writes.drain(closed);
+    await Promise.all([this.deps?.reads.drain(closed), this.#ownership?.release()]);
   }
 }

@@ -4,13 +4,13 @@ import { AmqpListener } from "../../../src/amqp/listener.ts";
 import type { Access } from "../../../src/amqp/connection/login.ts";
 import { Admission } from "../../../src/listeners/admission.ts";
 import type { Provider } from "../../../src/storage/contract.ts";
-import type { Parts } from "../../support/broker_process.ts";
+import type { BrokerOptions } from "../../support/broker_process.ts";
 import { House } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 import { AmqpClient, type Connect } from "./client.ts";
 import { openDatabase } from "../../support/database.ts";
 
-export interface AmqpParts extends Parts {
+export interface AmqpHouseOptions extends BrokerOptions {
   /** The lines below `amqp:`, not indented, without its listener. */
   readonly amqp?: string;
   readonly access?: Access;
@@ -30,17 +30,17 @@ const OPEN: Access = {
 export class AmqpHouse implements AsyncDisposable {
   #listener!: AmqpListener;
 
-  private constructor(readonly house: House, private parts: AmqpParts) {}
+  private constructor(readonly house: House, private config: AmqpHouseOptions) {}
 
-  static async open(parts: AmqpParts = {}): Promise<AmqpHouse> {
-    const made = new AmqpHouse(await House.open(houseParts(parts)), parts);
+  static async open(config: AmqpHouseOptions = {}): Promise<AmqpHouse> {
+    const made = new AmqpHouse(await House.open(houseOptions(config)), config);
     made.#serve();
     return made;
   }
 
   #serve(): void {
     const { configuration, broker } = this.house;
-    this.#listener = new AmqpListener(configuration.amqp!.listeners[0], this.parts.access ?? OPEN);
+    this.#listener = new AmqpListener(configuration.amqp!.listeners[0], this.config.access ?? OPEN);
     this.#listener.bind();
     const admission = new Admission(configuration.limits.maxConnections);
     this.#listener.serve(this.amqp, broker.context, admission);
@@ -82,9 +82,9 @@ export class AmqpHouse implements AsyncDisposable {
   }
 
   /** What the next start reads, beside what it read before. */
-  configure(parts: AmqpParts): void {
-    this.parts = { ...this.parts, ...parts };
-    this.house.configure(houseParts(this.parts));
+  configure(config: AmqpHouseOptions): void {
+    this.config = { ...this.config, ...config };
+    this.house.configure(houseOptions(this.config));
   }
 
   /** Changes the database from outside. */
@@ -103,7 +103,7 @@ export class AmqpHouse implements AsyncDisposable {
 
   /** The broker that starts on what is committed at this instant, as after a `kill -9`. */
   async killed(downtimeMs = 0): Promise<AmqpHouse> {
-    const made = new AmqpHouse(await this.house.killed(downtimeMs), this.parts);
+    const made = new AmqpHouse(await this.house.killed(downtimeMs), this.config);
     made.#serve();
     return made;
   }
@@ -119,15 +119,15 @@ export class AmqpHouse implements AsyncDisposable {
   }
 }
 
-function houseParts(parts: AmqpParts): Parts {
+function houseOptions(config: AmqpHouseOptions): BrokerOptions {
   const amqp = [
     "amqp:",
     "  listen:",
     "    tcp:",
     "      address: 127.0.0.1:0",
-    ...(parts.amqp ?? "").trim().split("\n").filter((line) => line !== "").map((line) =>
+    ...(config.amqp ?? "").trim().split("\n").filter((line) => line !== "").map((line) =>
       `  ${line}`
     ),
   ].join("\n");
-  return { provider: "sqlite", ...parts, broker: `${parts.broker ?? ""}\n${amqp}` };
+  return { provider: "sqlite", ...config, broker: `${config.broker ?? ""}\n${amqp}` };
 }

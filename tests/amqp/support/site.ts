@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { cheapHash } from "../../auth/cheap_hash.ts";
 import type { WrittenRule } from "../../auth/acl/oracle.ts";
-import { BrokerProcess, type Parts } from "../../support/broker_process.ts";
+import { type BrokerOptions, BrokerProcess } from "../../support/broker_process.ts";
 import { configuration, SECRET, write } from "../../support/guarded.ts";
 import { basic } from "../../support/http.ts";
 import { Metrics } from "../../support/metrics.ts";
@@ -41,7 +41,7 @@ export class Site implements AsyncDisposable {
     private readonly httpPort: number,
   ) {}
 
-  static async start(rules: Rules, parts: Parts = {}): Promise<Site> {
+  static async start(rules: Rules, config: BrokerOptions = {}): Promise<Site> {
     const [amqpPort, httpPort] = [freePort(), freePort()];
     const files = { users: Object.keys(rules), acl: aclText(rules, {}) };
     const broker = await BrokerProcess.start((place) => {
@@ -54,7 +54,7 @@ export class Site implements AsyncDisposable {
         channels: undefined,
         broker: `amqp: {${listen(amqpPort)}}\n` +
           `operations: {${listen(httpPort)}, password_file: ${operators}, actions: true}`,
-        ...parts,
+        ...config,
       });
     });
     await broker.line(/listening for AMQP/);

@@ -11,7 +11,7 @@ import { ACL_FILE, utf8 } from "../support.ts";
 import { Oracle, Universe, type WrittenAcl, type WrittenRule, type WrittenUser } from "./oracle.ts";
 import { atOnce } from "../../../src/platform/steps.ts";
 
-const WORLD = accepted(load(
+const ACL_CONTEXT = accepted(load(
   channels(
     "log: {type: append, filter: a/+}",
     'state: {type: latest, filter: "a/{b,u1}/#"}',
@@ -79,14 +79,14 @@ function generate(random: Random): { written: WrittenAcl; acl: Acl } {
     };
     const found = findings(written);
     if (!found.empty) continue;
-    const document = readAcl(utf8(JSON.stringify(written)), ACL_FILE, WORLD, found);
-    return { written, acl: atOnce(Acl.compile(document, WORLD)) };
+    const document = readAcl(utf8(JSON.stringify(written)), ACL_FILE, ACL_CONTEXT, found);
+    return { written, acl: atOnce(Acl.compile(document, ACL_CONTEXT)) };
   }
 }
 
 function findings(written: WrittenAcl): Findings {
   const found = new Findings();
-  readAcl(utf8(JSON.stringify(written)), ACL_FILE, WORLD, found);
+  readAcl(utf8(JSON.stringify(written)), ACL_FILE, ACL_CONTEXT, found);
   return found;
 }
 
@@ -97,7 +97,7 @@ Deno.test("02b 7 compiled rules answer as every rule read one by one", () => {
   let asked = 0;
   for (let round = 0; round < 50; round++) {
     const { written, acl } = generate(random);
-    const oracle = new Oracle(written, WORLD.channels, universe);
+    const oracle = new Oracle(written, ACL_CONTEXT.channels, universe);
     const text = JSON.stringify(written);
     for (let client = 0; client < 6; client++) {
       const name = random.pick(USERS);

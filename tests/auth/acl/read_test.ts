@@ -341,7 +341,7 @@ Deno.test("02b 2 every finding of a file is told at once, by line", () => {
 });
 
 Deno.test("02b 1 the annotated ACL file is read", () => {
-  const world = accepted(
+  const aclContext = accepted(
     load(
       channels("readings: {type: append, filter: plant/+/readings/#}"),
     ),
@@ -366,7 +366,7 @@ users:
     limits: { publish_rate: 100, publish_bytes: 64KiB }
   night-desk: [duty]
 `,
-    world,
+    aclContext,
   );
   assert.deepEqual([...document.roles.keys()], ["meter", "duty"]);
   const [meter, desk] = document.entries;

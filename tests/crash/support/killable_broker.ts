@@ -9,7 +9,11 @@
  */
 import assert from "node:assert/strict";
 import { check } from "../../storage/check/support.ts";
-import { BrokerProcess, configurationText, type Parts } from "../../support/broker_process.ts";
+import {
+  type BrokerOptions,
+  BrokerProcess,
+  configurationText,
+} from "../../support/broker_process.ts";
 import { within } from "../../support/wait.ts";
 import { cutOff } from "../publisher.ts";
 import { openDatabase } from "../../support/database.ts";
@@ -26,9 +30,9 @@ export interface KillPoint {
 const ENTRY = new URL("./broker_entry.ts", import.meta.url).pathname;
 
 /** A broker on a database whose process the points apply to, until it died. */
-export async function killable(parts: Parts): Promise<BrokerProcess> {
+export async function killable(config: BrokerOptions): Promise<BrokerProcess> {
   const text = (place: Parameters<typeof configurationText>[0]) =>
-    configurationText(place, { logLevel: "warn", ...parts });
+    configurationText(place, { logLevel: "warn", ...config });
   return await BrokerProcess.start(text, undefined, killableCommand);
 }
 

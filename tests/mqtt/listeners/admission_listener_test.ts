@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
-import { BrokerProcess, configurationText, type Parts } from "../../support/broker_process.ts";
+import {
+  type BrokerOptions,
+  BrokerProcess,
+  configurationText,
+} from "../../support/broker_process.ts";
 import { Certified } from "../../support/certificates.ts";
 import { freePort } from "../../support/ports.ts";
 import { sleep, until } from "../../support/wait.ts";
@@ -20,9 +24,9 @@ const TRIES = 40;
 /** Far from every deadline but that of 50 ms. */
 const SOON_MS = 5_000;
 
-function start(limits: string, parts: Parts = {}): Promise<BrokerProcess> {
+function start(limits: string, config: BrokerOptions = {}): Promise<BrokerProcess> {
   return BrokerProcess.start((place) =>
-    configurationText(place, { provider: "memory", limits, ...parts })
+    configurationText(place, { provider: "memory", limits, ...config })
   );
 }
 

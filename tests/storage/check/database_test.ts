@@ -14,7 +14,7 @@ import {
   submit,
 } from "../conformance/subject.ts";
 import { inDirectory } from "../migrate/support.ts";
-import { session } from "../snapshot/world.ts";
+import { session } from "../snapshot/fixture.ts";
 import { testProvider } from "../sqlite/support/provider.ts";
 import { check } from "./support.ts";
 import { openDatabase } from "../../support/database.ts";

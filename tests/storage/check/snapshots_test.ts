@@ -6,7 +6,7 @@ import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
 import { type Deliveries, Dice, draw } from "../conformance/random_steps.ts";
 import { message } from "../conformance/subject.ts";
 import { contents, inDirectory, STAMP, writeSnapshots } from "../migrate/support.ts";
-import { flipped, session, World } from "../snapshot/world.ts";
+import { flipped, session, SnapshotFixture } from "../snapshot/fixture.ts";
 import { check } from "./support.ts";
 
 const STEPS = 300;
@@ -14,12 +14,12 @@ const STEPS = 300;
 for (let seed = 1; seed <= 8; seed++) {
   Deno.test(`the checker finds nothing in what a stop wrote, seed ${seed}`, () =>
     inDirectory(async (path) => {
-      const world = new World();
-      const provider = await world.start(new FileDirectory(path));
+      const fixture = new SnapshotFixture();
+      const provider = await fixture.start(new FileDirectory(path));
       const dice = new Dice(seed);
       const deliveries: Deliveries = { leases: [] };
       for (let i = 0; i < STEPS; i++) await draw(dice)[1](provider, deliveries);
-      await world.stop(provider);
+      await fixture.stop(provider);
       const said = await check(path);
       assert.deepEqual([said.findings, said.notes], [[], []]);
     }));

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { MemoryProvider } from "../../../src/storage/memory/provider.ts";
 import { appended, enqueued, message, STORES, submit, text } from "../conformance/subject.ts";
-import { World } from "../snapshot/world.ts";
+import { SnapshotFixture } from "../snapshot/fixture.ts";
 
 async function open(): Promise<MemoryProvider> {
-  const { clock, log } = new World();
+  const { clock, log } = new SnapshotFixture();
   const provider = new MemoryProvider({
     name: "main",
     maxBytes: undefined,

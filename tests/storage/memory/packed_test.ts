@@ -6,7 +6,7 @@ import type { Message } from "../../../src/storage/record.ts";
 import { type Random, seeded } from "../../support/random.ts";
 import { appended, message, submit } from "../conformance/subject.ts";
 import { ForgetfulDirectory } from "../snapshot/forgetful_directory.ts";
-import { START, World } from "../snapshot/world.ts";
+import { SnapshotFixture, START } from "../snapshot/fixture.ts";
 
 const STORES = [{ channel: "events", kind: "append" }] as const;
 const RECORDS = 600;
@@ -90,16 +90,16 @@ async function step(random: Random, twins: Twins): Promise<void> {
 
 Deno.test("S28 S57 S75 S192 a log that a snapshot brought back answers as the one it was written from", async () => {
   const random = seeded("packed records");
-  const world = new World();
+  const aclContext = new SnapshotFixture();
   const [path, otherPath] = [await Deno.makeTempDir(), await Deno.makeTempDir()];
   const directory = new ForgetfulDirectory(path);
   const twins = new Twins([
-    await world.start(new ForgetfulDirectory(otherPath), STORES),
-    await world.start(directory, STORES),
+    await aclContext.start(new ForgetfulDirectory(otherPath), STORES),
+    await aclContext.start(directory, STORES),
   ]);
   const restart = async () => {
-    await world.stop(twins.providers[1]);
-    twins.providers[1] = await world.start(directory, STORES);
+    await aclContext.stop(twins.providers[1]);
+    twins.providers[1] = await aclContext.start(directory, STORES);
   };
   try {
     for (let i = 0; i < RECORDS; i++) await twins.publish(some(random));

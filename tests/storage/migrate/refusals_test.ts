@@ -4,7 +4,7 @@ import { ProviderLock } from "../../../src/storage/lock.ts";
 import { snapshotsToSqlite } from "../../../src/storage/migrate/snapshots_to_sqlite.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
 import { Dice } from "../conformance/random_steps.ts";
-import { flipped } from "../snapshot/world.ts";
+import { flipped } from "../snapshot/fixture.ts";
 import { appendRow, message, publish, testProvider } from "../sqlite/support/provider.ts";
 import {
   contents,

@@ -10,7 +10,7 @@ import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
 import { type Deliveries, Dice, draw, everything } from "../conformance/random_steps.ts";
 import { STORES } from "../conformance/subject.ts";
 import { check } from "../check/support.ts";
-import { session, World } from "../snapshot/world.ts";
+import { session, SnapshotFixture } from "../snapshot/fixture.ts";
 import { testProvider } from "../sqlite/support/provider.ts";
 import {
   contents,
@@ -94,13 +94,13 @@ Deno.test("S160 a provider opens what was moved and goes on, both ways", () =>
   inDirectory(async (path) => {
     const [from, database, back] = [`${path}/from`, `${path}/a.db`, `${path}/back`];
     await Deno.mkdir(from);
-    const world = new World();
-    const memory = await world.start(new FileDirectory(from));
+    const aclContext = new SnapshotFixture();
+    const memory = await aclContext.start(new FileDirectory(from));
     const dice = new Dice(11);
     const deliveries: Deliveries = { leases: [] };
     for (let i = 0; i < STEPS; i++) await draw(dice)[1](memory, deliveries);
-    await world.stop(memory);
-    const first = await world.start(new FileDirectory(from));
+    await aclContext.stop(memory);
+    const first = await aclContext.start(new FileDirectory(from));
     const expected = await everything(first);
     await first.abandon();
 
@@ -112,8 +112,8 @@ Deno.test("S160 a provider opens what was moved and goes on, both ways", () =>
     await sqlite.provider.open(STORES);
     assert.equal(await everything(sqlite.provider), expected);
     await sqlite.stop();
-    const again = await world.start(new FileDirectory(back));
-    assert.deepEqual(world.said(), []);
+    const again = await aclContext.start(new FileDirectory(back));
+    assert.deepEqual(aclContext.said(), []);
     assert.equal(await everything(again), expected);
     await again.abandon();
   }));

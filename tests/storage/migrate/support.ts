@@ -18,7 +18,7 @@ import { FileKind } from "../../../src/storage/snapshot/format.ts";
 import { saveSnapshot } from "../../../src/storage/snapshot/save.ts";
 import { TABLE_NAMES } from "../../../src/storage/sqlite/workers/schema.ts";
 import type { Dice } from "../conformance/random_steps.ts";
-import { session } from "../snapshot/world.ts";
+import { session } from "../snapshot/fixture.ts";
 import { openDatabase } from "../../support/database.ts";
 
 export const STAMP = { revision: "0123456789ab", now: 1_767_225_600_000_000_000n };

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { openFile } from "../../../src/storage/snapshot/file_header.ts";
 import { ForgetfulDirectory } from "./forgetful_directory.ts";
-import { live, shown, World } from "./world.ts";
+import { live, shown, SnapshotFixture } from "./fixture.ts";
 
 const FILES = [
   "%24saguin%2Fretained.snapshot",
@@ -43,30 +43,30 @@ function moments(directory: ForgetfulDirectory, files: readonly string[]): Map<s
  * the files on the disk say of themselves. False when the stop was over before that call.
  */
 async function dieInStop(path: string, dies: number, how: Cut): Promise<boolean> {
-  const world = new World();
+  const fixture = new SnapshotFixture();
   const directory = new ForgetfulDirectory(path);
-  const first = await world.start(directory);
+  const first = await fixture.start(directory);
   await live(first, "a");
   const before = await shown(first);
-  await world.stop(first);
-  const firstStop = world.now;
+  await fixture.stop(first);
+  const firstStop = fixture.now;
   directory.trace.length = 0;
 
-  const second = await world.start(directory);
+  const second = await fixture.start(directory);
   await live(second, "b");
   const acknowledged = { packetId: 1, offset: 1 };
   const change = { clientId: "c-a", put: [], drop: [acknowledged], cursor: 2 };
   await second.sessions().change(change, "connected");
   const after = await shown(second);
   directory.diesAt = dies;
-  const died = await world.stop(second).then(() => false, () => true);
+  const died = await fixture.stop(second).then(() => false, () => true);
   const calls = directory.trace.length;
   cut(directory, how);
   if (!died) assert.ok(calls <= dies);
 
   const written = moments(directory, FILES);
   const manifest = moments(directory, ["saguin.manifest"]).get("saguin.manifest");
-  const third = await world.start(directory);
+  const third = await fixture.start(directory);
   const found = await shown(third);
   let heldBefore = 0;
   for (const file of FILES) {
@@ -83,7 +83,7 @@ async function dieInStop(path: string, dies: number, how: Cut): Promise<boolean>
   const stale = manifest === firstStop
     ? []
     : FILES.filter((file) => written.get(file) === firstStop);
-  const warnings = world.said();
+  const warnings = fixture.said();
   for (const file of stale) {
     assert.ok(
       warnings.some((line) =>
@@ -101,7 +101,7 @@ async function dieInStop(path: string, dies: number, how: Cut): Promise<boolean>
   const newHolds = CHANNELS_WITH_HOLDS.length - heldBefore;
   assert.equal(kept.length, manifest === firstStop ? 2 : 2 * newHolds, `${how} at ${dies}`);
   assert.deepEqual(directory.names().filter((name) => name.endsWith(".tmp")), []);
-  await world.stop(third);
+  await fixture.stop(third);
   return died;
 }
 
@@ -116,58 +116,58 @@ for (const how of ["killed", "power cut", "power cut, names kept"] as const) {
 
 Deno.test("Y1 S68 a run that never stops leaves what the last graceful stop left", () =>
   inDirectory(async (path) => {
-    const world = new World();
+    const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
-    const first = await world.start(directory);
+    const first = await fixture.start(directory);
     await live(first, "a");
     const before = await shown(first);
-    await world.stop(first);
-    const second = await world.start(directory.clone());
+    await fixture.stop(first);
+    const second = await fixture.start(directory.clone());
     await live(second, "b");
-    await world.stop(second);
-    const third = await world.start(directory);
+    await fixture.stop(second);
+    const third = await fixture.start(directory);
     assert.deepEqual(await shown(third), before);
-    assert.deepEqual(world.said(), []);
+    assert.deepEqual(fixture.said(), []);
     assert.equal(third.append("events").next(), 2);
-    await world.stop(third);
+    await fixture.stop(third);
   }));
 
 Deno.test("Y9 the first stop ever, dead after its manifest: what it lists is warned of as lost", () =>
   inDirectory(async (path) => {
-    const world = new World();
+    const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
-    const first = await world.start(directory);
+    const first = await fixture.start(directory);
     await live(first, "a");
     directory.diesAt = 6;
-    await assert.rejects(world.stop(first));
+    await assert.rejects(fixture.stop(first));
     directory.powerCut(false);
     assert.deepEqual(directory.names(), ["saguin.manifest"]);
-    const second = await world.start(directory);
-    const lost = world.said();
+    const second = await fixture.start(directory);
+    const lost = fixture.said();
     assert.equal(lost.length, FILES.length);
     for (const file of FILES) assert.ok(lost.some((line) => line.includes(`/${file}`)), file);
     for (const line of lost) assert.ok(line.includes("missing"), line);
     assert.equal(second.append("events").next(), 1);
     assert.equal((await second.recoverHolds(() => true)).abandoned, 0);
-    await world.stop(second);
+    await fixture.stop(second);
   }));
 
 Deno.test("Y10 S71 S72 writes that fail are all reported, and their predecessors stay", () =>
   inDirectory(async (path) => {
-    const world = new World();
+    const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
-    const first = await world.start(directory);
+    const first = await fixture.start(directory);
     await live(first, "a");
     const before = await shown(first);
-    await world.stop(first);
-    const second = await world.start(directory);
+    await fixture.stop(first);
+    const second = await fixture.start(directory);
     await live(second, "b");
     const after = await shown(second);
     directory.failing.set("write events.tmp", "No space left on device");
     directory.failing.set("sync jobs.tmp", "Input/output error");
     directory.failing.set("rename state.snapshot", "Permission denied");
-    await assert.rejects(world.stop(second), /3 snapshot files .* were not written: .*snapshot/);
-    const said = world.said();
+    await assert.rejects(fixture.stop(second), /3 snapshot files .* were not written: .*snapshot/);
+    const said = fixture.said();
     assert.equal(said.length, 3);
     assert.match(
       said.join("\n"),
@@ -180,70 +180,70 @@ Deno.test("Y10 S71 S72 writes that fail are all reported, and their predecessors
     assert.match(said.join("\n"), /state\.snapshot channels=state error="Permission denied"/);
     directory.killed();
     assert.deepEqual(directory.names().filter((name) => name.endsWith(".tmp")), []);
-    const third = await world.start(directory);
+    const third = await fixture.start(directory);
     const found = await shown(third);
     for (const file of FILES) {
       const old = ["events.snapshot", "jobs.snapshot", "state.snapshot"].includes(file);
       assert.equal(found.get(file), (old ? before : after).get(file), file);
     }
     assert.equal(
-      world.said().filter((line) => line.includes("what came after it is lost")).length,
+      fixture.said().filter((line) => line.includes("what came after it is lost")).length,
       3,
     );
-    await world.stop(third);
+    await fixture.stop(third);
   }));
 
 Deno.test("S63 Y8 where the log cannot be written the sessions are not, and the start goes on", () =>
   inDirectory(async (path) => {
-    const world = new World();
+    const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
-    const first = await world.start(directory);
+    const first = await fixture.start(directory);
     await live(first, "a");
     const before = await shown(first);
-    await world.stop(first);
-    const second = await world.start(directory);
+    await fixture.stop(first);
+    const second = await fixture.start(directory);
     await live(second, "b");
     directory.trace.length = 0;
     directory.failing.set("sync saguin.broadcast.tmp", "Input/output error");
-    await assert.rejects(world.stop(second), /1 snapshot files/);
+    await assert.rejects(fixture.stop(second), /1 snapshot files/);
     assert.ok(!directory.trace.some((point) => point.includes("saguin.sessions")));
     directory.killed();
-    const third = await world.start(directory);
+    const third = await fixture.start(directory);
     const found = await shown(third);
     assert.equal(found.get("saguin.sessions"), before.get("saguin.sessions"));
     assert.equal(found.get("saguin.broadcast"), before.get("saguin.broadcast"));
-    await world.stop(third);
+    await fixture.stop(third);
   }));
 
 Deno.test("S71 a manifest that cannot be written is reported, and everything else is written", () =>
   inDirectory(async (path) => {
-    const world = new World();
+    const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
-    const first = await world.start(directory);
+    const first = await fixture.start(directory);
     await live(first, "a");
-    await world.stop(first);
-    const second = await world.start(directory);
+    await fixture.stop(first);
+    const second = await fixture.start(directory);
     await live(second, "b");
     const after = await shown(second);
     directory.failing.set("rename saguin.manifest", "Input/output error");
-    await assert.rejects(world.stop(second), /saguin\.manifest/);
+    await assert.rejects(fixture.stop(second), /saguin\.manifest/);
     directory.killed();
-    const third = await world.start(directory);
+    const third = await fixture.start(directory);
     assert.deepEqual(await shown(third), after);
-    const newer = world.said().filter((line) => line.includes("newer than the manifest"));
+    const newer = fixture.said().filter((line) => line.includes("newer than the manifest"));
     assert.equal(newer.length, FILES.length);
     assert.equal((await third.recoverHolds(() => true)).kept.length, 4);
-    await world.stop(third);
+    await fixture.stop(third);
   }));
 
 Deno.test("Y11 S50 S63 S69 S70 a stop writes in its order, four files at a time", () =>
   inDirectory(async (path) => {
-    const world = new World();
+    const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
-    const first = await world.start(directory);
+    const first = await fixture.start(directory);
     await live(first, "a");
     const before = await shown(first);
-    await world.stop(first);
+    await fixture.stop(first);
     const { trace } = directory;
     assert.deepEqual(trace.slice(0, 6), [
       "create saguin.manifest.tmp",
@@ -264,45 +264,45 @@ Deno.test("Y11 S50 S63 S69 S70 a stop writes in its order, four files at a time"
     assert.ok(logDurable < trace.indexOf("create saguin.sessions.tmp"));
     assert.equal(directory.mostOpen, 4);
     const stamps = new Set(moments(directory, [...FILES, "saguin.manifest"]).values());
-    assert.deepEqual([...stamps], [world.now]);
-    const second = await world.start(directory);
+    assert.deepEqual([...stamps], [fixture.now]);
+    const second = await fixture.start(directory);
     assert.deepEqual(await shown(second), before);
-    assert.deepEqual(world.said(), []);
+    assert.deepEqual(fixture.said(), []);
     assert.equal((await second.queue("jobs").offer(0))?.attempt, 1);
-    await world.stop(second);
+    await fixture.stop(second);
   }));
 
 Deno.test("S50 a clock that went back does not make a stop look older than the one before", () =>
   inDirectory(async (path) => {
-    const world = new World();
+    const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
-    const first = await world.start(directory);
+    const first = await fixture.start(directory);
     await live(first, "a");
-    await world.stop(first);
-    const firstStop = world.now;
-    const second = await world.start(directory);
-    world.now -= 86_400_000_000_000n;
+    await fixture.stop(first);
+    const firstStop = fixture.now;
+    const second = await fixture.start(directory);
+    fixture.now -= 86_400_000_000_000n;
     await second.close();
     assert.equal(moments(directory, ["events.snapshot"]).get("events.snapshot"), firstStop + 1n);
   }));
 
 Deno.test("S67 Y14 a channel that was away for one stop comes back without its holds", () =>
   inDirectory(async (path) => {
-    const world = new World();
+    const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
-    const first = await world.start(directory);
+    const first = await fixture.start(directory);
     await live(first, "a");
     const before = await shown(first);
-    await world.stop(first);
-    const second = await world.start(directory, [{ channel: "audit", kind: "append" }]);
-    assert.deepEqual(world.said(), []);
-    await world.stop(second);
-    const third = await world.start(directory);
+    await fixture.stop(first);
+    const second = await fixture.start(directory, [{ channel: "audit", kind: "append" }]);
+    assert.deepEqual(fixture.said(), []);
+    await fixture.stop(second);
+    const third = await fixture.start(directory);
     const found = await shown(third);
     assert.equal(found.get("events.snapshot"), before.get("events.snapshot"));
-    assert.match(world.said().join("\n"), /older than the last stop.*events\.snapshot/);
+    assert.match(fixture.said().join("\n"), /older than the last stop.*events\.snapshot/);
     const { kept, abandoned } = await third.recoverHolds(() => true);
     assert.deepEqual([kept.length, abandoned], [0, 2]);
     assert.equal((await third.recoverHolds(() => true)).abandoned, 0);
-    await world.stop(third);
+    await fixture.stop(third);
   }));

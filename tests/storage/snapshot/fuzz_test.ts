@@ -12,7 +12,7 @@ import { FileKind, SnapshotFault } from "../../../src/storage/snapshot/format.ts
 import { message } from "../conformance/subject.ts";
 import { Dice } from "../conformance/random_steps.ts";
 import { ForgetfulDirectory } from "./forgetful_directory.ts";
-import { live, World } from "./world.ts";
+import { live, SnapshotFixture } from "./fixture.ts";
 
 const SPOILED_A_FILE = 1_500;
 const LARGE_PAYLOAD_BYTES = 64 * 1024;
@@ -123,11 +123,11 @@ Deno.test("S54 no lie of a snapshot makes its reader take more memory than twice
 Deno.test("S46 S54 spoiled snapshots are named faults or whole, never anything else", async () => {
   const path = await Deno.makeTempDir({ prefix: "saguin-snapshot-" });
   try {
-    const world = new World();
+    const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
-    const provider = await world.start(directory);
+    const provider = await fixture.start(directory);
     for (const run of ["a", "b", "c"]) await live(provider, run);
-    await world.stop(provider);
+    await fixture.stop(provider);
     for (const name of directory.names()) {
       const whole = directory.get(name)!;
       let faults = 0;

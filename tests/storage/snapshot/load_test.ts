@@ -12,10 +12,10 @@ import { Dice } from "../conformance/random_steps.ts";
 import { appended, message, STORES, submit } from "../conformance/subject.ts";
 import { released } from "../conformance/release.ts";
 import { ForgetfulDirectory } from "./forgetful_directory.ts";
-import { flipped, live, session, shown, START, World } from "./world.ts";
+import { flipped, live, session, shown, SnapshotFixture, START } from "./fixture.ts";
 
 interface Stage {
-  readonly world: World;
+  readonly fixture: SnapshotFixture;
   readonly directory: ForgetfulDirectory;
   readonly path: string;
 }
@@ -24,13 +24,13 @@ interface Stage {
 async function stopped(test: (stage: Stage) => Promise<void>): Promise<void> {
   const path = await Deno.makeTempDir({ prefix: "saguin-snapshot-" });
   try {
-    const world = new World();
+    const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
-    const provider = await world.start(directory);
-    assert.deepEqual(world.said(), [], "a first start has nothing to say");
+    const provider = await fixture.start(directory);
+    assert.deepEqual(fixture.said(), [], "a first start has nothing to say");
     await live(provider, "a");
-    await world.stop(provider);
-    await test({ world, directory, path });
+    await fixture.stop(provider);
+    await test({ fixture, directory, path });
   } finally {
     await Deno.remove(path, { recursive: true });
   }
@@ -38,12 +38,12 @@ async function stopped(test: (stage: Stage) => Promise<void>): Promise<void> {
 
 /** Why a start is refused. Nothing of it is left: the next start takes the lock. */
 async function refusal(
-  { world, directory }: Stage,
+  { fixture, directory }: Stage,
   stores: readonly StoreSpec[] = STORES,
 ): Promise<string> {
   const before = directory.names().map((name) => [name, directory.get(name)]);
   try {
-    await world.stop(await world.start(directory, stores));
+    await fixture.stop(await fixture.start(directory, stores));
   } catch (error) {
     assert.deepEqual(directory.names().map((name) => [name, directory.get(name)]), before);
     return (error as Error).message;
@@ -129,11 +129,11 @@ for (
 
 Deno.test("S77 Y12 a manifest that is damaged, absent or of another format is a warning", () =>
   stopped(async (stage) => {
-    const { world, directory } = stage;
+    const { fixture, directory } = stage;
     const whole = directory.get("saguin.manifest")!;
     const says = async (expected: RegExp) => {
-      const provider = await world.start(directory);
-      const said = world.said();
+      const provider = await fixture.start(directory);
+      const said = fixture.said();
       assert.equal(said.length, 1, said.join("\n"));
       assert.match(said[0], /the manifest of the last stop cannot be read/);
       assert.match(said[0], expected);
@@ -151,37 +151,37 @@ Deno.test("S77 Y12 a manifest that is damaged, absent or of another format is a 
   }));
 
 Deno.test("S67 without a manifest the newest file says which holds are stale", () =>
-  stopped(async ({ world, directory }) => {
+  stopped(async ({ fixture, directory }) => {
     const old = directory.get("events.snapshot")!.slice();
-    const provider = await world.start(directory);
-    await world.stop(provider);
+    const provider = await fixture.start(directory);
+    await fixture.stop(provider);
     directory.put("events.snapshot", old);
     directory.delete("saguin.manifest");
-    const again = await world.start(directory);
+    const again = await fixture.start(directory);
     const { kept, abandoned } = await again.recoverHolds(() => true);
     assert.deepEqual(kept.map(({ channel }) => channel), [BROADCAST_LOG]);
     assert.equal(abandoned, 1);
-    await world.stop(again);
+    await fixture.stop(again);
   }));
 
 Deno.test("S62 S77 files that are missing are warned of, and those of no channel are not", () =>
-  stopped(async ({ world, directory }) => {
+  stopped(async ({ fixture, directory }) => {
     directory.delete("events.snapshot");
     directory.put("notes.snapshot", new Uint8Array(100));
     directory.put("notes.txt", new Uint8Array(3));
-    const provider = await world.start(directory);
-    const said = world.said();
+    const provider = await fixture.start(directory);
+    const said = fixture.said();
     assert.equal(said.length, 1, said.join("\n"));
     assert.match(said[0], /file of the last stop is missing.*events\.snapshot channels=events/);
     assert.equal(provider.append("events").next(), 1);
     assert.equal(provider.append("audit").next(), 2);
-    await world.stop(provider);
+    await fixture.stop(provider);
     assert.ok(directory.names().includes("notes.snapshot"));
   }));
 
 Deno.test("S64 Y8 sessions without their log refuse the start, a log without sessions does not", () =>
   stopped(async (stage) => {
-    const { world, directory } = stage;
+    const { fixture, directory } = stage;
     const log = directory.get("saguin.broadcast")!;
     directory.delete("saguin.broadcast");
     assert.match(
@@ -190,11 +190,11 @@ Deno.test("S64 Y8 sessions without their log refuse the start, a log without ses
     );
     directory.put("saguin.broadcast", log);
     directory.delete("saguin.sessions");
-    const provider = await world.start(directory);
-    assert.match(world.said().join("\n"), /file of the last stop is missing.*saguin\.sessions/);
+    const provider = await fixture.start(directory);
+    assert.match(fixture.said().join("\n"), /file of the last stop is missing.*saguin\.sessions/);
     assert.equal((await provider.sessions().load()).sessions.length, 0);
     assert.equal(provider.append(BROADCAST_LOG).next(), 2);
-    await world.stop(provider);
+    await fixture.stop(provider);
   }));
 
 Deno.test("S78 a channel that is configured as another type refuses the start", () =>
@@ -273,7 +273,7 @@ Deno.test("S57 what contradicts itself refuses the start, whatever its checksum 
 
 Deno.test("S65 sessions are held against the log beside them", () =>
   stopped(async (stage) => {
-    const { world, directory } = stage;
+    const { fixture, directory } = stage;
     const sent = (packetId: number, offset: number, group = ""): InFlight => ({
       packetId,
       offset,
@@ -304,13 +304,13 @@ Deno.test("S65 sessions are held against the log beside them", () =>
       image("a", [sent(1, 2), sent(2, 2, "g"), sent(3, 3, "g"), sent(4, 4), sent(5, 6)]),
       image("b", []),
     ]);
-    const provider = await world.start(directory);
+    const provider = await fixture.start(directory);
     const { sessions } = await provider.sessions().load();
     assert.deepEqual(
       sessions.map(({ record, cursor, inFlight }) => [record.clientId, cursor, inFlight]),
       [["a", 4, [sent(2, 2, "g"), sent(4, 4)]]],
     );
-    await world.stop(provider);
+    await fixture.stop(provider);
 
     put([["a", 4]], [image("a", [sent(1, 10)])]);
     assert.match(
@@ -328,20 +328,20 @@ Deno.test("S65 sessions are held against the log beside them", () =>
   }));
 
 Deno.test("S79 a snapshot over the bound loads whole, is charged, and is reported", () =>
-  stopped(async ({ world, directory }) => {
+  stopped(async ({ fixture, directory }) => {
     const bound = { maxBytes: 100, reserveBytes: 20 };
-    const before = await world.start(directory);
+    const before = await fixture.start(directory);
     const { bytes } = before.statistics();
-    await world.stop(before);
-    const provider = await world.start(directory, STORES, bound);
+    await fixture.stop(before);
+    const provider = await fixture.start(directory, STORES, bound);
     assert.equal(provider.statistics().bytes, bytes);
-    assert.match(world.said().join("\n"), /holds more than its bound.*publishes_stop_at=80/);
-    assert.match(world.said().join("\n"), /session_bytes=3503/);
+    assert.match(fixture.said().join("\n"), /holds more than its bound.*publishes_stop_at=80/);
+    assert.match(fixture.said().join("\n"), /session_bytes=3503/);
     const full = [appended(provider.append("events"), message("t", "x"))];
     assert.equal(await submit(provider, full), "full");
     await provider.sessions().save(session("c-a", { expiry: 1 }), "answering");
     assert.equal((await released(provider, provider.append("events"), "c1", 97))?.offset, 2);
-    await world.stop(provider);
+    await fixture.stop(provider);
   }));
 
 Deno.test("S61 a file name that does not fit, and a directory that is not there, refuse the start", () =>
@@ -353,7 +353,7 @@ Deno.test("S61 a file name that does not fit, and a directory that is not there,
     );
     const missing = new FileDirectory(`${stage.path}/nowhere`);
     await assert.rejects(
-      stage.world.start(missing),
+      stage.fixture.start(missing),
       /snapshot_dir .*\/nowhere cannot be read, create it/,
     );
     await assert.rejects(Deno.stat(`${stage.path}/nowhere`), Deno.errors.NotFound);
@@ -377,23 +377,23 @@ Deno.test("two channels that one file would serve are refused by name", () =>
 Deno.test("S153 S156 a second broker on the directory is refused before it reads anything", async () => {
   const path = await Deno.makeTempDir({ prefix: "saguin-snapshot-" });
   try {
-    const world = new World();
-    const first = await world.start(new FileDirectory(path));
+    const fixture = new SnapshotFixture();
+    const first = await fixture.start(new FileDirectory(path));
     await assert.rejects(
-      new World().start(new FileDirectory(path)),
+      new SnapshotFixture().start(new FileDirectory(path)),
       /storage provider "main": lock .*\/saguin\.lock is held by another broker/,
     );
     await live(first, "a");
     const before = await shown(first);
-    await world.stop(first);
+    await fixture.stop(first);
     await Deno.writeTextFile(`${path}/events.tmp`, "half");
     await Deno.writeTextFile(`${path}/notes.tmp.txt`, "mine");
-    const second = await world.start(new FileDirectory(path));
+    const second = await fixture.start(new FileDirectory(path));
     assert.deepEqual(await shown(second), before);
-    assert.deepEqual(world.said(), []);
+    assert.deepEqual(fixture.said(), []);
     await assert.rejects(Deno.stat(`${path}/events.tmp`), Deno.errors.NotFound);
     await Deno.stat(`${path}/notes.tmp.txt`);
-    await world.stop(second);
+    await fixture.stop(second);
     for await (const { name } of Deno.readDir(path)) {
       if (name === "notes.tmp.txt") continue;
       assert.equal((await Deno.stat(`${path}/${name}`)).mode! & 0o777, 0o600, name);

@@ -1,12 +1,12 @@
 /** Shared groups that read append channels. */
 import assert from "node:assert/strict";
 import { durable, left, taken, takenAll } from "../../support/clients.ts";
-import { type HouseParts, overBoth, property, rules, text } from "../../support/house.ts";
+import { type HouseOptions, overBoth, property, rules, text } from "../../support/house.ts";
 import { gets, lagOf, member, sought, written } from "../../support/groups.ts";
 import { until } from "../../support/wait.ts";
 import { openDatabase } from "../../support/database.ts";
 
-const PARTS: HouseParts = {
+const CONFIG: HouseOptions = {
   snapshots: true,
   limits:
     "session_queue_bytes: 16KiB\nmax_message_size: 8KiB\nburst_bytes: 0\nmax_session_expiry: 2h",
@@ -22,7 +22,7 @@ brief:
 `,
 };
 
-rules("consumer groups", PARTS, {
+rules("consumer groups", CONFIG, {
   "D9.17 a group is bound by nothing but retention, and nothing is copied for it": async (
     house,
   ) => {
@@ -154,7 +154,7 @@ rules("consumer groups", PARTS, {
 
 overBoth(
   "D9.21 what members acknowledged out of order is not handed out after a restart",
-  PARTS,
+  CONFIG,
   async (house, provider) => {
     using deaf = await member(house, "a", "$share/g/log/#");
     using busy = await member(house, "b", "$share/g/log/#");
@@ -174,7 +174,7 @@ overBoth(
 
 overBoth(
   "D9.24 a position outlives the last member by max_session_expiry",
-  PARTS,
+  CONFIG,
   async (house) => {
     await left(await member(house, "a", "$share/g/log/#"));
     await house.restart(1_800_000);
@@ -190,7 +190,7 @@ overBoth(
 
 overBoth(
   "D9.24 of more than a thousand groups without a member the oldest are forgotten",
-  { channels: PARTS.channels },
+  { channels: CONFIG.channels },
   async (house) => {
     using client = await house.client({ clientId: "many" });
     const subscriptions = Array.from(
@@ -208,7 +208,7 @@ overBoth(
 
 overBoth(
   "D9.25 retention that passes a group is reported, unless it took only records of others",
-  PARTS,
+  CONFIG,
   async (house) => {
     for (const level of ["mine", "quiet"]) {
       await left(
@@ -239,7 +239,7 @@ overBoth(
   },
 );
 
-overBoth("D9.21 a position that the store refused is written later", PARTS, async (house) => {
+overBoth("D9.21 a position that the store refused is written later", CONFIG, async (house) => {
   using client = await member(house, "a", "$share/g/log/x");
   await written(house, "log/x", "1");
   await gets(client, "1");
@@ -254,7 +254,7 @@ overBoth("D9.21 a position that the store refused is written later", PARTS, asyn
 
 overBoth(
   "D9.24 members have time to return after a stop that outlasted max_session_expiry",
-  PARTS,
+  CONFIG,
   async (house) => {
     using client = await member(house, "a", "$share/g/fresh/x");
     await left(client);
@@ -270,7 +270,7 @@ overBoth(
 
 overBoth(
   "D9.18 a stored group without a position, as the first release left it, replays nothing",
-  PARTS,
+  CONFIG,
   async (house) => {
     using client = await member(house, "a", "$share/g/log/x", { expiry: 600 });
     await written(house, "log/x", "done");

@@ -27,7 +27,7 @@ values:
   type: latest
   filter: values/#
 `;
-const PARTS = { channels: CHANNELS, snapshots: true };
+const CONFIG = { channels: CHANNELS, snapshots: true };
 
 const notPubrel = ({ type }: ServerPacket) => type !== "pubrel";
 const nothing = () => false;
@@ -68,7 +68,7 @@ async function afterRestart(
 
 overBoth(
   "D11.22 a record whose PUBREL was sent is not published again after a restart",
-  PARTS,
+  CONFIG,
   async (house, provider) => {
     using client = await reader(house, "events/#");
     await write(house, "events/x", "1", "2", "3");
@@ -89,7 +89,7 @@ overBoth(
 
 overBoth(
   "D11.22 an unanswered QoS 2 record comes again as it was, with DUP and its identifier",
-  PARTS,
+  CONFIG,
   async (house, provider) => {
     const { client } = await durable(house, "reader");
     await client.subscribe({
@@ -111,7 +111,7 @@ overBoth(
 
 overBoth(
   "D11.22 channels and ordinary topics do not take each other's identifiers after a restart",
-  PARTS,
+  CONFIG,
   async (house, provider) => {
     using client = await reader(house, "events/#", "audit/#", "plain/#");
     await write(house, "events/x", "1", "2");
@@ -133,7 +133,7 @@ overBoth(
 
 overBoth(
   "D11.1 D11.22 a window of QoS 1 and QoS 2 records comes again in order",
-  PARTS,
+  CONFIG,
   async (house, provider) => {
     using client = await reader(house, "events/#");
     using writer = await house.client();
@@ -155,7 +155,7 @@ overBoth(
 
 overBoth(
   "D11.1 nothing overtakes a QoS 2 delivery that waits for its row",
-  PARTS,
+  CONFIG,
   async (house) => {
     using client = await reader(house, "events/#", "values/#");
     using writer = await house.client();
@@ -174,7 +174,7 @@ overBoth(
 
 overBoth(
   "D11.15 a completed QoS 2 record keeps its row until the position is stored",
-  PARTS,
+  CONFIG,
   async (house) => {
     using client = await reader(house, "events/#");
     await write(house, "events/x", "1", "2");
@@ -195,7 +195,7 @@ overBoth(
   ["sqlite"],
 );
 
-overBoth("D11.23 a reader at QoS 1 stores no in-flight rows", PARTS, async (house) => {
+overBoth("D11.23 a reader at QoS 1 stores no in-flight rows", CONFIG, async (house) => {
   const { client } = await durable(house, "reader");
   await subscribed(client, "events/#", 1);
   await subscribed(client, "values/#", 1);
@@ -211,7 +211,7 @@ overBoth("D11.23 a reader at QoS 1 stores no in-flight rows", PARTS, async (hous
 
 overBoth(
   "D13.20 the QoS 2 exchanges of a latest channel go on after a restart",
-  PARTS,
+  CONFIG,
   async (house, provider) => {
     using client = await reader(house, "values/#");
     const before = new Receiver();
@@ -239,7 +239,7 @@ overBoth(
 
 overBoth(
   "D17.9 a retained message at QoS 2 arrives once over a restart",
-  PARTS,
+  CONFIG,
   async (house, provider) => {
     using writer = await house.client();
     await publishedTwice(writer, "plain/x", "1", { retain: true });
@@ -257,7 +257,7 @@ overBoth(
 
 overBoth(
   "D11.24 after a seek, PUBREL ends the older QoS 2 exchanges and the replay is whole",
-  PARTS,
+  CONFIG,
   async (house, provider) => {
     const { client } = await durable(house, "reader", { properties: { receiveMaximum: 2 } });
     await subscribed(client, "events/#", 2);
@@ -276,7 +276,7 @@ overBoth(
 
 overBoth(
   "D11.24 a takeover after a seek frees the identifiers of the older exchanges",
-  PARTS,
+  CONFIG,
   async (house) => {
     using client = await reader(house, "events/#");
     await write(house, "events/x", "1", "2");
@@ -291,7 +291,7 @@ overBoth(
 
 overBoth(
   "D11.24 PUBREL ends an exchange whose channel is gone after a restart",
-  PARTS,
+  CONFIG,
   async (house) => {
     using client = await reader(house, "events/#");
     await write(house, "events/x", "1");
@@ -308,7 +308,7 @@ overBoth(
 
 overBoth(
   "D11.18 a reader whose unanswered QoS 2 record was removed gets Session Present 0",
-  PARTS,
+  CONFIG,
   async (house) => {
     using client = await reader(house, "events/#");
     await write(house, "events/x", "1", "2");

@@ -16,7 +16,7 @@ import { gets, lagOf, member, sought } from "../../support/groups.ts";
 import { type House, overBoth, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
-const PARTS = { snapshots: true, channels: "log:\n  type: append" };
+const CONFIG = { snapshots: true, channels: "log:\n  type: append" };
 const GROUP = "$share/g/log/x";
 const DURABLE = { qos: 2, expiry: 600 };
 const CLEAN = { qos: 2 };
@@ -46,7 +46,7 @@ const dropped = ({ counters }: House) => counters.sharesDropped.get("member_ende
 for (const filter of [GROUP, "$share/g:ordered/log/x", "$share/g/+/x"]) {
   overBoth(
     `D9.28 a record stays with a member that is away, and the group goes on (${filter})`,
-    PARTS,
+    CONFIG,
     async (house) => {
       using first = await member(house, "a", filter, DURABLE);
       await write(house, "1");
@@ -67,7 +67,7 @@ for (const filter of [GROUP, "$share/g:ordered/log/x", "$share/g/+/x"]) {
 
 overBoth(
   "D9.28 each open exchange goes on where it was after a restart",
-  PARTS,
+  CONFIG,
   async (house, provider) => {
     // A record that a QoS 1 member holds keeps the position below the others.
     using deaf = await member(house, "deaf", GROUP, { window: 1 });
@@ -93,7 +93,7 @@ overBoth(
   },
 );
 
-overBoth("D9.28 a row is removed only after the position is stored", PARTS, async (house) => {
+overBoth("D9.28 a row is removed only after the position is stored", CONFIG, async (house) => {
   using client = await member(house, "a", GROUP, DURABLE);
   house.faults.refuse("log.savePosition");
   await write(house, "1");
@@ -108,7 +108,7 @@ overBoth("D9.28 a row is removed only after the position is stored", PARTS, asyn
 for (const [kind, options, firstWrite] of SESSIONS) {
   overBoth(
     `D9.28 what a ${kind} member was sent goes to no other after a restart`,
-    PARTS,
+    CONFIG,
     async (house, provider) => {
       using client = await member(house, "a", GROUP, options);
       await write(house, "1");
@@ -123,7 +123,7 @@ for (const [kind, options, firstWrite] of SESSIONS) {
     },
   );
 
-  overBoth(`D9.28 a ${kind} member gets records of mixed QoS in order`, PARTS, async (house) => {
+  overBoth(`D9.28 a ${kind} member gets records of mixed QoS in order`, CONFIG, async (house) => {
     using writer = await house.client({ clientId: "writer" });
     const levels = [2, 1, 2, 2, 0, 1, 2];
     for (const [i, qos] of levels.entries()) {
@@ -141,7 +141,7 @@ for (const [kind, options, firstWrite] of SESSIONS) {
 
   overBoth(
     `D9.28 nothing goes to a ${kind} member before the handover is stored`,
-    PARTS,
+    CONFIG,
     async (house) => {
       using client = await member(house, "a", GROUP, options);
       house.faults.refuse(firstWrite);
@@ -159,7 +159,7 @@ for (const [kind, options, firstWrite] of SESSIONS) {
 
   overBoth(
     `D9.28 a record that never left for a ${kind} member returns to the group`,
-    PARTS,
+    CONFIG,
     async (house) => {
       using _client = await member(house, "a", GROUP, options);
       house.faults.refuse(firstWrite);
@@ -178,7 +178,7 @@ for (const [kind, options, firstWrite] of SESSIONS) {
 
   overBoth(
     `D9.28 the end of a ${kind} session drops and counts what had no PUBREC`,
-    PARTS,
+    CONFIG,
     async (house) => {
       using client = await member(house, "a", GROUP, options);
       await write(house, "1", "2");
@@ -198,7 +198,7 @@ for (const [kind, options, firstWrite] of SESSIONS) {
 
 overBoth(
   "D9.23 D9.28 a slice stays with a connected member until its PUBCOMP",
-  PARTS,
+  CONFIG,
   async (house) => {
     const filter = "$share/g:ordered/log/x";
     using client = await member(house, "a", filter, DURABLE);
@@ -218,7 +218,7 @@ overBoth(
 
 overBoth(
   "D9.22 D9.28 a restart after a seek hands out what was sent before the seek",
-  PARTS,
+  CONFIG,
   async (house, provider) => {
     using client = await member(house, "a", GROUP, { ...DURABLE, window: 3 });
     await write(house, "1", "2");

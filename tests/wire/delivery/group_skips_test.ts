@@ -5,7 +5,7 @@ import { gets, lagOf, member, written } from "../../support/groups.ts";
 import { type House, overBoth, property } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
-const PARTS = { snapshots: true, channels: "log:\n  type: append" };
+const CONFIG = { snapshots: true, channels: "log:\n  type: append" };
 const GROUP = "$share/g/log/x";
 const LARGE = "x".repeat(1_000);
 const HELD = "held a group at a record that no connected member may read or can take";
@@ -28,7 +28,7 @@ const expired = ({ counters }: House) => counters.sharesDropped.get("expired");
 for (const [filter, qos] of [[GROUP, 0], [GROUP, 1], ["$share/g:ordered/log/x", 1]] as const) {
   overBoth(
     `D9.30 clean sessions skip and count a record that fits none of them (${filter}, QoS ${qos})`,
-    PARTS,
+    CONFIG,
     async (house) => {
       using small = await smallMember(house, filter, 0, qos);
       await written(house, "log/x", "1", LARGE, "2");
@@ -42,7 +42,7 @@ for (const [filter, qos] of [[GROUP, 0], [GROUP, 1], ["$share/g:ordered/log/x", 
   );
 }
 
-overBoth("D9.30 a record waits for a clean member that fits and is busy", PARTS, async (house) => {
+overBoth("D9.30 a record waits for a clean member that fits and is busy", CONFIG, async (house) => {
   using large = await member(house, "large", GROUP, { window: 1 });
   await written(house, "log/x", "1");
   const { packetId } = await large.expectPublish("log/x", "1");
@@ -53,7 +53,7 @@ overBoth("D9.30 a record waits for a clean member that fits and is busy", PARTS,
   assert.equal(unfit(house), 0);
 });
 
-overBoth("D9.30 a durable member that is away keeps a large record", PARTS, async (house) => {
+overBoth("D9.30 a durable member that is away keeps a large record", CONFIG, async (house) => {
   await left(await member(house, "large", GROUP, { expiry: 600 }));
   using _small = await smallMember(house, GROUP, 0);
   await written(house, "log/x", LARGE);
@@ -66,7 +66,7 @@ overBoth("D9.30 a durable member that is away keeps a large record", PARTS, asyn
 
 overBoth(
   "D9.30 the group goes on when its last durable member unsubscribes",
-  PARTS,
+  CONFIG,
   async (house) => {
     using stored = await smallMember(house, GROUP, 600);
     await written(house, "log/x", LARGE, "behind");
@@ -79,19 +79,23 @@ overBoth(
   },
 );
 
-overBoth("D9.31 a group skips an expired record, which others still read", PARTS, async (house) => {
-  await left(await member(house, "a", GROUP, { expiry: 600 }));
-  await writtenToExpire(house, "stale", 10);
-  await writtenToExpire(house, "fresh", 60);
-  await house.restart(10_000);
-  using back = (await durable(house, "a")).client;
-  assert.equal((await taken(back, "log/x", "fresh")).properties.messageExpiry, 50);
-  assert.equal(expired(house), 1);
-  using reader = await member(house, "reader", "log/x");
-  await gets(reader, "stale", "fresh");
-});
+overBoth(
+  "D9.31 a group skips an expired record, which others still read",
+  CONFIG,
+  async (house) => {
+    await left(await member(house, "a", GROUP, { expiry: 600 }));
+    await writtenToExpire(house, "stale", 10);
+    await writtenToExpire(house, "fresh", 60);
+    await house.restart(10_000);
+    using back = (await durable(house, "a")).client;
+    assert.equal((await taken(back, "log/x", "fresh")).properties.messageExpiry, 50);
+    assert.equal(expired(house), 1);
+    using reader = await member(house, "reader", "log/x");
+    await gets(reader, "stale", "fresh");
+  },
+);
 
-overBoth("D9.31 a group that waits at a record goes on when it expires", PARTS, async (house) => {
+overBoth("D9.31 a group that waits at a record goes on when it expires", CONFIG, async (house) => {
   using small = await smallMember(house, GROUP, 600);
   await writtenToExpire(house, LARGE, 10);
   await written(house, "log/x", "behind");
@@ -103,7 +107,7 @@ overBoth("D9.31 a group that waits at a record goes on when it expires", PARTS, 
 
 overBoth(
   "D9.31 a group skips what is older than expires_after",
-  { ...PARTS, broker: "share: {expires_after: 20s}" },
+  { ...CONFIG, broker: "share: {expires_after: 20s}" },
   async (house) => {
     await left(await member(house, "a", GROUP));
     await written(house, "log/x", "1", "2");
@@ -120,7 +124,7 @@ overBoth(
 
 overBoth(
   "D9.31 with deliver_expired a group gets every record, and still no expired broadcast",
-  { ...PARTS, broker: "share: {expires_after: 20s, deliver_expired: true}" },
+  { ...CONFIG, broker: "share: {expires_after: 20s, deliver_expired: true}" },
   async (house) => {
     await left(await member(house, "a", "$share/g/+/x", { expiry: 600 }));
     await written(house, "plain/x", "broadcast");

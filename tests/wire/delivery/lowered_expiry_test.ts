@@ -5,7 +5,7 @@ import { durable, left, published, subscribed, taken } from "../../support/clien
 import { type House, overBoth } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
-const parts = { channels: "log: {type: append}", snapshots: true };
+const config = { channels: "log: {type: append}", snapshots: true };
 
 const hasPosition = async (house: House) =>
   await house.providers.get("store")!.append("log").position(sessionReader("old")) !== undefined;
@@ -20,7 +20,7 @@ async function leaveSession(house: House): Promise<void> {
   house.change({ limits: "max_session_expiry: 10s" });
 }
 
-overBoth("S41 a stored session ends when a lowered limit has passed", parts, async (house) => {
+overBoth("S41 a stored session ends when a lowered limit has passed", config, async (house) => {
   await leaveSession(house);
   await house.restart(4_000);
   await house.time.pass(5_000);
@@ -32,7 +32,7 @@ overBoth("S41 a stored session ends when a lowered limit has passed", parts, asy
   assert.equal(present, false);
 });
 
-overBoth("S41 a start ends the sessions that a lowered limit has passed", parts, async (house) => {
+overBoth("S41 a start ends the sessions that a lowered limit has passed", config, async (house) => {
   await leaveSession(house);
   await house.restart(11_000);
   assert.deepEqual([house.broker.sessions.get("old"), await hasPosition(house)], [
@@ -43,7 +43,7 @@ overBoth("S41 a start ends the sessions that a lowered limit has passed", parts,
 
 overBoth(
   "S41 a lowered limit also applies to a position without a session",
-  parts,
+  config,
   async (house) => {
     await leaveSession(house);
     await house.providers.get("store")!.sessions().end("old", "departed");

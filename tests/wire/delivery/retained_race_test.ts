@@ -1,6 +1,10 @@
 /** Retained and live delivery while publishers and subscribers act at random moments. */
 import assert from "node:assert/strict";
-import { BrokerProcess, configurationText, type Parts } from "../../support/broker_process.ts";
+import {
+  type BrokerOptions,
+  BrokerProcess,
+  configurationText,
+} from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { EagerClient } from "../../support/eager_client.ts";
 import { text } from "../../support/house.ts";
@@ -91,7 +95,7 @@ async function round(port: number, random: Random, publishers: EagerClient[]): P
   await Promise.all([...values.keys()].map((topic) => publishers[0].publish(topic, "", 1, true)));
 }
 
-const STORES: Readonly<Record<string, Parts>> = {
+const STORES: Readonly<Record<string, BrokerOptions>> = {
   memory: { provider: "memory" },
   sqlite: {},
   "commit interval": {
@@ -99,11 +103,11 @@ const STORES: Readonly<Record<string, Parts>> = {
   },
 };
 
-for (const [provider, parts] of Object.entries(STORES)) {
+for (const [provider, config] of Object.entries(STORES)) {
   Deno.test(`D17.13 every subscriber ends on the last retained value, in order, with none missing or twice (${provider})`, async () => {
     const random = seeded(`retained race ${provider}`);
     await using broker = await BrokerProcess.start((place) =>
-      configurationText(place, { ...parts, logLevel: "error" })
+      configurationText(place, { ...config, logLevel: "error" })
     );
     const publishers = await Promise.all(
       Array.from(

@@ -4,7 +4,7 @@ import { durable, nothingMore, published, subscribed, taken } from "../../suppor
 import { type House, overBoth } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
-const parts = { channels: "log: {type: append}\nstate: {type: latest}" };
+const config = { channels: "log: {type: append}\nstate: {type: latest}" };
 const WAITS = "a Will waits for its storage; it is tried again every second";
 
 /** Connects the client `pump` with a Will and cuts its connection while every publish is refused. */
@@ -25,7 +25,7 @@ async function dieDuringOutage(
 
 for (const [session, expiry] of [["a kept session", 3_600], ["a clean session", 0]] as const) {
   for (const topic of ["log/pump", "state/pump", "plain/pump"]) {
-    overBoth(`D19.17 the Will of ${session} on ${topic} comes once storage is back`, parts, async (
+    overBoth(`D19.17 the Will of ${session} on ${topic} comes once storage is back`, config, async (
       house,
     ) => {
       using watcher = (await durable(house, "watcher")).client;
@@ -42,7 +42,7 @@ for (const [session, expiry] of [["a kept session", 3_600], ["a clean session", 
     });
   }
 
-  overBoth(`D19.17 a kill loses no Will of ${session} that waits, and repeats none`, parts, async (
+  overBoth(`D19.17 a kill loses no Will of ${session} that waits, and repeats none`, config, async (
     house,
   ) => {
     const storedWills = async () => {
@@ -67,7 +67,7 @@ for (const [session, expiry] of [["a kept session", 3_600], ["a clean session", 
       : "is dropped if storage is still away";
     overBoth(
       `D19.17 the waiting Will of ${session} that returns ${order}`,
-      parts,
+      config,
       async (house) => {
         using watcher = await house.client({ clientId: "watcher" });
         await subscribed(watcher, "log/pump");
@@ -88,7 +88,7 @@ for (const [session, expiry] of [["a kept session", 3_600], ["a clean session", 
 
 overBoth(
   "D19.17 a retained QoS 0 Will is passed on once, and stored when the disk has room",
-  parts,
+  config,
   async (
     house,
   ) => {

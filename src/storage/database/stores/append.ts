@@ -36,7 +36,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     // Refused from what is committed: a consumer at the end costs no read.
     if (offset < state.floor) return { belowFloor: true, floor: state.floor };
     if (offset >= state.next) return { belowFloor: false, floor: state.floor, records: [] };
-    const { floor, records } = await this.parts.reads.read<WindowAnswer>({
+    const { floor, records } = await this.deps.reads.read<WindowAnswer>({
       op: "window",
       store: state.index,
       from: offset,
@@ -57,7 +57,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   }
 
   async #readTogether(reads: readonly Wanted[]): Promise<(Selection | BelowFloor)[]> {
-    const { floor, records, counts, nexts } = await this.parts.reads.read<MatchingAnswer>(
+    const { floor, records, counts, nexts } = await this.deps.reads.read<MatchingAnswer>(
       { op: "matching", store: this.state.index, reads },
     );
     const all = this.unpack(records);
@@ -71,7 +71,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   async firstAtOrAfter(time: Nanoseconds, lowest: Offset = 0): Promise<TimeAnswer> {
     const { state } = this;
     for (let from = Math.max(lowest, state.floor); from < state.next;) {
-      const answer = await this.parts.reads.read<TimeAnswer>(
+      const answer = await this.deps.reads.read<TimeAnswer>(
         { op: "firstAtOrAfter", store: state.index, time, from },
       );
       if (answer.found) return answer;
@@ -85,7 +85,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     let freed = 0;
     if (!await this.#hasSomethingToTrim(before, maxBytes)) return { removed, freed };
     for (let more = true; more;) {
-      const trimmed = await this.parts.writes.write<Removed & { readonly more: boolean }>(
+      const trimmed = await this.deps.writes.write<Removed & { readonly more: boolean }>(
         "maintenance",
         { op: "trimRecords", store: this.state.index, before, maxBytes },
       );
@@ -105,7 +105,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     if (floor === next) return false;
     if (maxBytes !== undefined && bytes > maxBytes) return true;
     if (before === 0n) return false;
-    const oldest = await this.parts.reads.read<Nanoseconds | undefined>({ op: "oldest", store });
+    const oldest = await this.deps.reads.read<Nanoseconds | undefined>({ op: "oldest", store });
     return oldest !== undefined && oldest !== 0n && oldest < before;
   }
 
@@ -114,7 +114,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     let freed = 0;
     for (let at = 0; at < offsets.length; at += OFFSETS_PER_REMOVAL) {
       const part = offsets.slice(at, at + OFFSETS_PER_REMOVAL);
-      const went = await this.parts.writes.write<Removed>(
+      const went = await this.deps.writes.write<Removed>(
         "maintenance",
         { op: "removeRecords", store: this.state.index, offsets: part },
       );
@@ -125,7 +125,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   }
 
   erase(offsets: readonly Offset[]): Promise<void> {
-    return this.parts.writes.write("maintenance", {
+    return this.deps.writes.write("maintenance", {
       op: "eraseRecords",
       store: this.state.index,
       offsets,
@@ -149,16 +149,16 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   }
 
   lowestPositions(max: number): Promise<readonly Position[]> {
-    return this.parts.reads.read({ op: "lowestPositions", store: this.state.index, max });
+    return this.deps.reads.read({ op: "lowestPositions", store: this.state.index, max });
   }
 
   position(reader: string): Promise<Position | undefined> {
-    return this.parts.reads.read({ op: "position", store: this.state.index, reader });
+    return this.deps.reads.read({ op: "position", store: this.state.index, reader });
   }
 
   async savePosition(position: Position, priority: Priority): Promise<void> {
     const { reader, offset } = position;
-    await this.parts.writes.write(
+    await this.deps.writes.write(
       priority,
       { op: "savePosition", store: this.state.index, position },
       clientOfReader(reader),
@@ -167,7 +167,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   }
 
   async dropPosition(reader: string, priority: Priority): Promise<boolean> {
-    const dropped = await this.parts.writes.write<boolean>(
+    const dropped = await this.deps.writes.write<boolean>(
       priority,
       { op: "dropPosition", store: this.state.index, reader },
       clientOfReader(reader),

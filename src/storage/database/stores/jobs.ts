@@ -11,7 +11,7 @@ import { DatabaseRecordStore } from "./record_store.ts";
 /** The stored half of a queue in a database; who holds a job is for `QueueLeases`. */
 export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
   readonly ages = new JobAges((from, end) =>
-    this.parts.reads.read({ op: "jobSummary", store: this.state.index, from, end })
+    this.deps.reads.read({ op: "jobSummary", store: this.state.index, from, end })
   );
 
   depth(): number {
@@ -20,7 +20,7 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
 
   async read(from: Offset, max: number, maxBytes: number): Promise<readonly Job[]> {
     const { index: store } = this.state;
-    return this.#jobs(await this.parts.reads.read({ op: "jobs", store, from, max, maxBytes }));
+    return this.#jobs(await this.deps.reads.read({ op: "jobs", store, from, max, maxBytes }));
   }
 
   overdue(
@@ -32,23 +32,23 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
     const { index: store } = this.state;
     return this.ages.overdue({ before, spentAttempts, from, max }, async (from, end, max) => {
       const read = { op: "overdueJobs", store, before, spentAttempts, from, end, max } as const;
-      return this.#jobs(await this.parts.reads.read(read));
+      return this.#jobs(await this.deps.reads.read(read));
     });
   }
 
   worst(max: number): Promise<readonly JobSketch[]> {
-    return this.parts.reads.read({ op: "worstJobs", store: this.state.index, max });
+    return this.deps.reads.read({ op: "worstJobs", store: this.state.index, max });
   }
 
   async recordAttempt(offset: Offset, attempts: number, at: Nanoseconds): Promise<void> {
     const { index: store } = this.state;
-    await this.parts.writes.write("relief", { op: "recordAttempt", store, offset, attempts, at });
+    await this.deps.writes.write("relief", { op: "recordAttempt", store, offset, attempts, at });
     this.ages.changed(offset);
   }
 
   async remove(offset: Offset): Promise<boolean> {
     const write = { op: "removeJob", store: this.state.index, offset } as const;
-    const removed = await this.parts.writes.write<boolean>("relief", write);
+    const removed = await this.deps.writes.write<boolean>("relief", write);
     this.ages.changed(offset);
     return removed;
   }
@@ -63,7 +63,7 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
     }
     const packer = new Packer();
     packer.add(deadLetter, 0, into.state.index, 0, recordSize(deadLetter), 0n);
-    const taken = await this.parts.writes.write<Offset | undefined>("relief", {
+    const taken = await this.deps.writes.write<Offset | undefined>("relief", {
       op: "deadLetter",
       store: this.state.index,
       offset,

@@ -22,7 +22,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   }
 
   async get(topic: string): Promise<StoredRecord | undefined> {
-    const found = await this.parts.reads.read<PackedRecords>({
+    const found = await this.deps.reads.read<PackedRecords>({
       op: "value",
       store: this.state.index,
       topic,
@@ -31,7 +31,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   }
 
   scan(filter: string, from: Offset, deletions: boolean): Scan {
-    const { reads } = this.parts;
+    const { reads } = this.deps;
     const sought = from > FIRST_OFFSET || LITERAL_AFTER_WILDCARD.test(filter)
       ? { filter, from }
       : undefined;
@@ -52,7 +52,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     let after: string | undefined = "";
     const page = async (max: number): Promise<readonly string[]> => {
       while (after !== undefined) {
-        const answer: TopicsAnswer = await this.parts.reads.read<TopicsAnswer>({
+        const answer: TopicsAnswer = await this.deps.reads.read<TopicsAnswer>({
           op: "topics",
           store: this.state.index,
           outside,
@@ -77,7 +77,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
 
   /** Looks on a read worker, and writes only what is to go, if it is still the value seen. */
   async #remove(due: Due): Promise<Removed> {
-    const { reads } = this.parts;
+    const { reads } = this.deps;
     const walk = new ValueWalk(reads, this.state.index, EVERY_TOPIC, due);
     let removed = 0;
     let freed = 0;
@@ -99,7 +99,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     let removed = 0;
     let freed = 0;
     for (let at = 0; at < values.length; at += VALUES_PER_REMOVAL) {
-      const went = await this.parts.writes.write<Removed>("maintenance", {
+      const went = await this.deps.writes.write<Removed>("maintenance", {
         op: "removeValues",
         store: this.state.index,
         values: values.slice(at, at + VALUES_PER_REMOVAL),

@@ -7,7 +7,7 @@ import type { ReadPool } from "../read_pool.ts";
 import type { WriteQueue } from "../write_queue.ts";
 
 /** What every store of a database provider works with. */
-export interface StoreParts {
+export interface StoreDependencies {
   readonly place: string;
   readonly writes: WriteQueue;
   readonly reads: ReadPool;
@@ -15,7 +15,7 @@ export interface StoreParts {
 
 /** What the three kinds of store have in common: counters, and the holds. */
 export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
-  constructor(protected readonly parts: StoreParts, readonly state: ChannelState) {}
+  constructor(protected readonly deps: StoreDependencies, readonly state: ChannelState) {}
 
   get channel(): string {
     return this.state.channel;
@@ -35,7 +35,7 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
 
   async held(clientId: string, packetId: number): Promise<Message | undefined> {
     const { index: store } = this.state;
-    const found = await this.parts.reads.read<PackedRecords>({
+    const found = await this.deps.reads.read<PackedRecords>({
       op: "hold",
       store,
       clientId,
@@ -46,7 +46,7 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
   }
 
   abandonHold(clientId: string, packetId: number, priority: Priority): Promise<boolean> {
-    return this.parts.writes.write(
+    return this.deps.writes.write(
       priority,
       { op: "abandonHold", store: this.state.index, clientId, packetId },
       clientId,
@@ -63,7 +63,7 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
     } catch (error) {
       throw new StorageFailure(
         "failed",
-        `storage ${this.parts.place}: a record of channel "${this.channel}" is damaged`,
+        `storage ${this.deps.place}: a record of channel "${this.channel}" is damaged`,
         { cause: error },
       );
     }

@@ -32,7 +32,7 @@ export const COUNTERS_SQL =
   `SELECT ($1::int[])[array_position($2::text[], name)], next, floor, bytes, entries
   FROM channels WHERE name = ANY($2)`;
 
-export interface WriterParts {
+export interface WriterDependencies {
   readonly place: string;
   readonly transactions: Transactions;
   readonly states: readonly ChannelState[];
@@ -54,7 +54,7 @@ export class Writer {
   #evicted: Offset[] | undefined;
 
   /** @param used bytes that count against `max_bytes`, as of the last transaction */
-  constructor(private readonly parts: WriterParts, public used: number) {}
+  constructor(private readonly deps: WriterDependencies, public used: number) {}
 
   async publish(pack: Pack): Promise<PublishAnswer> {
     const counters = this.#counters = [];
@@ -72,7 +72,7 @@ export class Writer {
           for (const half of halves(some)) await attempt(half, room);
           return;
         }
-        const failure = failureOf(error, this.parts.place);
+        const failure = failureOf(error, this.deps.place);
         for (const [first] of some) failures.set(first.place, failure);
       }
     };
@@ -87,7 +87,7 @@ export class Writer {
     offsets: Float64Array,
     reserve: boolean,
   ): Promise<void> {
-    const { transactions, states, segments, ages, tables } = this.parts;
+    const { transactions, states, segments, ages, tables } = this.deps;
     const { statements, takers } = await planPublishes(rows, states, transactions);
     statements.push(...await tables.insert(rows.filter((row) => row.kind === RowKind.Ingest)));
     const stores = [...takers.keys()];
@@ -109,14 +109,14 @@ export class Writer {
   async write(writes: readonly Write[]): Promise<WriteAnswer> {
     const counters = this.#counters = [];
     for (const write of writes) {
-      if (write.op === "restampRecords") this.parts.segments.restamp(write.store);
+      if (write.op === "restampRecords") this.deps.segments.restamp(write.store);
     }
     const outcomes = await this.#together(writes, true);
     return { outcomes, counters, evicted: this.#takeEvicted() };
   }
 
   async #together(writes: readonly Write[], mayMakeRoom: boolean): Promise<Outcome[]> {
-    const { states, place, tables } = this.parts;
+    const { states, place, tables } = this.deps;
     try {
       const hasRoom = (bytes: number) => this.#bound(false, bytes);
       const plans: Plan[] = [];
@@ -138,7 +138,7 @@ export class Writer {
   }
 
   async #run(plans: readonly Plan[], reserve: boolean): Promise<unknown[]> {
-    const { transactions } = this.parts;
+    const { transactions } = this.deps;
     const statements = [...plans.flatMap((plan) => plan.statements), ...this.#bound(reserve)];
     const readings = this.#readings(plans.flatMap((plan) => plan.stores ?? []));
     const results = plans.some((plan) => plan.value !== undefined)
@@ -153,7 +153,7 @@ export class Writer {
 
   /** Takes room from the broadcast log. False when it has none to give. */
   async #makeRoom(bytes: number): Promise<boolean> {
-    const log = this.parts.states.find(({ channel }) => channel === BROADCAST_LOG);
+    const log = this.deps.states.find(({ channel }) => channel === BROADCAST_LOG);
     if (log === undefined || log.floor === log.next) return false;
     // Where this fails, the write that needed the room answers with its own error.
     const [outcome] = await Promise.allSettled([this.#run([makeRoom(log, bytes)], true)]);
@@ -171,13 +171,13 @@ export class Writer {
 
   /** What does not grow passes however full the provider is. */
   #bound(reserve: boolean, more = 0): Statement[] {
-    const { maxBytes, reserveBytes } = this.parts;
+    const { maxBytes, reserveBytes } = this.deps;
     if (maxBytes === undefined) return [];
     return [within(Math.max(this.used, maxBytes - (reserve ? 0 : reserveBytes)) - more)];
   }
 
   #readings(stores: readonly number[]): Statement[] {
-    const { states, maxBytes } = this.parts;
+    const { states, maxBytes } = this.deps;
     const counters: Statement = [
       COUNTERS_SQL,
       stores,

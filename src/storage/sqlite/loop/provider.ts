@@ -99,7 +99,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     super(options.name, options.log);
     this.#threads = new Threads(
       options,
-      () => this.parts?.watch.missing === true,
+      () => this.deps?.watch.missing === true,
       (cause) => this.#died(cause),
     );
     if (options.publishCommit.kind === "interval") this.hurry = () => this.opened().writes.hurry();
@@ -144,7 +144,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
       if (reader !== undefined) {
         await this.#threads.ask(reader, { ask: "open", filePath, channels });
       }
-      this.parts = this.#assemble(channels, specs, opened, new Int32Array(publishWaits), {
+      this.deps = this.#assemble(channels, specs, opened, new Int32Array(publishWaits), {
         lock,
         writer,
         reader,
@@ -261,12 +261,12 @@ export class SqliteProvider extends DatabaseProvider<Open> {
       },
       thrown: (error) => this.untold(error),
     });
-    const parts = { place: filePath, writes, reads };
+    const deps = { place: filePath, writes, reads };
     const { ingest: tables = [] } = options;
     const ingest = tables.length === 0
       ? undefined
       : new SqliteIngest(tables, writes, queryPool, options.clock);
-    const kept = makeStores(parts, states, opened, ingest, options);
+    const kept = makeStores(deps, states, opened, ingest, options);
     return { lock, writer, flusher, watch, spaceWatch, checkpoints, queryPool, ...kept };
   }
 
@@ -293,15 +293,15 @@ export class SqliteProvider extends DatabaseProvider<Open> {
       "failed",
       `storage ${this.options.filePath}: a worker thread ended: ${cause.message}`,
     );
-    if (this.parts === undefined) return;
-    this.parts.writes.fail(failure);
+    if (this.deps === undefined) return;
+    this.deps.writes.fail(failure);
     this.options.onFatal(failure);
   }
 
   /** Transactions, reads and flushes that failed since the start (`saguin_storage_errors_total`). */
   override get errors(): number {
-    return super.errors + (this.parts?.flusher.failures ?? 0) +
-      (this.parts?.queryPool.failures ?? 0);
+    return super.errors + (this.deps?.flusher.failures ?? 0) +
+      (this.deps?.queryPool.failures ?? 0);
   }
 
   protected measure(): Measured {
@@ -328,7 +328,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
 
   /** Writes settle first, and the lock goes last. @return why the file does not hold what was kept */
   async #close(): Promise<StorageFailure | undefined> {
-    const open = this.parts;
+    const open = this.deps;
     if (open === undefined) return undefined;
     const { filePath, log } = this.options;
     const closed = new StorageFailure("failed", `storage ${filePath}: is closed`);

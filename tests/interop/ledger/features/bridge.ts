@@ -27,8 +27,8 @@ function outboundAreas(run: Run): Area[] {
 export const bridge: Feature = {
   name: "bridge",
   async configure(run) {
-    const parts = { limits: "session_queue_bytes: 64MiB" };
-    const peer = run.cleanup.use(await BrokerProcess.start((at) => configurationText(at, parts)));
+    const config = { limits: "session_queue_bytes: 64MiB" };
+    const peer = run.cleanup.use(await BrokerProcess.start((at) => configurationText(at, config)));
     const cable = run.cleanup.use(new Cable(peer));
     peers.set(run, peer);
     const out = outboundAreas(run).map(({ name, kind }) => ({

@@ -3,7 +3,11 @@ import assert from "node:assert/strict";
 import * as amqp from "../../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../../amqp/support/client.ts";
 import { cutOff, Publisher } from "../../../crash/publisher.ts";
-import { BrokerProcess, configurationText, type Parts } from "../../../support/broker_process.ts";
+import {
+  type BrokerOptions,
+  BrokerProcess,
+  configurationText,
+} from "../../../support/broker_process.ts";
 import { ask } from "../../../support/http.ts";
 import { freePort } from "../../../support/ports.ts";
 import { until } from "../../../support/wait.ts";
@@ -29,7 +33,7 @@ export function serving(broker: Member): Promise<unknown> {
 }
 
 /** Returns when it stands by, or serves. */
-export async function member(parts: Parts): Promise<Member> {
+export async function member(config: BrokerOptions): Promise<Member> {
   const ports = { amqp: freePort(), operations: freePort() };
   const listeners = Object.entries(ports).map(([name, port]) =>
     `${name}: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`
@@ -44,7 +48,7 @@ export async function member(parts: Parts): Promise<Member> {
         ].join("\n"),
         channels: "crash: {type: append}\njobs: {type: queue}",
         ingest: "routes: [{filter: crash/#, table: readings}]",
-        ...parts,
+        ...config,
       }).replace("providers:", "$&\n      ram: {type: memory, snapshot_dir: none}"),
     undefined,
     undefined,

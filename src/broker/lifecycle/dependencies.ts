@@ -12,7 +12,7 @@ import type { Broadcast } from "../broadcast/broadcast.ts";
 import type { Joins } from "../subscribing/joins.ts";
 
 /** The parts of the broker that the beginning and ending of a session touches. */
-export interface Parts {
+export interface LifecycleDependencies {
   readonly appendChannels: readonly AppendChannel[];
   readonly queueChannels: readonly QueueChannel[];
   readonly broadcastLog: BroadcastLog;

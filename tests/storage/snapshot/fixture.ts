@@ -27,7 +27,7 @@ const MINUTE = 60_000_000_000n;
 export const START = 1_767_225_600_000_000_000n;
 
 /** A broker's storage over several runs: one clock that the test moves, one log that it reads. */
-export class World {
+export class SnapshotFixture {
   readonly lines: string[] = [];
   now = START;
   readonly clock: Clock = { monotonic: () => 0, wall: () => this.now };

@@ -3,7 +3,7 @@ import type { BridgeConfiguration } from "../config/bridges.ts";
 import type { LogFields } from "../platform/log.ts";
 
 /** What every part of one bridge is given: its settings, its counters and its voice in the log. */
-export class Parts {
+export class BridgeContext {
   /** The broker stops: nothing more is asked of a store. */
   stopped = false;
   connected = false;
@@ -36,13 +36,13 @@ export class Parts {
     this.context.log.warn(msg, { bridge: this.settings.name, ...fields });
   }
 
-  notSent(cause: keyof Parts["unsent"], topic: string, reason: string, count = 1): void {
+  notSent(cause: keyof BridgeContext["unsent"], topic: string, reason: string, count = 1): void {
     const total = this.unsent[cause] += count;
     if (!this.#due(`out ${cause}`, topic, reason)) return;
     this.warn("a bridge did not send a record", { cause, topic, reason, total });
   }
 
-  notStored(cause: keyof Parts["unstored"], topic: string, reason: string): void {
+  notStored(cause: keyof BridgeContext["unstored"], topic: string, reason: string): void {
     const total = ++this.unstored[cause];
     if (!this.#due(`in ${cause}`, topic, reason)) return;
     this.warn("a bridge did not store a record", { cause, topic, reason, total });

@@ -14,7 +14,7 @@ export interface ClientWire {
   close(): void;
 }
 
-export interface World {
+export interface TestBroker {
   /** Milliseconds on the clock that the broker goes by. */
   readonly now: number;
   /** How far the broker's clock and this one may be apart when something is timed: milliseconds. */

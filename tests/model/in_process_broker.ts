@@ -12,7 +12,7 @@ import { AckDrain } from "../../src/broker/drain.ts";
 import { pumpTurns } from "../../src/broker/session/pump_turns.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
-import { REAL_SURROUNDINGS } from "../../src/config/walk.ts";
+import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
 import { MqttConnection } from "../../src/mqtt/connection.ts";
 import type { ConnectionContext } from "../../src/mqtt/handshake.ts";
 import type { Provider } from "../../src/storage/contract.ts";
@@ -25,7 +25,7 @@ import { LifeTime } from "./life_time.ts";
 import { Pipe } from "./pipe.ts";
 import type { StorageKind } from "./schedule.ts";
 import { TurnWorker } from "./turn_worker.ts";
-import { type ClientWire, CONFIGURATION, type WireEvents, type World } from "./world.ts";
+import { type ClientWire, CONFIGURATION, type TestBroker, type WireEvents } from "./test_broker.ts";
 import { Bursts } from "../../src/broker/bursts.ts";
 
 const REVISION = "0".repeat(40);
@@ -57,7 +57,7 @@ function configurationOf(storage: StorageKind): Configuration {
     const text = configurationText(place, { provider: storage, ...CONFIGURATION });
     const bytes = new TextEncoder().encode(text);
     const loading = loadConfiguration("model.yaml", {
-      ...REAL_SURROUNDINGS,
+      ...DEFAULT_LOAD_OPTIONS,
       readFile: () => bytes,
     });
     if ("findings" in loading) throw new Error(loading.findings);
@@ -79,7 +79,7 @@ interface Life {
   readonly context: ConnectionContext;
 }
 
-export class HouseWorld implements World {
+export class InProcessBroker implements TestBroker {
   readonly slackMs = 0;
   readonly deafness = true;
   readonly log = new LastLines();
@@ -98,10 +98,10 @@ export class HouseWorld implements World {
     this.#configuration = configurationOf(storage);
   }
 
-  static async open(storage: StorageKind): Promise<HouseWorld> {
-    const world = new HouseWorld(storage);
-    await world.#start(0);
-    return world;
+  static async open(storage: StorageKind): Promise<InProcessBroker> {
+    const testBroker = new InProcessBroker(storage);
+    await testBroker.#start(0);
+    return testBroker;
   }
 
   get now(): number {

@@ -2,10 +2,10 @@
  * The executable under a schedule: real sockets, real files, `kill -9`. Time is real, so what a schedule
  * waits is cut short, and what is timed has slack.
  */
-import { BrokerProcess, configurationText, type Parts } from "../support/broker_process.ts";
+import { type BrokerOptions, BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { sleep } from "../support/wait.ts";
 import type { StorageKind } from "./schedule.ts";
-import { type ClientWire, CONFIGURATION, type WireEvents, type World } from "./world.ts";
+import { type ClientWire, CONFIGURATION, type TestBroker, type WireEvents } from "./test_broker.ts";
 
 /** Nothing came and the broker rested for so long: everything has come. */
 const QUIET_MS = 60;
@@ -67,7 +67,7 @@ class Socket implements ClientWire {
   }
 }
 
-export class ProcessWorld implements World {
+export class SpawnedBroker implements TestBroker {
   readonly slackMs = 1_500;
   readonly deafness = false;
   #sockets = new Set<Socket>();
@@ -75,17 +75,17 @@ export class ProcessWorld implements World {
 
   private constructor(private readonly broker: BrokerProcess) {}
 
-  static async open(storage: StorageKind, parts: Parts): Promise<ProcessWorld> {
+  static async open(storage: StorageKind, config: BrokerOptions): Promise<SpawnedBroker> {
     const broker = await BrokerProcess.start((place) =>
       configurationText(place, {
         provider: storage,
         logLevel: "error",
         ...(storage === "memory" && { snapshotDir: place.directory }),
         ...CONFIGURATION,
-        ...parts,
+        ...config,
       })
     );
-    return new ProcessWorld(broker);
+    return new SpawnedBroker(broker);
   }
 
   get now(): number {
