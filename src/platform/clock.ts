@@ -30,8 +30,8 @@ export const systemClock = new SteppingClock({
 }, randomEpoch());
 
 /** A stamp as the system clock would give it after the steps since. Any other time stays as it is. */
-export function putRight(stamp: Nanoseconds): Nanoseconds {
-  return systemClock.putRight(stamp);
+export function adjustForClockStep(stamp: Nanoseconds): Nanoseconds {
+  return systemClock.adjustForClockStep(stamp);
 }
 
 /** A clock that goes back by less than a step puts no stamp into the future. */
@@ -39,13 +39,13 @@ const LEEWAY: Nanoseconds = 5_000n * NANOSECONDS_PER_MS;
 
 /** Only an earlier run leaves such a stamp: its clock was ahead, or this run's is behind. */
 export function isFromTheFuture(stamp: Nanoseconds, now: Nanoseconds): boolean {
-  return putRight(stamp) > putRight(now) + LEEWAY;
+  return adjustForClockStep(stamp) > adjustForClockStep(now) + LEEWAY;
 }
 
 /** How long ago a stamp was made. One from the future is at least as old as this run. */
 export function ageOf(stamp: Nanoseconds, now: Nanoseconds): Nanoseconds {
   const made = isFromTheFuture(stamp, now) ? systemClock.began ?? stamp : stamp;
-  const age = putRight(now) - putRight(made);
+  const age = adjustForClockStep(now) - adjustForClockStep(made);
   return age > 0n ? age : 0n;
 }
 

@@ -106,7 +106,7 @@ export class SteppingClock {
     }
   }
 
-  putRight(stamp: bigint): bigint {
+  adjustForClockStep(stamp: bigint): bigint {
     const steps = this.#steps;
     if (steps.length === 0 || stamp === this.#last) return stamp;
     for (let i = Number(epochOf(stamp) - this.firstEpoch); i >= 0 && i < steps.length; i++) {

@@ -15,7 +15,9 @@ function machine() {
   clock.watch();
   clock.follow((step) => Promise.resolve(void steps.push(step)));
   const age = (stamp: bigint) =>
-    clock.holdStill(() => Promise.resolve(toMilliseconds(clock.wall() - clock.putRight(stamp))));
+    clock.holdStill(() =>
+      Promise.resolve(toMilliseconds(clock.wall() - clock.adjustForClockStep(stamp)))
+    );
   return { time, clock, steps, age };
 }
 
@@ -29,11 +31,11 @@ Deno.test("stamps keep their age through steps both ways, also where their times
     time.set += by;
     for (const [stamp, at] of stamps) {
       assert.equal(await age(stamp), time.running - at);
-      assert.equal(await age(clock.putRight(stamp)), time.running - at);
+      assert.equal(await age(clock.adjustForClockStep(stamp)), time.running - at);
     }
     assert.equal(toMilliseconds(clock.wall()), time.running + time.set);
   }
-  assert.deepEqual(foreign.map((stamp) => clock.putRight(stamp)), foreign);
+  assert.deepEqual(foreign.map((stamp) => clock.adjustForClockStep(stamp)), foreign);
 });
 
 Deno.test("time that the machine slept has passed", async () => {
@@ -49,7 +51,7 @@ Deno.test("a small step late in a run moves only the recent stamps", async () =>
   time.running += 720 * HOUR;
   const recent = clock.wall();
   time.set += 3_000;
-  assert.deepEqual([await age(recent), clock.putRight(old)], [0, old]);
+  assert.deepEqual([await age(recent), clock.adjustForClockStep(old)], [0, old]);
 });
 
 Deno.test("a step waits for a sweep that is under way", async () => {

@@ -1,8 +1,8 @@
 import {
+  adjustForClockStep,
   ageOf,
   fromMilliseconds,
   type Nanoseconds,
-  putRight,
   toMilliseconds,
   withoutStep,
 } from "../../platform/clock.ts";
@@ -54,7 +54,7 @@ export function deadLetter(job: Job, { queue, filter, reason, at }: Ended): Mess
 
 /** UTC with exactly three digits of a second: what the oldest parsers accept. */
 function rfc3339(at: Nanoseconds): string {
-  return new Date(toMilliseconds(putRight(at))).toISOString();
+  return new Date(toMilliseconds(adjustForClockStep(at))).toISOString();
 }
 
 /** `job` as it is once this delivery has counted, where its store has not counted it. */

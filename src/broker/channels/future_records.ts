@@ -3,11 +3,11 @@
  * clock that is wrong. Retention and seeks step over them.
  */
 import {
+  adjustForClockStep,
   type Clock,
   fromMilliseconds,
   isFromTheFuture,
   type Nanoseconds,
-  putRight,
 } from "../../platform/clock.ts";
 import type { AppendStore, LatestStore, Removed } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
@@ -19,7 +19,7 @@ const VALUES_A_PAGE = 256;
 async function stampAt(store: AppendStore, offset: Offset): Promise<Nanoseconds> {
   if (offset >= store.next()) return 0n;
   const window = await store.readFrom(offset, 1, 1);
-  return window.belowFloor ? 0n : putRight(window.records[0]?.message.timestamp ?? 0n);
+  return window.belowFloor ? 0n : adjustForClockStep(window.records[0]?.message.timestamp ?? 0n);
 }
 
 /** Where the stretch of records ends that begins at `from` and whose stamps pass `within`. */

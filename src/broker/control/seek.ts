@@ -1,8 +1,8 @@
 import { firstSince } from "../channels/future_records.ts";
 import {
+  adjustForClockStep,
   type Clock,
   type Nanoseconds,
-  putRight,
   toMilliseconds,
   withoutStep,
 } from "../../platform/clock.ts";
@@ -165,7 +165,7 @@ async function atOrAfter(
   if (offset > floor) return offset;
   const oldest = await store.readFrom(floor, 1, 1);
   if (oldest.belowFloor || oldest.records.length === 0) return belowFloor(store);
-  const oldestMs = toMilliseconds(putRight(oldest.records[0].message.timestamp));
+  const oldestMs = toMilliseconds(adjustForClockStep(oldest.records[0].message.timestamp));
   return toMilliseconds(time) < oldestMs ? belowFloor(store) : offset;
 }
 

@@ -1,9 +1,9 @@
 import {
+  adjustForClockStep,
   ageOf,
   type Clock,
   type Nanoseconds,
   NANOSECONDS_PER_MS,
-  putRight,
   toMilliseconds,
 } from "../../platform/clock.ts";
 import { type Headers, type Message, NO_HEADERS, type StoredRecord } from "../../storage/record.ts";
@@ -48,7 +48,7 @@ export function channelLabels(
   // A deletion of a value that is not there took no offset.
   if (record.offset > 0) labels.push(["saguin-offset", String(record.offset)]);
   if (message.timestamp !== 0n) {
-    const receivedMs = toMilliseconds(putRight(message.timestamp));
+    const receivedMs = toMilliseconds(adjustForClockStep(message.timestamp));
     labels.push(["saguin-timestamp", String(receivedMs)]);
     const interval = message.properties.messageExpiry;
     if (interval !== undefined) {

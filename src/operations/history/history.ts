@@ -3,7 +3,7 @@
  * 96 writes and a crash loses 15 minutes at most.
  */
 import type { Context } from "../../broker/context.ts";
-import { type Nanoseconds, putRight, toMilliseconds } from "../../platform/clock.ts";
+import { adjustForClockStep, type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -193,5 +193,5 @@ export class History {
 }
 
 function endOf({ stamp }: Piece): number {
-  return toMilliseconds(putRight(stamp));
+  return toMilliseconds(adjustForClockStep(stamp));
 }

@@ -1,7 +1,7 @@
 /** Sessions and readers, with what says that one of them is slow. */
 import type { Broker } from "../../broker/broker.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
-import { putRight, toMilliseconds } from "../../platform/clock.ts";
+import { adjustForClockStep, toMilliseconds } from "../../platform/clock.ts";
 import { sessionReader } from "../../storage/contract.ts";
 import { clientOfReader } from "../../storage/readers.ts";
 import { queuedFor } from "../stats.ts";
@@ -67,7 +67,7 @@ export async function sessionRows(broker: Broker): Promise<Iterable<object>> {
       client_id: clientId,
       user,
       state: link === undefined ? "away" : slow ? "slow" : "connected",
-      away_since_ms: toMilliseconds(putRight(lifetime.awaySince)) || null,
+      away_since_ms: toMilliseconds(adjustForClockStep(lifetime.awaySince)) || null,
       remote: lifetime.lastConnection.address,
       listener: lifetime.lastConnection.listener,
       protocol: link?.level ?? null,

@@ -1,7 +1,7 @@
 /** Jobs, dead letters and the messages of AMQP queues as one kind of list. */
 import { Buffer } from "node:buffer";
 import type { QueueChannel } from "../../broker/channels/queue.ts";
-import { type Clock, putRight, toMilliseconds } from "../../platform/clock.ts";
+import { adjustForClockStep, type Clock, toMilliseconds } from "../../platform/clock.ts";
 import { Pace } from "../../platform/pace.ts";
 import type { Job } from "../../storage/contract.ts";
 import type { Message } from "../../storage/record.ts";
@@ -122,7 +122,7 @@ export function jobsOf(queue: QueueChannel, clock: Clock): Messages {
           state: held.has(offset) ? "leased" : "waiting",
           by: held.get(offset) ?? "",
           attempts,
-          atMs: toMilliseconds(putRight(message.timestamp)),
+          atMs: toMilliseconds(adjustForClockStep(message.timestamp)),
           ...contentOf(message),
         }));
       }

@@ -1,4 +1,4 @@
-import { putRight } from "../../platform/clock.ts";
+import { adjustForClockStep } from "../../platform/clock.ts";
 import type { Message, Offset, QoS, StoredRecord } from "../record.ts";
 import { headersText, parseHeaders, parseProperties, propertiesText } from "./message_text.ts";
 
@@ -91,9 +91,9 @@ export class Packer {
       const { payload } = message;
       const headers = headersText(message.headers);
       const props = propertiesText(message.properties);
-      times[row * TIMES] = putRight(message.timestamp);
+      times[row * TIMES] = adjustForClockStep(message.timestamp);
       const heldAt = this.#heldAt[row];
-      if (heldAt !== 0n) times[row * TIMES + 1] = putRight(heldAt);
+      if (heldAt !== 0n) times[row * TIMES + 1] = adjustForClockStep(heldAt);
       numbers[at + FLAGS] = flagsOf(message) | given[row * 4] << USER_FLAGS_SHIFT;
       numbers[at + TAG] = given[row * 4 + 1];
       numbers[at + EXTRA] = given[row * 4 + 2];

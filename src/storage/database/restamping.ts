@@ -1,4 +1,4 @@
-import { putRight } from "../../platform/clock.ts";
+import { adjustForClockStep } from "../../platform/clock.ts";
 import type { ClockStep } from "../../platform/stepping_clock.ts";
 import type { Timers } from "../../platform/timers.ts";
 import { retryDelay } from "../../platform/retry.ts";
@@ -11,11 +11,18 @@ import type { ChannelState } from "./channel_state.ts";
 export function withStampsPutRight(write: Write): Write {
   if ("record" in write) {
     const { awaySince, willDue } = write.record;
-    const record = { ...write.record, awaySince: putRight(awaySince), willDue: putRight(willDue) };
+    const record = {
+      ...write.record,
+      awaySince: adjustForClockStep(awaySince),
+      willDue: adjustForClockStep(willDue),
+    };
     return { ...write, record };
   }
   if (write.op !== "savePosition") return write;
-  return { ...write, position: { ...write.position, lastSeen: putRight(write.position.lastSeen) } };
+  return {
+    ...write,
+    position: { ...write.position, lastSeen: adjustForClockStep(write.position.lastSeen) },
+  };
 }
 
 /** Takes a file's stamps through a step of the clock. */

@@ -1,5 +1,5 @@
 import { erased, ERASED_SIZE } from "../erased.ts";
-import { type Nanoseconds, putRight } from "../../platform/clock.ts";
+import { adjustForClockStep, type Nanoseconds } from "../../platform/clock.ts";
 import {
   type AppendStore,
   type BelowFloor,
@@ -168,12 +168,12 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     let more = true;
     this.#packed.walkHeads(
       from,
-      (offset, time, topic) => more = visit(offset, putRight(time), topic),
+      (offset, time, topic) => more = visit(offset, adjustForClockStep(time), topic),
     );
     if (!more) return;
     this.#records.walk(
       from,
-      ({ offset, message }) => visit(offset, putRight(message.timestamp), message.topic),
+      ({ offset, message }) => visit(offset, adjustForClockStep(message.timestamp), message.topic),
     );
   }
 
@@ -183,7 +183,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     for (;;) {
       const timestamp = this.#firstTime();
       if (timestamp === undefined) break;
-      const tooOld = timestamp !== 0n && putRight(timestamp) < before;
+      const tooOld = timestamp !== 0n && adjustForClockStep(timestamp) < before;
       const tooMany = maxBytes !== undefined && this.#bytes - freed > maxBytes;
       if (!tooOld && !tooMany) break;
       freed += this.#shift();

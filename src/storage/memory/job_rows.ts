@@ -1,4 +1,4 @@
-import { type Nanoseconds, putRight } from "../../platform/clock.ts";
+import { adjustForClockStep, type Nanoseconds } from "../../platform/clock.ts";
 import { type AppendStore, type Job, type JobSketch, StorageFailure } from "../contract.ts";
 import { FirstFew } from "../first_few.ts";
 import { JobAges, type JobSummary, SUMMARY_JOBS } from "../index/job_ages.ts";
@@ -198,5 +198,5 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
 }
 
 function receivedAt({ message: { timestamp } }: Job): Nanoseconds {
-  return timestamp === 0n ? NEVER : putRight(timestamp);
+  return timestamp === 0n ? NEVER : adjustForClockStep(timestamp);
 }

@@ -1,4 +1,4 @@
-import { type Nanoseconds, putRight } from "../../platform/clock.ts";
+import { adjustForClockStep, type Nanoseconds } from "../../platform/clock.ts";
 import { matches } from "../../topics/filter.ts";
 import type { LatestStore, Removed, Scan, StorageFailure, TopicScan } from "../contract.ts";
 import { literalsOf } from "../index/levels.ts";
@@ -172,7 +172,7 @@ function isDeletion(record: StoredRecord): boolean {
 
 function isDue(record: StoredRecord, due: Due): boolean {
   const { properties } = record.message;
-  const timestamp = putRight(record.message.timestamp);
+  const timestamp = adjustForClockStep(record.message.timestamp);
   if (timestamp === 0n) return false;
   return timestamp < (isDeletion(record) ? due.deletionsBefore : due.valuesBefore) ||
     expiryOf(timestamp, properties.messageExpiry) <= due.expiredAt;

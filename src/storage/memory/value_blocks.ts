@@ -1,4 +1,4 @@
-import { putRight } from "../../platform/clock.ts";
+import { adjustForClockStep } from "../../platform/clock.ts";
 import { SUMMARY_VALUES, ValueSummary } from "../index/value_summary.ts";
 import type { StoredRecord } from "../record.ts";
 
@@ -31,7 +31,7 @@ export class ValueBlock {
   #note({ offset, message: { timestamp, payload, properties } }: StoredRecord): void {
     this.summary.addValue(
       offset,
-      putRight(timestamp),
+      adjustForClockStep(timestamp),
       payload.byteLength === 0,
       properties.messageExpiry,
     );

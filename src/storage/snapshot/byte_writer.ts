@@ -1,4 +1,4 @@
-import { type Nanoseconds, putRight } from "../../platform/clock.ts";
+import { adjustForClockStep, type Nanoseconds } from "../../platform/clock.ts";
 import type { Message, Offset } from "../record.ts";
 
 /** A stop of many channels writes many small files. */
@@ -85,7 +85,7 @@ export class ByteWriter {
 
   time(value: Nanoseconds): void {
     this.#grow(8);
-    this.#view.setBigInt64(this.#length, putRight(value), true);
+    this.#view.setBigInt64(this.#length, adjustForClockStep(value), true);
     this.#length += 8;
   }
 
@@ -117,7 +117,7 @@ export class ByteWriter {
     const bytes = this.#bytes;
     const view = this.#view;
     let at = this.#textAt(topic, this.#textAt(messageId, this.#length));
-    view.setBigInt64(at, putRight(message.timestamp), true);
+    view.setBigInt64(at, adjustForClockStep(message.timestamp), true);
     view.setUint32(at + 8, 0, true);
     view.setUint32(at + 12, payload.byteLength, true);
     bytes.set(payload, at + 16);

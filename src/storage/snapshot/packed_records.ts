@@ -1,4 +1,4 @@
-import { type Nanoseconds, putRight } from "../../platform/clock.ts";
+import { adjustForClockStep, type Nanoseconds } from "../../platform/clock.ts";
 import { type Offset, recordSize, type StoredRecord } from "../record.ts";
 import { ByteReader } from "./byte_reader.ts";
 import { decodeRecord, SMALLEST } from "./decode_record.ts";
@@ -134,7 +134,11 @@ export class PackedRecords {
   /** The clock has stepped: the receipt times from offset `from` on are put right where they stand. */
   restamp(from: Offset): void {
     this.#places(from, (piece, place) => {
-      piece.view.setBigInt64(placeOfTime(piece, place), putRight(timeAt(piece, place)), true);
+      piece.view.setBigInt64(
+        placeOfTime(piece, place),
+        adjustForClockStep(timeAt(piece, place)),
+        true,
+      );
       return true;
     });
   }
