@@ -12,7 +12,7 @@ import { type Decoder, Decoders } from "./payloads/decoders.ts";
 import { TableQueries } from "./queries.ts";
 import { IngestRetention } from "./retention.ts";
 import { TableCounts } from "./table_counts.ts";
-import { Upkeep } from "./upkeep.ts";
+import { IngestMaintenance } from "./maintenance.ts";
 
 interface Route {
   /** Its place in the configuration. */
@@ -27,7 +27,7 @@ const encoder = new TextEncoder();
 export class Ingest implements Copying {
   readonly tables: readonly TableCounts[];
   readonly store: IngestStore;
-  readonly upkeep: Upkeep;
+  readonly maintenance: IngestMaintenance;
   readonly queries: TableQueries;
   readonly #retention: IngestRetention;
   readonly #routes = new SubscriptionTree<Route, number>();
@@ -40,13 +40,13 @@ export class Ingest implements Copying {
     const { tables } = configuration;
     this.store = provider.ingest();
     this.tables = tables.map((table) => new TableCounts(table, context.log));
-    this.upkeep = new Upkeep(configuration, this.store, context);
-    this.queries = new TableQueries(this.store, this.upkeep.rollups, context.clock);
+    this.maintenance = new IngestMaintenance(configuration, this.store, context);
+    this.queries = new TableQueries(this.store, this.maintenance.rollups, context.clock);
     this.#retention = new IngestRetention(
       tables,
       this.store,
       context,
-      (table) => this.upkeep.mayTrim(table),
+      (table) => this.maintenance.mayTrim(table),
     );
   }
 
@@ -66,12 +66,12 @@ export class Ingest implements Copying {
 
   /** Begins the work that runs beside the publishes. */
   start(): void {
-    this.upkeep.start();
+    this.maintenance.start();
     this.#retention.start();
   }
 
   stop(): void {
-    this.upkeep.stop();
+    this.maintenance.stop();
     this.#retention.stop();
   }
 

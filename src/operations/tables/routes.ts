@@ -69,7 +69,7 @@ export class TableRoutes {
         return this.#deleting(
           request,
           operator,
-          ingest.upkeep.erase(place, readChoice(table, query, [])),
+          ingest.maintenance.erase(place, readChoice(table, query, [])),
         );
       });
     }
@@ -109,7 +109,7 @@ export class TableRoutes {
       };
       await this.topics?.forget(filter);
       for (const table of ingest?.store.tables.keys() ?? []) {
-        const { rows, figures } = await ingest!.upkeep.erase(table, { ...EVERY_ROW, filter });
+        const { rows, figures } = await ingest!.maintenance.erase(table, { ...EVERY_ROW, filter });
         gone.rows += rows;
         gone.figures += figures;
       }

@@ -26,7 +26,7 @@ import { Segments } from "./reads/segments.ts";
 import { ValueAges } from "./reads/value_ages.ts";
 import type { IngestTable } from "../ingest.ts";
 import { PostgresqlIngest } from "./tables/store.ts";
-import { Upkeep } from "./tables/upkeep.ts";
+import { TableMaintenance } from "./tables/maintenance.ts";
 import { TableWrites } from "./tables/writes.ts";
 import { HAS_STANDBY, Transactions } from "./transactions.ts";
 import { countUsage, USED } from "./usage.ts";
@@ -154,8 +154,10 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
     sayUnclaimed(found.unclaimed, provider, log);
     const states = specs.map(({ channel, kind }, i) => new ChannelState(i, channel, kind));
     applyCounters(states, found.counters);
-    const upkeeps: Upkeep[] = [];
-    for (const table of options.ingest ?? []) upkeeps.push(await Upkeep.open(transactions, table));
+    const upkeeps: TableMaintenance[] = [];
+    for (const table of options.ingest ?? []) {
+      upkeeps.push(await TableMaintenance.open(transactions, table));
+    }
     const counting = await countUsage(
       transactions,
       maxBytes !== undefined,

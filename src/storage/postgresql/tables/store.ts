@@ -17,7 +17,7 @@ import { cutAt } from "../reads/messages.ts";
 import { Reader } from "../reads/reader.ts";
 import { piecesOf, rowsOf, type Runner, type Statement } from "../statement.ts";
 import { querySelect, scanSelect } from "./selects.ts";
-import type { Upkeep } from "./upkeep.ts";
+import type { TableMaintenance } from "./maintenance.ts";
 
 const ROWS_A_PIECE = 2_000;
 
@@ -32,7 +32,7 @@ export class PostgresqlIngest implements IngestStore, Runner {
   readonly #builder: Reader;
 
   constructor(
-    private readonly upkeeps: readonly Upkeep[],
+    private readonly upkeeps: readonly TableMaintenance[],
     private readonly writes: WriteQueue,
     ownership: Ownership,
     private readonly place: string,
@@ -85,9 +85,9 @@ export class PostgresqlIngest implements IngestStore, Runner {
   }
 
   async query(query: IngestQuery): Promise<IngestAnswer> {
-    const upkeep = this.upkeeps[query.table];
-    this.#demandFilled(upkeep, query.conditions.map(({ column }) => column));
-    const found = await rowsOf(this, ...querySelect(upkeep.table.name, query));
+    const maintenance = this.upkeeps[query.table];
+    this.#demandFilled(maintenance, query.conditions.map(({ column }) => column));
+    const found = await rowsOf(this, ...querySelect(maintenance.table.name, query));
     const cut = cutAt(found);
     return {
       rows: found.map(([id, topic, receivedAt, messageId, doc]) => ({
@@ -104,7 +104,7 @@ export class PostgresqlIngest implements IngestStore, Runner {
 
   async *scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]> {
     const { time, columns, among, conditions, present, newestBy = [] } = scan;
-    const upkeep = this.upkeeps.find(({ table }) => table.name === scan.table);
+    const maintenance = this.upkeeps.find(({ table }) => table.name === scan.table);
     const named = [
       time,
       ...columns,
@@ -113,12 +113,12 @@ export class PostgresqlIngest implements IngestStore, Runner {
       present,
       ...newestBy,
     ];
-    if (upkeep !== undefined) this.#demandFilled(upkeep, named);
-    const types = upkeep && typesOf(upkeep.table);
+    if (maintenance !== undefined) this.#demandFilled(maintenance, named);
+    const types = maintenance && typesOf(maintenance.table);
     const select = scanSelect(
       scan,
       (column) => types?.get(column) === "TEXT",
-      upkeep?.indexes ?? [],
+      maintenance?.indexes ?? [],
     );
     const reader = await this.#take();
     try {
@@ -140,7 +140,7 @@ export class PostgresqlIngest implements IngestStore, Runner {
   }
 
   /** An answer or a rollup from half of the rows would be wrong. */
-  #demandFilled({ table, unfilled }: Upkeep, columns: readonly unknown[]): void {
+  #demandFilled({ table, unfilled }: TableMaintenance, columns: readonly unknown[]): void {
     const column = unfilled.find((name) => columns.includes(name));
     if (column === undefined) return;
     this.#fail(new Error(`the new column ${column} of table ${table.name} is still being filled`));

@@ -11,7 +11,7 @@ import { type Runner, type Statement, transposed, unnest } from "../statement.ts
 import { counting, type Plan, plan } from "../writes/plan.ts";
 import type { PackedRow } from "../writes/publishes.ts";
 import { cellMaker, SQL_TYPES, storableGroup } from "./cells.ts";
-import type { Upkeep } from "./upkeep.ts";
+import type { TableMaintenance } from "./maintenance.ts";
 import { Where } from "./where.ts";
 
 const TRIM_ROWS = 1000;
@@ -22,7 +22,10 @@ export class TableWrites {
   readonly #beforeEpoch = new Map<bigint, number[]>();
   readonly #inserts: readonly ((rows: PackedRow[]) => Statement)[];
 
-  constructor(private readonly upkeeps: readonly Upkeep[], private readonly runner: Runner) {
+  constructor(
+    private readonly upkeeps: readonly TableMaintenance[],
+    private readonly runner: Runner,
+  ) {
     this.#inserts = upkeeps.map(inserter);
   }
 
@@ -126,8 +129,8 @@ export class TableWrites {
   }
 }
 
-function inserter(upkeep: Upkeep): (rows: PackedRow[]) => Statement {
-  const { table } = upkeep;
+function inserter(maintenance: TableMaintenance): (rows: PackedRow[]) => Statement {
+  const { table } = maintenance;
   const { unique = [] } = table;
   const columns = columnsOf(table);
   const cells = cellMaker(table);
@@ -151,7 +154,9 @@ function inserter(upkeep: Upkeep): (rows: PackedRow[]) => Statement {
       return [topic, toMilliseconds(timestamp), messageId || null, doc, ...cells(topic, doc)];
     });
     // Without its index the search for repeats would read the whole table for each publish.
-    if (unique.length === 0 || !upkeep.indexes.some((index) => beginsWith(index.columns, unique))) {
+    if (
+      unique.length === 0 || !maintenance.indexes.some((index) => beginsWith(index.columns, unique))
+    ) {
       return [insert, ...transposed(rows, names.length)];
     }
     const seen = new Set<string>();

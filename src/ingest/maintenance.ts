@@ -19,7 +19,7 @@ const MOST_TURNS_PASSED = 15;
 const RETRY_MS = 30_000;
 const PROGRESS_EVERY_MS = 5_000;
 
-export class Upkeep {
+export class IngestMaintenance {
   /** By the place of their table. */
   readonly rollups: readonly (readonly KeptRollup[])[];
   readonly #turns: readonly Serial[];

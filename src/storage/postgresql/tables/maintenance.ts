@@ -20,7 +20,7 @@ const BYTES_A_PIECE = 2 * 1024 * 1024;
 const REPORT_EVERY_MS = 500;
 
 /** What one ingest table lacks of its configuration, and the work that makes up for it. */
-export class Upkeep {
+export class TableMaintenance {
   /** Columns that are still empty in the rows up to `#upTo`. */
   unfilled: readonly string[] = [];
   /** The indexes that are in use. */
@@ -34,7 +34,7 @@ export class Upkeep {
     readonly highestId: number,
   ) {}
 
-  static async open(transactions: Transactions, table: IngestTable): Promise<Upkeep> {
+  static async open(transactions: Transactions, table: IngestTable): Promise<TableMaintenance> {
     const [[[lowest, highest]], unfilled] = await transactions.atLength(
       await changesOf(transactions, table),
       [
@@ -45,19 +45,23 @@ export class Upkeep {
         ],
       ],
     );
-    const upkeep = new Upkeep(table, lowest, highest);
-    upkeep.unfilled = unfilled.map(([name]) => name);
-    upkeep.#upTo = Math.max(0, ...unfilled.map(([, id]) => id));
-    upkeep.indexes = await storedIndexes(transactions, table.name);
-    if (highest - lowest > ROWS_AT_START) return upkeep;
-    while (upkeep.unfilled.length > 0) {
-      const piece = await upkeep.fill(transactions);
+    const maintenance = new TableMaintenance(table, lowest, highest);
+    maintenance.unfilled = unfilled.map(([name]) => name);
+    maintenance.#upTo = Math.max(0, ...unfilled.map(([, id]) => id));
+    maintenance.indexes = await storedIndexes(transactions, table.name);
+    if (highest - lowest > ROWS_AT_START) return maintenance;
+    while (maintenance.unfilled.length > 0) {
+      const piece = await maintenance.fill(transactions);
       piece.value!(await transactions.transact(piece.statements));
     }
-    for (let index; (index = upkeep.missingIndex) !== undefined; upkeep.indexes.push(index)) {
-      await transactions.atLength(upkeep.#indexing(index, ""), []);
+    for (
+      let index;
+      (index = maintenance.missingIndex) !== undefined;
+      maintenance.indexes.push(index)
+    ) {
+      await transactions.atLength(maintenance.#indexing(index, ""), []);
     }
-    return upkeep;
+    return maintenance;
   }
 
   get missingIndex(): TableIndex | undefined {
