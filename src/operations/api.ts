@@ -121,7 +121,7 @@ async function list(
   let total = 0;
   for (const row of rows) {
     total++;
-    await pace.breathe();
+    await pace.yieldIfDue();
     if (!String(row.name ?? "").toLowerCase().includes(part)) continue;
     const by = row[query.get("sort") ?? "name"];
     const order = typeof by === "number" ? by : typeof by === "object" ? "" : String(by);

@@ -124,7 +124,7 @@ export class StatsCollector {
     const retained = broker.publisher.destinations.retained.size();
     const channels: ChannelStats[] = [];
     for (const { channel, settings } of this.#channels) {
-      await pace.breathe();
+      await pace.yieldIfDue();
       channels.push(collectChannelStats(channel, settings));
     }
     return {
@@ -147,7 +147,7 @@ export class StatsCollector {
     const counts = new Map<string, number>();
     const reached = new Map<string, readonly string[]>();
     for (const session of slicing) {
-      await pace.breathe();
+      await pace.yieldIfDue();
       for (const channel of reachedBySlices(session, this.broker.routes, reached)) {
         counts.set(channel, (counts.get(channel) ?? 0) + 1);
       }

@@ -3,7 +3,7 @@ import type { Clock } from "./clock.ts";
 /** How long work in the background may hold the event loop before others have a turn. */
 const STRETCH_MS = 4;
 
-/** Divides long work into stretches: `await pace.breathe()` between its steps. */
+/** Divides long work into stretches: `await pace.yieldIfDue()` between its steps. */
 export class Pace {
   #began: number;
 
@@ -12,7 +12,7 @@ export class Pace {
   }
 
   /** Resolves at once within a stretch, and in a later turn of the loop after one. */
-  breathe(): Promise<void> | undefined {
+  yieldIfDue(): Promise<void> | undefined {
     if (this.clock.monotonic() - this.#began < this.stretchMs) return undefined;
     return new Promise((resolve) =>
       setTimeout(() => {

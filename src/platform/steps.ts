@@ -22,7 +22,7 @@ export async function inSlices<T>(steps: Steps<T>): Promise<T> {
   for (;;) {
     const step = steps.next();
     if (step.done) return step.value;
-    const pause = step.value ?? pace.breathe();
+    const pause = step.value ?? pace.yieldIfDue();
     if (pause !== undefined) await pause;
   }
 }

@@ -55,7 +55,7 @@ export async function* batchesOf(
 ): AsyncIterable<Found[]> {
   const pace = new Pace(host.clock);
   for (let from = 0, end = 0; from < entries.length; from = end) {
-    await pace.breathe();
+    await pace.yieldIfDue();
     let bytes = 0;
     while (end < entries.length && fitsBatch(end - from + 1, bytes += entries[end].bytes)) end++;
     const batch = entries.slice(from, end).filter(({ state }) => state === "ready");

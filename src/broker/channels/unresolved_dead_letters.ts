@@ -82,7 +82,7 @@ export class UnresolvedDeadLetters {
     const pace = new Pace(this.clock);
     for (let [from, end] of this.#open(first, last + 1)) {
       while (from < end) {
-        await pace.breathe();
+        await pace.yieldIfDue();
         const read = await this.log.store.readFrom(from, Math.min(BATCH, end - from), BATCH_BYTES);
         if (read.belowFloor) from = read.floor;
         else if (read.records.length === 0) break;
@@ -175,7 +175,7 @@ export class UnresolvedDeadLetters {
 
   async #trim(closed: readonly Range[]): Promise<void> {
     const { store, consumers } = this.log;
-    for (const pace = new Pace(this.clock);; await pace.breathe()) {
+    for (const pace = new Pace(this.clock);; await pace.yieldIfDue()) {
       const floor = store.floor();
       let end = closed.findLast(([from]) => from <= floor)?.[1] ?? floor;
       end = Math.min(end, floor + BATCH, store.lowestPosition() || end);

@@ -46,7 +46,7 @@ export async function visitAll<T>(
   let visited = 0;
   for (const item of items) {
     visit(item);
-    if (++visited % ROWS_A_STEP === 0) await pace.breathe();
+    if (++visited % ROWS_A_STEP === 0) await pace.yieldIfDue();
   }
 }
 

@@ -102,7 +102,7 @@ function contentOf({ topic, payload, messageId, headers, properties }: Message) 
 async function* stored({ store }: QueueChannel, clock: Clock, only?: number): AsyncIterable<Job[]> {
   const pace = new Pace(clock);
   const end = only === undefined ? store.next() : only + 1;
-  for (let from = only ?? 0; from < end; await pace.breathe()) {
+  for (let from = only ?? 0; from < end; await pace.yieldIfDue()) {
     const jobs = await store.read(from, Math.min(BATCH_JOBS, end - from), BATCH_BYTES);
     yield jobs.filter(({ offset }) => offset < end);
     from = (jobs.at(-1)?.offset ?? end) + 1;

@@ -71,7 +71,7 @@ export class Scrapes {
     const pieces: Uint8Array[] = [];
     const encoder = new TextEncoder();
     for (const family of [...CATALOGUE, ...this.on.extensions ?? []]) {
-      await pace.breathe();
+      await pace.yieldIfDue();
       pieces.push(encoder.encode(familyText(family, scrape)));
     }
     return joined(pieces);
@@ -98,7 +98,7 @@ async function zipped(body: Uint8Array, pace: Pace): Promise<Uint8Array> {
     stream.on("error", reject);
   });
   for (let at = 0; at < body.length; at += ZIPPED_AT_ONCE) {
-    await pace.breathe();
+    await pace.yieldIfDue();
     const piece = body.subarray(at, at + ZIPPED_AT_ONCE);
     await new Promise<void>((resolve) => stream.write(piece, () => resolve()));
   }

@@ -135,7 +135,7 @@ export class TopicsRoute {
           return;
         }
       }
-      await pace.breathe();
+      await pace.yieldIfDue();
     }
   }
 }
