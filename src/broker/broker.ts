@@ -29,7 +29,7 @@ import { Relays } from "./publishing/relays.ts";
 import { Restoration } from "./lifecycle/restore.ts";
 import { type Placement, Routes } from "./routes.ts";
 import type { Session } from "./session/session.ts";
-import { type Departure, Sessions } from "./lifecycle/sessions.ts";
+import { type DisconnectCause, Sessions } from "./lifecycle/sessions.ts";
 import { Shares } from "./share/shares.ts";
 import {
   type SubscribeAnswer,
@@ -276,7 +276,7 @@ export class Broker {
     return await this.sessions.claim(request);
   }
 
-  async disconnected(session: Session, link: ClientLink, how: Departure): Promise<void> {
+  async disconnected(session: Session, link: ClientLink, how: DisconnectCause): Promise<void> {
     await Promise.all([this.groups.flush(session), this.sessions.disconnected(session, link, how)]);
   }
 
@@ -361,7 +361,7 @@ export class Broker {
   async stopSessions(): Promise<void> {
     this.#sweeps.stop();
     await this.#stopQueues();
-    await this.sessions.departures.stop();
+    await this.sessions.disconnects.stop();
     // What the ending connections gave back is written before the providers close.
     await this.#stopQueues();
   }

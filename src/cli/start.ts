@@ -121,7 +121,7 @@ export async function startBroker(
       onFatal: (error) => {
         stop.fail(error);
         // In this very turn, before anybody is answered.
-        if (started && error instanceof OwnershipLost) void broker.sessions.departures.stop();
+        if (started && error instanceof OwnershipLost) void broker.sessions.disconnects.stop();
       },
     });
     if (configuration.standby) {

@@ -4,7 +4,7 @@ import { greets } from "../broker/publishing/relays.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/reason.ts";
 import { refusedConnection } from "../broker/refusing.ts";
 import type { Session } from "../broker/session/session.ts";
-import type { Departure } from "../broker/lifecycle/sessions.ts";
+import type { DisconnectCause } from "../broker/lifecycle/sessions.ts";
 import { errorText } from "../platform/log.ts";
 import { Answers } from "./answers.ts";
 import { acceptance, shortened } from "./connack.ts";
@@ -48,7 +48,7 @@ const NO_CONNACK_FITS: Refusal = {
   reason: "the CONNACK is larger than the client's Maximum Packet Size",
 };
 
-const LOST: Departure = { kind: "lost" };
+const LOST: DisconnectCause = { kind: "lost" };
 
 const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5" } as const;
 
@@ -80,7 +80,7 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
   readonly pacing: Pacing;
   /** Of a client that is connected. */
   #requests: Requests | undefined;
-  #departure: Departure = LOST;
+  #disconnectCause: DisconnectCause = LOST;
   #departed: Promise<void> | undefined;
   /** The last packet is on its way. */
   #goodbye: Promise<void> | undefined;
@@ -301,12 +301,12 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
           "DISCONNECT gives a Session Expiry Interval to a session that had none (3.14.2.2.2)",
       });
     }
-    this.#departure = {
+    this.#disconnectCause = {
       kind: "clean",
       expiry: packet.sessionExpiry,
       will: packet.reasonCode !== Reason.Success,
     };
-    this.#broker.sessions.departures.announced(session, this, this.#departure);
+    this.#broker.sessions.disconnects.announced(session, this, this.#disconnectCause);
     await this.pacing.allAnswered();
     if (!this.reading) return;
     await this.output.flushed();
@@ -381,10 +381,10 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
 
   /** The session hears once that its connection is gone; resolves when that is stored. */
   #depart(session: Session): Promise<void> {
-    return this.#departed ??= this.#broker.disconnected(session, this, this.#departure);
+    return this.#departed ??= this.#broker.disconnected(session, this, this.#disconnectCause);
   }
 
-  #departureFailed(session: Session, error: unknown): void {
+  #disconnectFailed(session: Session, error: unknown): void {
     this.#broker.context.log.error("the end of a connection failed on an internal error", {
       client: session.clientId,
       error: errorText(error),
@@ -400,12 +400,12 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
       try {
         await this.#depart(session);
       } catch (error) {
-        this.#departureFailed(session, error);
+        this.#disconnectFailed(session, error);
       }
       this.#broker.context.log.info("a client disconnected", {
         client: session.clientId,
         listener: this.listener,
-        how: this.#departure.kind,
+        how: this.#disconnectCause.kind,
       });
     }
     await this.#goodbye;
@@ -464,7 +464,7 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
     this.pacing.end();
     if (this.#session !== undefined) {
       const session = this.#session;
-      this.#depart(session).catch((error) => this.#departureFailed(session, error));
+      this.#depart(session).catch((error) => this.#disconnectFailed(session, error));
     }
     this.#goodbye = this.output.flushed().then(() => this.link.close());
     // Without a write deadline a peer that reads nothing would keep the connection for ever.

@@ -12,7 +12,7 @@ export function forgetSession(sessions: Sessions, clientId: string): Promise<boo
     if (session === undefined) return false;
     const { link } = session;
     if (link !== undefined) {
-      sessions.departures.detach(session);
+      sessions.disconnects.detach(session);
       link.end({ code: Reason.AdministrativeAction, reason: "an operator ended the session" });
     }
     if (await sessions.endings.end(session)) return true;

@@ -214,7 +214,7 @@ export class Restoration {
 
   /** Ends what expired while the broker was stopped, or is refused now; arms the clocks of the rest. */
   async settle(): Promise<void> {
-    const { departures } = this.sessions;
+    const { disconnects } = this.sessions;
     const now = this.context.clock.wall();
     for (const { session } of this.#sessions.values()) {
       const awayMs = Math.max(0, Number((now - session.lifetime.awaySince) / NANOSECONDS_PER_MS));
@@ -231,13 +231,13 @@ export class Restoration {
         continue;
       }
       this.context.counters.sessionsRestored++;
-      departures.armExpiry(session, leftMs);
+      disconnects.armExpiry(session, leftMs);
       if (session.will.armed === undefined || session.will.due === 0n) continue;
       // The clock may have gone back since the last run.
       const dueMs = Number((session.will.due - now) / NANOSECONDS_PER_MS);
       const waitMs = Math.min(dueMs, session.will.armed.delay * 1_000);
-      if (waitMs > 0) departures.waitWill(session, waitMs);
-      else await departures.fireWill(session, "start");
+      if (waitMs > 0) disconnects.waitWill(session, waitMs);
+      else await disconnects.fireWill(session, "start");
     }
     await this.#endGroups();
   }
@@ -247,13 +247,13 @@ export class Restoration {
    * published. Called last, so that a slow start does not use that while up.
    */
   awaitReturns(graceMs: number | undefined): void {
-    const { departures } = this.sessions;
+    const { disconnects } = this.sessions;
     for (const { session } of this.#sessions.values()) {
       const { armed, cutByRestart } = session.will;
       if (armed === undefined || !cutByRestart) continue;
       const waitMs = willGraceMs(graceMs, session.lifetime.login?.keepAlive ?? 0);
-      if (session.durable) departures.waitWill(session, Math.max(waitMs, armed.delay * 1_000));
-      else departures.armExpiry(session, waitMs);
+      if (session.durable) disconnects.waitWill(session, Math.max(waitMs, armed.delay * 1_000));
+      else disconnects.armExpiry(session, waitMs);
     }
   }
 

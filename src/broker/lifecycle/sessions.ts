@@ -9,7 +9,7 @@ import type { Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import { ConnectTurns, type Owned, type WaitingConnect } from "./connect_turns.ts";
 import type { Context } from "../context.ts";
-import { type Departure, Departures } from "./departures.ts";
+import { type DisconnectCause, Disconnects } from "./disconnects.ts";
 import { Endings } from "./endings.ts";
 import type { ClientLink } from "../session/link.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
@@ -30,7 +30,7 @@ import {
   storeRefusal,
 } from "./claim.ts";
 
-export type { Departure } from "./departures.ts";
+export type { DisconnectCause } from "./disconnects.ts";
 
 /** MQTT's "never expires" (3.1.2.11.2); capped like every other value. */
 const NEVER_SECONDS = 0xffff_ffff;
@@ -57,7 +57,7 @@ const NEVER_SECONDS = 0xffff_ffff;
 export class Sessions {
   readonly registry: SessionRegistry;
   readonly endings: Endings;
-  readonly departures: Departures;
+  readonly disconnects: Disconnects;
   readonly #lateWrites: LateWrites;
   readonly #turns = new ConnectTurns();
 
@@ -69,7 +69,7 @@ export class Sessions {
     this.registry = new SessionRegistry(context);
     this.#lateWrites = new LateWrites(context, store, this.registry);
     this.endings = new Endings(context, store, this.registry, deps);
-    this.departures = new Departures(
+    this.disconnects = new Disconnects(
       context,
       store,
       this.registry,
@@ -96,8 +96,8 @@ export class Sessions {
     return this.registry.inTurn(clientId, work);
   }
 
-  disconnected(session: Session, link: ClientLink, how: Departure): Promise<void> {
-    return this.departures.disconnected(session, link, how);
+  disconnected(session: Session, link: ClientLink, how: DisconnectCause): Promise<void> {
+    return this.disconnects.disconnected(session, link, how);
   }
 
   // ------------------------------------------------------------------------------------ beginning
@@ -170,7 +170,7 @@ export class Sessions {
   async #claim(request: ConnectRequest, expiry: number, settle: Settle): Promise<Claim | Refusal> {
     const { clientId } = request;
     let held = this.registry.get(clientId);
-    if (held !== undefined && this.departures.hasExpired(held)) {
+    if (held !== undefined && this.disconnects.hasExpired(held)) {
       await this.endings.end(held);
       held = undefined;
     }
@@ -278,7 +278,7 @@ export class Sessions {
   #handOver(session: Session): void {
     const old = session.link;
     if (old === undefined) return;
-    this.departures.detach(session);
+    this.disconnects.detach(session);
     old.end({ code: Reason.SessionTakenOver, reason: "the client id connected elsewhere" });
   }
 

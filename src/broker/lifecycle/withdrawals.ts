@@ -55,7 +55,7 @@ export class Withdrawals {
     if (will !== undefined && (lapse !== undefined || (rules && wills.refusal(will, rules)))) {
       wills.discard(session);
       counts.wills++;
-      writes.push(sessions.departures.willWithdrawn(session));
+      writes.push(sessions.disconnects.willWithdrawn(session));
     }
     const unkept = session.durable && rules?.denies("persistent");
     if (session.link !== undefined && (lapse !== undefined || unkept)) {

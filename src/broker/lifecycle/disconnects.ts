@@ -14,14 +14,14 @@ import { liveQueues } from "../broadcast/live_queue.ts";
 import { sessionRecord } from "../broadcast/session_record.ts";
 
 /** How a connection ended. */
-export type Departure =
+export type DisconnectCause =
   /** The link was lost, or the broker closed it. */
   | { readonly kind: "lost" }
   /** DISCONNECT: `expiry` when it changed it, `will` unless its code was 0x00 (MQTT-3.1.2-10). */
   | { readonly kind: "clean"; readonly expiry: number | undefined; readonly will: boolean };
 
 /** What happens to a session when its connection ends, and while it is away. */
-export class Departures {
+export class Disconnects {
   /** Sessions whose departure the store has refused so far. */
   readonly #unwritten = new Set<Session>();
   #stopping = false;
@@ -39,7 +39,7 @@ export class Departures {
    * A DISCONNECT was read. It withdraws the Will at once, since the client may be back before the publishes
    * in front of it are stored.
    */
-  announced(session: Session, link: ClientLink, how: Departure): void {
+  announced(session: Session, link: ClientLink, how: DisconnectCause): void {
     if (session.link === link && how.kind === "clean" && !how.will) {
       this.deps.wills.discard(session);
     }
@@ -49,7 +49,7 @@ export class Departures {
    * The connection `link` ended. Resolves when what that changes is stored; a connection that
    * no longer owns the session changes nothing.
    */
-  async disconnected(session: Session, link: ClientLink, how: Departure): Promise<void> {
+  async disconnected(session: Session, link: ClientLink, how: DisconnectCause): Promise<void> {
     if (session.link !== link) return;
     this.announced(session, link, how);
     this.detach(session);
@@ -80,8 +80,8 @@ export class Departures {
 
   /** Stores the departure now, and once more when a Will that has to be retried is published. */
   #storeAfterWill(session: Session): Promise<void> {
-    void this.deps.wills.retries.done(session.clientId)?.then(() => this.#storeDeparture(session));
-    return this.#storeDeparture(session);
+    void this.deps.wills.retries.done(session.clientId)?.then(() => this.#storeDisconnect(session));
+    return this.#storeDisconnect(session);
   }
 
   #sayShortenedDelay({ clientId: client, will: { armed: will } }: Session): void {
@@ -152,7 +152,7 @@ export class Departures {
   // --------------------------------------------------------------------------------------- storing
 
   /** Stores that the client went, and tries again every second where that is refused. */
-  async #storeDeparture(session: Session): Promise<void> {
+  async #storeDisconnect(session: Session): Promise<void> {
     const release = await this.registry.acquire(session.clientId);
     try {
       if (session.link === undefined && !session.ended) await this.#write(session);
@@ -174,7 +174,7 @@ export class Departures {
     this.#unwritten.add(session);
     if (this.#stopping) return;
     retryLater(this.context.timers, () => {
-      if (session.link === undefined && !session.ended) void this.#storeDeparture(session);
+      if (session.link === undefined && !session.ended) void this.#storeDisconnect(session);
       else this.#unwritten.delete(session);
     });
   }
@@ -214,7 +214,7 @@ export class Departures {
       session.lifetime.awaySince = this.context.clock.wall();
       writes.push(session);
     }
-    await Promise.all(writes.map((session) => this.#storeDeparture(session)));
+    await Promise.all(writes.map((session) => this.#storeDisconnect(session)));
     await this.endings.remains.stop();
   }
 }
