@@ -52,8 +52,8 @@ function linesOf(text: string, user: string): readonly Found[] {
 
 function replace(text: string, { at }: Found, line: PasswordLine): Edited {
   const lines = text.split("\n");
-  const ending = lines[at].endsWith("\r") ? "\r" : "";
-  lines[at] = writeLine(line) + ending;
+  const lineEnd = lines[at].endsWith("\r") ? "\r" : "";
+  lines[at] = writeLine(line) + lineEnd;
   return { text: lines.join("\n") };
 }
 

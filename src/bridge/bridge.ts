@@ -4,7 +4,12 @@ import { PacketType } from "../mqtt/packet.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { Headers, Message } from "../storage/record.ts";
 import { DISCONNECT } from "./client/client_packets.ts";
-import { Connection, type ConnectionEvents, type Ending, type Terms } from "./client/connection.ts";
+import {
+  Connection,
+  type ConnectionEvents,
+  type ConnectionLoss,
+  type Terms,
+} from "./client/connection.ts";
 import type { Answer, Incoming } from "./client/server_packets.ts";
 import { Inbox } from "./in/inbox.ts";
 import { Subscriptions } from "./in/subscriptions.ts";
@@ -180,7 +185,7 @@ export class Bridge implements ConnectionEvents {
     return this.outbox.oldest;
   }
 
-  ended({ reason, kind }: Ending): void {
+  ended({ reason, kind }: ConnectionLoss): void {
     const { deps, deps: { settings, connected } } = this;
     if (connected) this.#lost(reason);
     if (deps.stopped) return;

@@ -119,7 +119,7 @@ export class Broker {
       this.publisher,
       configuration.qos2,
       this.#logPlace,
-      (clientId, writes) => void this.sessions.endings.remains.leave(clientId, writes),
+      (clientId, writes) => void this.sessions.teardown.remains.leave(clientId, writes),
     );
     const { sysIntervalMs } = configuration.mqtt;
     const counted = { sessions: () => this.sessions.values(), retained: () => retained.size() };
@@ -323,9 +323,9 @@ export class Broker {
   }
 
   /** Ends a client's connection, not its session. False when it is not connected. */
-  hangUp(clientId: string, ending: { code: ReasonCode; reason: string } = HUNG_UP): boolean {
+  hangUp(clientId: string, closeReason: { code: ReasonCode; reason: string } = HUNG_UP): boolean {
     const link = this.sessions.get(clientId)?.link;
-    link?.end(ending);
+    link?.end(closeReason);
     return link !== undefined;
   }
 

@@ -30,7 +30,7 @@ export interface LayerContext {
   /** The listener's name, for logs. */
   readonly listener: string;
   /** The connection is not going to be served: its place is free before the last answer leaves. */
-  readonly ending?: () => void;
+  readonly closing?: () => void;
   /** A layer refused the connection; one that its peer or its deadline ended was not refused by it. */
   readonly onRefused?: (code: ReasonCode) => void;
 }

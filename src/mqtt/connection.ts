@@ -1,5 +1,5 @@
 import type { Broker } from "../broker/broker.ts";
-import type { Delivery, Ending } from "../broker/session/link.ts";
+import type { CloseReason, Delivery } from "../broker/session/link.ts";
 import { greets } from "../broker/publishing/relays.ts";
 import { Reason, type ReasonCode, type Refusal } from "../broker/reason.ts";
 import { refusedConnection } from "../broker/refusing.ts";
@@ -30,15 +30,15 @@ import { PacketReader, type PacketTaker } from "./reading.ts";
 import { type Requester, Requests } from "./requests.ts";
 import { returnCode } from "./return_codes.ts";
 
-const TAKEN_OVER: Ending = {
+const TAKEN_OVER: CloseReason = {
   code: Reason.SessionTakenOver,
   reason: "the client id connected elsewhere",
 };
-const SILENT: Ending = {
+const SILENT: CloseReason = {
   code: Reason.KeepAliveTimeout,
   reason: "no packet within 1.5 times the Keep Alive",
 };
-const NOT_ENDED: Ending = {
+const NOT_ENDED: CloseReason = {
   code: Reason.ImplementationSpecificError,
   reason: "the session that this one replaces could not be ended; connect again",
 };
@@ -267,7 +267,7 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
   }
 
   async #refuse({ clientId, user, refusal }: Rejection): Promise<void> {
-    this.arrival.ending();
+    this.arrival.closing();
     refusedConnection(this.#broker.context, { clientId, user: user ?? "" }, refusal);
     this.#broker.context.log.warn("refused a connection", {
       client: clientId,
@@ -291,7 +291,7 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
   // ---------------------------------------------------------------------------------------- ending
 
   async #disconnect(packet: DisconnectPacket): Promise<void> {
-    this.arrival.ending();
+    this.arrival.closing();
     const session = this.#session!;
     if (packet.sessionExpiry !== undefined && packet.sessionExpiry > 0 && !session.durable) {
       await this.pacing.allAnswered();
@@ -314,9 +314,9 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
   }
 
   async #fault(fault: MalformedPacket): Promise<void> {
-    this.arrival.ending();
+    this.arrival.closing();
     const oversize = fault instanceof OversizePacket ? fault : undefined;
-    this.#countEnding(fault, oversize?.topic);
+    this.#countClose(fault, oversize?.topic);
     const { log } = this.#broker.context;
     const fields = {
       client: this.#session?.clientId,
@@ -373,7 +373,7 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
   #abort(): void {
     if (this.#state === "closed") return;
     this.#state = "closing";
-    this.arrival.ending();
+    this.arrival.closing();
     this.output.stop();
     this.link.close();
     this.pacing.end();
@@ -393,7 +393,7 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
 
   async #finish(): Promise<void> {
     this.#state = "closed";
-    this.arrival.ending();
+    this.arrival.closing();
     this.keepAlive.stop();
     const session = this.#session;
     if (session !== undefined) {
@@ -444,23 +444,23 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
   }
 
   /** A publish that ended the connection has its own name among publishes, and its code's here. */
-  #countEnding({ code, reason }: Ending, topic?: string): void {
+  #countClose({ code, reason }: CloseReason, topic?: string): void {
     const { clientId = "", user = "" } = this.#session ?? {};
     refusedConnection(this.#broker.context, { clientId, user, topic }, { code, reason });
   }
 
-  end(ending: Ending): void {
+  end(closeReason: CloseReason): void {
     if (!this.reading) return;
-    this.#countEnding(ending);
+    this.#countClose(closeReason);
     this.#state = "closing";
-    this.arrival.ending();
+    this.arrival.closing();
     this.#broker.context.log.warn("ended a connection", {
       client: this.#session?.clientId,
       listener: this.listener,
-      code: ending.code,
-      reason: ending.reason,
+      code: closeReason.code,
+      reason: closeReason.reason,
     });
-    this.output.packets.disconnect(ending.code, { reasonString: ending.reason });
+    this.output.packets.disconnect(closeReason.code, { reasonString: closeReason.reason });
     this.pacing.end();
     if (this.#session !== undefined) {
       const session = this.#session;

@@ -33,7 +33,7 @@ export interface Arrival {
    * The connection ends, by the broker's decision or the client's: its place is free before the last
    * packet is written. Told as often as it is noticed.
    */
-  ending(): void;
+  closing(): void;
 }
 
 /** A CONNECT that is to be accepted. */

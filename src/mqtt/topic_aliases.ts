@@ -1,4 +1,4 @@
-import type { Ending } from "../broker/session/link.ts";
+import type { CloseReason } from "../broker/session/link.ts";
 import { Reason } from "../broker/reason.ts";
 import type { PublishPacket } from "./packet.ts";
 
@@ -11,7 +11,7 @@ export class TopicAliases {
   #topics: Map<number, string> | undefined;
 
   /** The packet with its topic, or why the connection ends. */
-  resolve(packet: PublishPacket): PublishPacket | Ending {
+  resolve(packet: PublishPacket): PublishPacket | CloseReason {
     const { topicAlias } = packet.properties;
     if (topicAlias === undefined) return packet;
     if (topicAlias > TOPIC_ALIAS_MAXIMUM) {

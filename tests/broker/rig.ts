@@ -7,7 +7,7 @@ import type { Timer, Timers } from "../../src/platform/timers.ts";
 import type { Context } from "../../src/broker/context.ts";
 import { Counters } from "../../src/broker/counters.ts";
 import { AckDrain } from "../../src/broker/drain.ts";
-import type { ClientLink, Delivery, Ending } from "../../src/broker/session/link.ts";
+import type { ClientLink, CloseReason, Delivery } from "../../src/broker/session/link.ts";
 import { pumpTurns } from "../../src/broker/session/pump_turns.ts";
 import { Session } from "../../src/broker/session/session.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
@@ -100,7 +100,7 @@ export class RecordingLink implements ClientLink {
   buffered = 0;
   readonly deliveries: Sent[] = [];
   readonly released: number[] = [];
-  ended: Ending | undefined;
+  ended: CloseReason | undefined;
 
   /** `largest`: the client's Maximum Packet Size, here of a message. */
   constructor(readonly level: 4 | 5 = 5, readonly largest = Infinity) {}
@@ -120,8 +120,8 @@ export class RecordingLink implements ClientLink {
     this.released.push(packetId);
   }
 
-  end(ending: Ending): void {
-    this.ended ??= ending;
+  end(closeReason: CloseReason): void {
+    this.ended ??= closeReason;
   }
 }
 

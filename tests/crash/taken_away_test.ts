@@ -56,8 +56,8 @@ function rename(
   to: (path: string) => string,
   from = (p: string) => p,
 ): void {
-  for (const ending of ["", "-wal", "-shm"]) {
-    Deno.renameSync(from(broker.database + ending), to(broker.database + ending));
+  for (const closeReason of ["", "-wal", "-shm"]) {
+    Deno.renameSync(from(broker.database + closeReason), to(broker.database + closeReason));
   }
 }
 

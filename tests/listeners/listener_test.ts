@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { ConnectRate } from "../../src/listeners/admission.ts";
-import { drain, type Ending } from "../../src/listeners/drain.ts";
+import { type ClosingConnection, drain } from "../../src/listeners/drain.ts";
 import { Handshakes } from "../../src/listeners/handshakes.ts";
 import { type Accepted, proxyLayer } from "../../src/listeners/layers.ts";
 import { Listener, type ListenerConfiguration } from "../../src/listeners/listener.ts";
@@ -159,8 +159,8 @@ Deno.test("a handshake ends at its deadline or at the stop, and its connection i
 
 Deno.test("a drain waits for who ends in time, and cuts the others", async () => {
   let cuts = 0;
-  const never: Ending = { closed: new Promise(() => {}), cut: () => cuts++ };
-  const soon: Ending = { closed: Promise.resolve(), cut: () => {} };
+  const never: ClosingConnection = { closed: new Promise(() => {}), cut: () => cuts++ };
+  const soon: ClosingConnection = { closed: Promise.resolve(), cut: () => {} };
   await within("a drain without a lingerer", drain(new Set([soon]), 60_000));
   await drain(new Set([soon, never]), 10);
   assert.equal(cuts, 1);

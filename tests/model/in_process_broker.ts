@@ -190,7 +190,7 @@ export class InProcessBroker implements TestBroker {
       address: "127.0.0.1:1",
       proved: undefined,
       opened: () => {},
-      ending: () => {},
+      closing: () => {},
     });
     this.#connections.push(connection);
     connection.serve(new Set());

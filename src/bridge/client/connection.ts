@@ -26,7 +26,7 @@ export interface Terms {
   readonly relays: boolean;
 }
 
-export interface Ending {
+export interface ConnectionLoss {
   readonly reason: string;
   /** `version`: the peer does not speak this one. `oversize`: it holds what cannot come in. */
   readonly kind?: "version" | "oversize";
@@ -45,7 +45,7 @@ export interface ConnectionEvents {
   /** The oldest message that the peer owes an answer for. */
   unanswered(): Message | undefined;
   /** Told once, and nothing after it. */
-  ended(ending: Ending): void;
+  ended(loss: ConnectionLoss): void;
 }
 
 /** Room for what a peer adds to a message of the largest size. */
@@ -116,11 +116,11 @@ export class Connection {
     }
   }
 
-  end(ending: Ending): void {
+  end(loss: ConnectionLoss): void {
     if (this.#ended) return;
     this.#abort.abort();
     this.#timer?.cancel();
-    this.events.ended({ ...ending, reason: this.#suspicion ?? ending.reason });
+    this.events.ended({ ...loss, reason: this.#suspicion ?? loss.reason });
   }
 
   get #ended(): boolean {

@@ -3,7 +3,7 @@ import { retryLater } from "../../platform/retry.ts";
 import type { SessionStore } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../counters.ts";
-import type { Endings } from "./endings.ts";
+import type { SessionTeardown } from "./teardown.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import { Reason } from "../reason.ts";
@@ -31,7 +31,7 @@ export class Disconnects {
     private readonly store: SessionStore,
     private readonly registry: SessionRegistry,
     private readonly deps: LifecycleDependencies,
-    private readonly endings: Endings,
+    private readonly teardown: SessionTeardown,
     private readonly grantedExpiry: (requested: number) => number,
   ) {}
 
@@ -65,7 +65,7 @@ export class Disconnects {
       // found the session before its DISCONNECT let it end has resumed it by then.
       await this.registry.inTurn(session.clientId, async () => {
         if (session.ended || session.link !== undefined) return;
-        await this.endings.end(session, "immediate");
+        await this.teardown.end(session, "immediate");
       });
       return;
     }
@@ -138,7 +138,7 @@ export class Disconnects {
 
   async #expire(session: Session): Promise<void> {
     await this.registry.inTurn(session.clientId, async () => {
-      if (this.hasExpired(session)) await this.endings.end(session);
+      if (this.hasExpired(session)) await this.teardown.end(session);
     });
   }
 
@@ -215,6 +215,6 @@ export class Disconnects {
       writes.push(session);
     }
     await Promise.all(writes.map((session) => this.#storeDisconnect(session)));
-    await this.endings.remains.stop();
+    await this.teardown.remains.stop();
   }
 }

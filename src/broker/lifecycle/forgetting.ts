@@ -15,7 +15,7 @@ export function forgetSession(sessions: Sessions, clientId: string): Promise<boo
       sessions.disconnects.detach(session);
       link.end({ code: Reason.AdministrativeAction, reason: "an operator ended the session" });
     }
-    if (await sessions.endings.end(session)) return true;
+    if (await sessions.teardown.end(session)) return true;
     throw new StorageFailure("failed", "the session has ended, but its removal is not stored yet");
   });
 }

@@ -33,10 +33,10 @@ export class Replacing {
     const { shares } = deps;
     const names = [...old.subscriptions.keys()].filter((filter) => filter.startsWith("$share/"));
     const unlock = await shares.lock(names);
-    const ending = old.lifetime.stored ? shares.lastOf(old, names) : [];
+    const closeReason = old.lifetime.stored ? shares.lastOf(old, names) : [];
     try {
-      const rows = await storeReturns(old, store, ending);
-      const groups = ending.map((name) => shares.image(name));
+      const rows = await storeReturns(old, store, closeReason);
+      const groups = closeReason.map((name) => shares.image(name));
       old.lifetime.frozen = true;
       return new Replacing(old, store, deps, rows, groups, unlock);
     } catch (error) {
@@ -86,12 +86,12 @@ export class Replacing {
 async function storeReturns(
   old: Session,
   store: SessionStore,
-  ending: readonly string[],
+  closeReason: readonly string[],
 ): Promise<readonly Returning[]> {
   const reader = logReaders.of(old);
   if (!old.lifetime.stored || reader === undefined) return [];
   const rows = handedAtEnd(reader.window).returning
-    .filter(({ group }) => group.kept && !ending.includes(group.name));
+    .filter(({ group }) => group.kept && !closeReason.includes(group.name));
   if (rows.length === 0) return rows;
   const returned = rows.map(({ group, offset }) => ({ group: group.name, offset }));
   try {

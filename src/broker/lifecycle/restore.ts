@@ -227,7 +227,7 @@ export class Restoration {
       const cause = this.#endCause(session, leftMs);
       if (cause !== undefined) {
         this.context.counters.sessionsDropped.add(cause);
-        await this.sessions.endings.end(session, "start");
+        await this.sessions.teardown.end(session, "start");
         continue;
       }
       this.context.counters.sessionsRestored++;

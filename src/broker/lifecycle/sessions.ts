@@ -10,7 +10,7 @@ import type { AppendChannel } from "../channels/append.ts";
 import { ConnectTurns, type Owned, type WaitingConnect } from "./connect_turns.ts";
 import type { Context } from "../context.ts";
 import { type DisconnectCause, Disconnects } from "./disconnects.ts";
-import { Endings } from "./endings.ts";
+import { SessionTeardown } from "./teardown.ts";
 import type { ClientLink } from "../session/link.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import { LateWrites } from "./late_writes.ts";
@@ -56,7 +56,7 @@ const NEVER_SECONDS = 0xffff_ffff;
  */
 export class Sessions {
   readonly registry: SessionRegistry;
-  readonly endings: Endings;
+  readonly teardown: SessionTeardown;
   readonly disconnects: Disconnects;
   readonly #lateWrites: LateWrites;
   readonly #turns = new ConnectTurns();
@@ -68,13 +68,13 @@ export class Sessions {
   ) {
     this.registry = new SessionRegistry(context);
     this.#lateWrites = new LateWrites(context, store, this.registry);
-    this.endings = new Endings(context, store, this.registry, deps);
+    this.teardown = new SessionTeardown(context, store, this.registry, deps);
     this.disconnects = new Disconnects(
       context,
       store,
       this.registry,
       deps,
-      this.endings,
+      this.teardown,
       (requested) => this.grantedExpiry(requested),
     );
   }
@@ -171,7 +171,7 @@ export class Sessions {
     const { clientId } = request;
     let held = this.registry.get(clientId);
     if (held !== undefined && this.disconnects.hasExpired(held)) {
-      await this.endings.end(held);
+      await this.teardown.end(held);
       held = undefined;
     }
     const right = rightTo(held, request.user, this.deps.access);
@@ -179,7 +179,7 @@ export class Sessions {
     const retriedWill = this.deps.wills.retries.reconnecting(clientId);
     if (retriedWill !== undefined) await retriedWill;
     // What an ended session of this id left goes first, or nothing is begun.
-    if (!await this.endings.remains.settle(clientId)) return REMAINS;
+    if (!await this.teardown.remains.settle(clientId)) return REMAINS;
     await held?.will.firing;
     if (held !== undefined && held.durable && !request.cleanStart && right === "resume") {
       await this.#joinStored(held);
@@ -351,8 +351,8 @@ export class Sessions {
       ? appendChannels
       : appendChannels.filter((channel) => passed.has(channel));
     const ended = old.ended
-      ? this.endings.remains.settle(old.clientId)
-      : this.endings.replaced(old, channels, replacing.rows);
+      ? this.teardown.remains.settle(old.clientId)
+      : this.teardown.replaced(old, channels, replacing.rows);
     replacing.done();
     return ended;
   }

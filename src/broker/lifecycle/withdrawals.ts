@@ -65,7 +65,7 @@ export class Withdrawals {
     }
     if (unkept || (lapse?.userRemains === false && session.durable && holdsUpGroup(session))) {
       counts.sessions++;
-      inTurn(async () => session.link ?? await sessions.endings.end(session));
+      inTurn(async () => session.link ?? await sessions.teardown.end(session));
     } else if (rules?.denies("share")) {
       const shared = sharedFilters(session);
       counts.shared_subscriptions += shared.length;

@@ -20,7 +20,7 @@ export interface Delivery {
 }
 
 /** Why the broker ends a connection; MQTT 5 carries both in DISCONNECT, 3.1.1 just closes. */
-export interface Ending {
+export interface CloseReason {
   readonly code: ReasonCode;
   readonly reason: string;
 }
@@ -49,5 +49,5 @@ export interface ClientLink {
   /** Sends a PUBREL; with a code when nothing is known of the exchange. */
   release(packetId: number, code?: ReasonCode): void;
   /** Sends DISCONNECT where the protocol has one, then closes. */
-  end(ending: Ending): void;
+  end(closeReason: CloseReason): void;
 }

@@ -1,6 +1,6 @@
 import type { Offset } from "../../storage/record.ts";
 import { Reason } from "../reason.ts";
-import type { ClientLink, Delivery, Ending } from "./link.ts";
+import type { ClientLink, CloseReason, Delivery } from "./link.ts";
 import { pumpTurns } from "./pump_turns.ts";
 import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./window.ts";
 import type { Taker } from "../bursts.ts";
@@ -290,8 +290,8 @@ export class Outbox implements Taker {
   }
 
   /** Ends the connection, not the session. */
-  hangUp(ending: Ending): void {
-    this.#link?.end(ending);
+  hangUp(closeReason: CloseReason): void {
+    this.#link?.end(closeReason);
   }
 
   // ------------------------------------------------------------------------------ acknowledgements

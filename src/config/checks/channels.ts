@@ -12,7 +12,7 @@ import type { Block, Setting, Settings } from "../settings.ts";
 
 const LONGEST_NAME_BYTES = 128;
 const LONGEST_FILE_NAME_BYTES = 255;
-const SNAPSHOT_ENDING = ".snapshot";
+const SNAPSHOT_SUFFIX = ".snapshot";
 
 interface Claim {
   readonly channel: string;
@@ -52,7 +52,7 @@ export function nameFault(name: string): string | undefined {
   if (name === "broadcast") {
     return "is the name of the topics that no channel claims; write another channel name";
   }
-  const encoded = name.length + 2 * (name.split(".").length - 1) + SNAPSHOT_ENDING.length;
+  const encoded = name.length + 2 * (name.split(".").length - 1) + SNAPSHOT_SUFFIX.length;
   if (encoded > LONGEST_FILE_NAME_BYTES) {
     return `has a snapshot file name of ${encoded} characters, each dot taking three, and ` +
       `${LONGEST_FILE_NAME_BYTES} is the most; write a name with fewer dots`;

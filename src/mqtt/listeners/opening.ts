@@ -53,9 +53,9 @@ export class Opening {
   async run(): Promise<MqttConnection | undefined> {
     if (!this.place.hasSlot && !await this.#waitForSlot()) return undefined;
     const { broker: { context: { log, timers } }, listener, layers } = this.context;
-    const ending = () => this.place.leave();
+    const closing = () => this.place.leave();
     const onRefused = (code: ReasonCode) => this.#count(code);
-    const context = { log, timers, listener, ending, onRefused };
+    const context = { log, timers, listener, closing, onRefused };
     const carried = await carry(this.accepted, layers, context);
     if (carried === undefined) {
       this.#over();
@@ -158,7 +158,7 @@ class Arrived implements Arrival {
     this.#opening = undefined;
   }
 
-  ending(): void {
+  closing(): void {
     this.place.leave();
     this.opened();
   }

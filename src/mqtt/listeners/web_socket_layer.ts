@@ -6,13 +6,13 @@ import { WebSocketLink } from "./web_socket_link.ts";
 
 /** @param rules asked at each request, since a reload replaces them */
 export function webSocketLayer(rules: () => OriginRules): Layer {
-  return async (below, { log, listener, ending, onRefused }) => {
+  return async (below, { log, listener, closing, onRefused }) => {
     const { link, address } = below;
     const upgrade = await readUpgrade(link, rules);
     if (upgrade === undefined) return undefined;
     const opens = "response" in upgrade;
     if (!opens) {
-      ending?.();
+      closing?.();
       onRefused?.(codeOf(upgrade.status));
       log.warn("answered a request without opening a WebSocket", {
         listener,

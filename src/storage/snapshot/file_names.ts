@@ -5,8 +5,8 @@ export const MANIFEST_FILE = "saguin.manifest";
 export const LOG_FILE = "saguin.broadcast";
 export const SESSIONS_FILE = "saguin.sessions";
 export const LOCK_FILE = "saguin.lock";
-const CHANNEL_ENDING = ".snapshot";
-const TEMPORARY_ENDING = ".tmp";
+const CHANNEL_SUFFIX = ".snapshot";
+const TEMPORARY_SUFFIX = ".tmp";
 
 /** The longest file name that every filesystem in use takes. */
 export const LONGEST_FILE_NAME = 255;
@@ -18,32 +18,32 @@ const SAFE = /^[A-Za-z0-9_-]*$/;
  * the dot included, so that no name is hidden or leads out of the directory, whatever it is.
  */
 export function channelFile(channel: string): string {
-  if (SAFE.test(channel)) return channel + CHANNEL_ENDING;
+  if (SAFE.test(channel)) return channel + CHANNEL_SUFFIX;
   let encoded = "";
   for (const byte of new TextEncoder().encode(channel)) {
     const text = String.fromCharCode(byte);
     encoded += SAFE.test(text) ? text : "%" + byte.toString(16).toUpperCase().padStart(2, "0");
   }
-  return encoded + CHANNEL_ENDING;
+  return encoded + CHANNEL_SUFFIX;
 }
 
 /** Where a file is written before it takes its name. No longer than that name is. */
 export function temporaryFile(file: string): string {
-  if (!file.endsWith(CHANNEL_ENDING)) return file + TEMPORARY_ENDING;
-  return file.slice(0, -CHANNEL_ENDING.length) + TEMPORARY_ENDING;
+  if (!file.endsWith(CHANNEL_SUFFIX)) return file + TEMPORARY_SUFFIX;
+  return file.slice(0, -CHANNEL_SUFFIX.length) + TEMPORARY_SUFFIX;
 }
 
 /** Whether a name in the directory is one that `temporaryFile` gives. */
 export function isTemporaryFile(name: string): boolean {
-  if (!name.endsWith(TEMPORARY_ENDING)) return false;
-  const stem = name.slice(0, -TEMPORARY_ENDING.length);
+  if (!name.endsWith(TEMPORARY_SUFFIX)) return false;
+  const stem = name.slice(0, -TEMPORARY_SUFFIX.length);
   if (stem === MANIFEST_FILE || stem === LOG_FILE || stem === SESSIONS_FILE) return true;
   return /^(?:[A-Za-z0-9_-]|%[0-9A-F]{2})+$/.test(stem);
 }
 
 /** Whether a name in the directory is that of a file with records or sessions in it. */
 export function isSnapshotFile(name: string): boolean {
-  return name === LOG_FILE || name === SESSIONS_FILE || name.endsWith(CHANNEL_ENDING);
+  return name === LOG_FILE || name === SESSIONS_FILE || name.endsWith(CHANNEL_SUFFIX);
 }
 
 /** One file of channels, and the stores that it keeps. */

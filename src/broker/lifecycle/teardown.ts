@@ -28,7 +28,7 @@ interface Retired {
 }
 
 /** The one way a session ends: its Will first, then everything kept for it. */
-export class Endings {
+export class SessionTeardown {
   readonly remains: Remains;
 
   constructor(
