@@ -119,7 +119,7 @@ export class Broker {
       this.publisher,
       configuration.qos2,
       this.#logPlace,
-      (clientId, writes) => void this.sessions.teardown.remains.leave(clientId, writes),
+      (clientId, writes) => void this.sessions.teardown.pendingCleanup.leave(clientId, writes),
     );
     const { sysIntervalMs } = configuration.mqtt;
     const counted = { sessions: () => this.sessions.values(), retained: () => retained.size() };

@@ -215,6 +215,6 @@ export class Disconnects {
       writes.push(session);
     }
     await Promise.all(writes.map((session) => this.#storeDisconnect(session)));
-    await this.teardown.remains.stop();
+    await this.teardown.pendingCleanup.stop();
   }
 }

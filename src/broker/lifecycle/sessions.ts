@@ -179,7 +179,7 @@ export class Sessions {
     const retriedWill = this.deps.wills.retries.reconnecting(clientId);
     if (retriedWill !== undefined) await retriedWill;
     // What an ended session of this id left goes first, or nothing is begun.
-    if (!await this.teardown.remains.settle(clientId)) return REMAINS;
+    if (!await this.teardown.pendingCleanup.settle(clientId)) return CLEANUP_PENDING;
     await held?.will.firing;
     if (held !== undefined && held.durable && !request.cleanStart && right === "resume") {
       await this.#joinStored(held);
@@ -351,7 +351,7 @@ export class Sessions {
       ? appendChannels
       : appendChannels.filter((channel) => passed.has(channel));
     const ended = old.ended
-      ? this.teardown.remains.settle(old.clientId)
+      ? this.teardown.pendingCleanup.settle(old.clientId)
       : this.teardown.replaced(old, channels, replacing.rows);
     replacing.done();
     return ended;
@@ -476,7 +476,7 @@ function hasRecord({ lifetime }: Session): boolean {
 
 type Settle = (owned: Owned | undefined) => void;
 
-const REMAINS: Refusal = {
+const CLEANUP_PENDING: Refusal = {
   code: Reason.ImplementationSpecificError,
   reason: "what an earlier session of this client id left could not be dropped yet",
 };

@@ -9,7 +9,7 @@ import type { Context } from "../context.ts";
 import type { WillCause } from "../counters.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import type { SessionRegistry } from "./registry.ts";
-import { Remains } from "./remains.ts";
+import { PendingCleanup } from "./pending_cleanup.ts";
 import type { Session } from "../session/session.ts";
 import { type HandedAtEnd, handedAtEnd, type Returning } from "../share/handed.ts";
 import { Member } from "../share/member.ts";
@@ -29,7 +29,7 @@ interface Retired {
 
 /** The one way a session ends: its Will first, then everything kept for it. */
 export class SessionTeardown {
-  readonly remains: Remains;
+  readonly pendingCleanup: PendingCleanup;
 
   constructor(
     private readonly context: Context,
@@ -37,7 +37,7 @@ export class SessionTeardown {
     private readonly registry: SessionRegistry,
     private readonly deps: LifecycleDependencies,
   ) {
-    this.remains = new Remains(context);
+    this.pendingCleanup = new PendingCleanup(context);
   }
 
   /**
@@ -48,7 +48,7 @@ export class SessionTeardown {
     if (session.ended) return Promise.resolve(true);
     const channels = session.lifetime.stored ? this.deps.appendChannels : [];
     const retired = this.#retire(session, cause);
-    const writes = this.#remainsOf(session, channels);
+    const writes = this.#cleanupOf(session, channels);
     if (session.lifetime.stored) writes.push(() => this.#endRecord(retired));
     else this.#finishGroups(retired, []);
     if (session.lifetime.willStored) {
@@ -57,7 +57,7 @@ export class SessionTeardown {
         await this.store.end(session.clientId, "departed");
       });
     }
-    return this.remains.leave(session.clientId, writes);
+    return this.pendingCleanup.leave(session.clientId, writes);
   }
 
   /**
@@ -70,11 +70,11 @@ export class SessionTeardown {
     rows: readonly Returning[],
   ): Promise<boolean> {
     const retired = this.#retire(session, "session_ended");
-    const writes = this.#remainsOf(session, session.lifetime.stored ? channels : []);
+    const writes = this.#cleanupOf(session, session.lifetime.stored ? channels : []);
     // Its record is gone, and with it the groups it was the last member of.
     const ended = this.deps.shares.lastOf(session, retired.groups);
     this.#finishGroups(retired, ended, rows);
-    return this.remains.leave(session.clientId, writes);
+    return this.pendingCleanup.leave(session.clientId, writes);
   }
 
   /** What must happen in one turn: nothing is delivered to it, published for it or owed to it. */
@@ -126,7 +126,7 @@ export class SessionTeardown {
     throw new StorageFailure("failed", "the session's Will has not been published yet");
   }
 
-  #remainsOf(session: Session, channels: readonly AppendChannel[]): (() => Promise<void>)[] {
+  #cleanupOf(session: Session, channels: readonly AppendChannel[]): (() => Promise<void>)[] {
     const reader = sessionReader(session.clientId);
     const writes = channels.map(({ store }) => async () => {
       await store.dropPosition(reader, "departed");

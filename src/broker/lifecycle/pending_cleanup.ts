@@ -26,7 +26,7 @@ type Refused = (error: unknown) => void;
  * refuses. A CONNECT for the client id has it dropped first, or is refused, so that no
  * new session inherits anything.
  */
-export class Remains {
+export class PendingCleanup {
   readonly #left = new Map<string, Set<Drop>>();
   readonly #said = new Set<string>();
 
