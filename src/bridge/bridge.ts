@@ -11,13 +11,13 @@ import {
   type Terms,
 } from "./client/connection.ts";
 import type { Answer, Incoming } from "./client/server_packets.ts";
-import { Inbox } from "./in/inbox.ts";
-import { Subscriptions } from "./in/subscriptions.ts";
+import { Inbox } from "./inbound/inbox.ts";
+import { Subscriptions } from "./inbound/subscriptions.ts";
 import { retainedText } from "./notes.ts";
-import type { Lane } from "./out/lane.ts";
-import { Outbox } from "./out/outbox.ts";
-import { OutboundRule } from "./out/rule.ts";
-import { openSources } from "./out/sources.ts";
+import type { Lane } from "./outbound/lane.ts";
+import { Outbox } from "./outbound/outbox.ts";
+import { OutboundRule } from "./outbound/rule.ts";
+import { openSources } from "./outbound/sources.ts";
 import { BridgeContext } from "./context.ts";
 import { Retry } from "./retry.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { ReadSize } from "../../src/bridge/out/read_size.ts";
+import { ReadSize } from "../../src/bridge/outbound/read_size.ts";
 import { Counters } from "../../src/broker/counters.ts";
 
 Deno.test("a backlog is read in small steps beside local publishers, unless they would outrun those", () => {

@@ -6,7 +6,7 @@ import { subscribePacket, unsubscribePacket } from "../client/client_packets.ts"
 import type { Connection, Terms } from "../client/connection.ts";
 import { type Answer, refusalText } from "../client/server_packets.ts";
 import { Note } from "../notes.ts";
-import { LAST_PUBLISH_ID } from "../out/outbox.ts";
+import { LAST_PUBLISH_ID } from "../outbound/outbox.ts";
 import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
 
