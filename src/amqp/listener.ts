@@ -1,4 +1,4 @@
-import { refusalName } from "../broker/reason.ts";
+import { refusalName } from "../broker/refusals/reason.ts";
 import type { Context } from "../broker/context.ts";
 import type { TcpListenerConfiguration } from "../config/configuration.ts";
 import { type Admission, ConnectRate, type Place } from "../listeners/admission.ts";

@@ -1,7 +1,7 @@
 /** What AMQP clients are refused, among the recent refusals of the broker. */
 import type { Context } from "../broker/context.ts";
-import type { RefusalTrace } from "../broker/recent_refusals.ts";
-import { keepRefusal } from "../broker/refusing.ts";
+import type { RefusalTrace } from "../broker/refusals/recent_refusals.ts";
+import { keepRefusal } from "../broker/refusals/refusing.ts";
 import type { AmqpMessage } from "./message.ts";
 import { type Refusal, Reply, replyName } from "./reply.ts";
 import type { MethodName } from "./wire/methods.ts";

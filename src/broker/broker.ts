@@ -23,7 +23,7 @@ import { ExactlyOnce, type HoldPlace } from "./publishing/exactly_once.ts";
 import type { ClientLink } from "./session/link.ts";
 import { BroadcastLog } from "./broadcast/log.ts";
 import { Publisher, type PublishRequest } from "./publishing/publish.ts";
-import type { ReasonCode, Refusal } from "./reason.ts";
+import type { ReasonCode, Refusal } from "./refusals/reason.ts";
 import type { LifecycleDependencies } from "./lifecycle/dependencies.ts";
 import { Relays } from "./publishing/relays.ts";
 import { Restoration } from "./lifecycle/restore.ts";

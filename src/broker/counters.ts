@@ -1,7 +1,7 @@
 import { PositionLosses } from "./losses.ts";
-import { RecentRefusals } from "./recent_refusals.ts";
-import { RefusedClients } from "./refused_clients.ts";
-import type { ReasonCode } from "./reason.ts";
+import { RecentRefusals } from "./refusals/recent_refusals.ts";
+import { RefusedClients } from "./refusals/refused_clients.ts";
+import type { ReasonCode } from "./refusals/reason.ts";
 
 /** Counts by a label whose values the broker chooses, never a client. */
 export class LabelledCounter<Label extends string | number> {

@@ -1,6 +1,6 @@
 import type { Nanoseconds } from "../platform/clock.ts";
 import type { Offset } from "../storage/record.ts";
-import { cutToBytes } from "./refused_clients.ts";
+import { cutToBytes } from "./refusals/refused_clients.ts";
 
 /** Readers that are remembered; the log is the durable record. */
 export const MOST_LOSSES = 1_000;

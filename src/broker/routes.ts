@@ -2,7 +2,7 @@ import { TopicHolders } from "../topics/holder.ts";
 import { isSystem, levels, topicFault } from "../topics/filter.ts";
 import { utf8Length } from "../storage/record.ts";
 import type { Limits } from "../config/configuration.ts";
-import { Reason, type Refusal } from "./reason.ts";
+import { Reason, type Refusal } from "./refusals/reason.ts";
 import type { Destination } from "./destination.ts";
 
 /** Where a publish to a topic goes; the same for every publish to it while the broker runs. */

@@ -1,4 +1,4 @@
-import { Reason, type ReasonCode } from "../broker/reason.ts";
+import { Reason, type ReasonCode } from "../broker/refusals/reason.ts";
 import type { Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
 import type { ByteLink } from "./byte_link.ts";

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { EventEmitter } from "node:events";
 import { createServer, type Server, type TLSSocket } from "node:tls";
-import { Reason, type ReasonCode } from "../broker/reason.ts";
+import { Reason, type ReasonCode } from "../broker/refusals/reason.ts";
 import type { TlsConfiguration } from "../config/configuration.ts";
 import { errorText } from "../platform/log.ts";
 import { certificateName } from "../platform/tls/certificate_name.ts";

@@ -1,5 +1,5 @@
 import type { PublishCallback } from "../broker/publishing/publish.ts";
-import type { Refusal } from "../broker/reason.ts";
+import type { Refusal } from "../broker/refusals/reason.ts";
 
 /** What a publish is answered with: nothing at QoS 0, PUBACK at 1, PUBREC at 2. */
 export type AnswerKind = 0 | 1 | 2;

@@ -1,6 +1,6 @@
 import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { Limits } from "../config/configuration.ts";
-import { Reason } from "../broker/reason.ts";
+import { Reason } from "../broker/refusals/reason.ts";
 import { LARGEST_VARIABLE_BYTE_INTEGER } from "./codec/primitives.ts";
 import type { ConnackPacket, ConnectPacket } from "./packet.ts";
 import { TOPIC_ALIAS_MAXIMUM } from "./topic_aliases.ts";

@@ -1,5 +1,5 @@
 import { unreadProperty } from "../broker/session/delivery.ts";
-import { Reason, type Refusal } from "../broker/reason.ts";
+import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import type { Login, StoredWill } from "../storage/contract.ts";
 import { NO_HEADERS, NO_PROPERTIES, utf8Length } from "../storage/record.ts";
 import { isSystem } from "../topics/filter.ts";

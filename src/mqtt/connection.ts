@@ -1,8 +1,8 @@
 import type { Broker } from "../broker/broker.ts";
 import type { CloseReason, Delivery } from "../broker/session/link.ts";
 import { greets } from "../broker/publishing/relays.ts";
-import { Reason, type ReasonCode, type Refusal } from "../broker/reason.ts";
-import { refusedConnection } from "../broker/refusing.ts";
+import { Reason, type ReasonCode, type Refusal } from "../broker/refusals/reason.ts";
+import { refusedConnection } from "../broker/refusals/refusing.ts";
 import type { Session } from "../broker/session/session.ts";
 import type { DisconnectCause } from "../broker/lifecycle/sessions.ts";
 import { errorText } from "../platform/log.ts";

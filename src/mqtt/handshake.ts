@@ -2,7 +2,7 @@
 import type { Claimed, Identification } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";
 import { BAD_CREDENTIALS } from "../broker/lifecycle/connect_access.ts";
-import { Reason, type Refusal } from "../broker/reason.ts";
+import { Reason, type Refusal } from "../broker/refusals/reason.ts";
 import type { Claim, ConnectRequest, PassedOver } from "../broker/lifecycle/claim.ts";
 import { keepAliveSeconds } from "./connack.ts";
 import { admitConnect, type ConnectRules, identified } from "./connect.ts";

@@ -1,4 +1,4 @@
-import { Reason, type ReasonCode } from "../broker/reason.ts";
+import { Reason, type ReasonCode } from "../broker/refusals/reason.ts";
 import { ReturnCode } from "./codec/fault.ts";
 
 /** The MQTT 3.1.1 return code nearest to a refused CONNECT's reason. */

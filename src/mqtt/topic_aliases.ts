@@ -1,5 +1,5 @@
 import type { CloseReason } from "../broker/session/link.ts";
-import { Reason } from "../broker/reason.ts";
+import { Reason } from "../broker/refusals/reason.ts";
 import type { PublishPacket } from "./packet.ts";
 
 /** Largest Topic Alias a client may use. */

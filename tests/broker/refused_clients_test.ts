@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { PositionLosses } from "../../src/broker/losses.ts";
-import { Reason, refusalName } from "../../src/broker/reason.ts";
-import { cutToBytes, RefusedClients } from "../../src/broker/refused_clients.ts";
+import { Reason, refusalName } from "../../src/broker/refusals/reason.ts";
+import { cutToBytes, RefusedClients } from "../../src/broker/refusals/refused_clients.ts";
 
 Deno.test("05 7.6 a client has one row: refusals add up, the rest is of the latest", () => {
   const refused = new RefusedClients();

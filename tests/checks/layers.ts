@@ -8,10 +8,13 @@ const IMPORT = /\b(?:from|import)[ (]\s*"(\.[^"]+)"/g;
 export const layers: Check = (tree) => {
   const table = /^\| In `src\/broker` .*\n((?:\|.*\n)+)/m.exec(tree.get(PAGE) ?? "");
   if (table === null) return [`${PAGE} has no table of ${BROKER}`];
-  const rows = [...table[1].matchAll(/^\| `(.+?)`/gm)].map(([, row]) => row);
+  const rows = [...table[1].matchAll(/^\| (`[^|]+)/gm)].map(([, cell]) =>
+    [...cell.matchAll(/`(.+?)`/g)].map(([, name]) => name)
+  );
   const rowOf = (path: string) => {
     const name = path.slice(BROKER.length).replace(/\/.*/, "/");
-    return rows.indexOf(name.endsWith("/") || rows.includes(name) ? name : "*.ts");
+    const listed = name.endsWith("/") || rows.flat().includes(name) ? name : "*.ts";
+    return rows.findIndex((row) => row.includes(listed));
   };
   const findings = [...tree.keys()].filter((path) => path.startsWith(BROKER) && rowOf(path) < 0)
     .map((path) => `${path} is in no row of the table in ${PAGE}`);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Reason } from "../../src/broker/reason.ts";
+import { Reason } from "../../src/broker/refusals/reason.ts";
 import { Answers } from "../../src/mqtt/answers.ts";
 import { seeded } from "../support/random.ts";
 

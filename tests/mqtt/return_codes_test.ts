@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { ReasonCode } from "../../src/broker/reason.ts";
+import type { ReasonCode } from "../../src/broker/refusals/reason.ts";
 import { returnCode } from "../../src/mqtt/return_codes.ts";
 
 Deno.test("02a 10, 20 every refusal of a CONNECT has its return code in MQTT 3.1.1", () => {

@@ -1,4 +1,4 @@
-import { Reason } from "../../broker/reason.ts";
+import { Reason } from "../../broker/refusals/reason.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { Outcome, Publication } from "../publishing/publication.ts";
 import type { Sender } from "../publishing/publishing.ts";

@@ -1,6 +1,6 @@
 import type { AccessControl, ClientAccess } from "../../auth/acl/access.ts";
 import type { PublishBudgets } from "../../auth/publish_rates.ts";
-import { slowedPublisher } from "../../broker/refusing.ts";
+import { slowedPublisher } from "../../broker/refusals/refusing.ts";
 import type { Log } from "../../platform/log.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
 

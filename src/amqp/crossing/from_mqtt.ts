@@ -1,7 +1,7 @@
 import type { Copies, Copying, Offered, Origin, Rights } from "../../broker/publishing/copies.ts";
 import type { Publisher } from "../../broker/publishing/publish.ts";
 import { InOrder } from "../../platform/in_order.ts";
-import { Reason, type Refusal } from "../../broker/reason.ts";
+import { Reason, type Refusal } from "../../broker/refusals/reason.ts";
 import { type Message, NO_HEADERS, utf8Length } from "../../storage/record.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
 import { route } from "../exchanges/router.ts";

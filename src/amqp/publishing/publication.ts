@@ -1,6 +1,6 @@
 import type { Copies } from "../../broker/publishing/copies.ts";
 import type { PublishCallback } from "../../broker/publishing/publish.ts";
-import type { Refusal as MqttRefusal } from "../../broker/reason.ts";
+import type { Refusal as MqttRefusal } from "../../broker/refusals/reason.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Log } from "../../platform/log.ts";
 import type { AmqpCopyRow } from "../../storage/amqp.ts";

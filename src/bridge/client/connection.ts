@@ -1,6 +1,6 @@
 import type { Context } from "../../broker/context.ts";
 import { greets } from "../../broker/publishing/relays.ts";
-import { Reason } from "../../broker/reason.ts";
+import { Reason } from "../../broker/refusals/reason.ts";
 import type { BridgeConfiguration } from "../../config/bridges.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import { LARGEST_PACKET_BYTES, PacketWriter } from "../../mqtt/codec/encode.ts";

@@ -1,5 +1,5 @@
 /** What a server sends, from bytes. */
-import { Reason, type ReasonCode, refusalName } from "../../broker/reason.ts";
+import { Reason, type ReasonCode, refusalName } from "../../broker/refusals/reason.ts";
 import { MalformedPacket } from "../../mqtt/codec/fault.ts";
 import { Reader } from "../../mqtt/codec/primitives.ts";
 import { type Properties, readProperties, Section } from "../../mqtt/codec/properties.ts";

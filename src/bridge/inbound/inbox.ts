@@ -2,7 +2,7 @@ import type { ClientAccess } from "../../auth/acl/access.ts";
 import type { Broker } from "../../broker/broker.ts";
 import type { PublishRequest } from "../../broker/publishing/pipeline.ts";
 import { arrivalOf } from "../../broker/publishing/relays.ts";
-import type { Refusal } from "../../broker/reason.ts";
+import type { Refusal } from "../../broker/refusals/reason.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { Message } from "../../storage/record.ts";

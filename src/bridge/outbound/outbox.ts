@@ -1,6 +1,6 @@
 import type { Relays } from "../../broker/publishing/relays.ts";
 import type { Turn } from "../../broker/publishing/succession.ts";
-import { Reason } from "../../broker/reason.ts";
+import { Reason } from "../../broker/refusals/reason.ts";
 import { channelExpiry, isExpired } from "../../broker/session/delivery.ts";
 import { PacketType } from "../../mqtt/packet.ts";
 import { Fifo } from "../../platform/fifo.ts";

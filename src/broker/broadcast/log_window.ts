@@ -10,7 +10,7 @@ import type { Flushable } from "../drain.ts";
 import type { Handing, HandingGroup } from "./handing.ts";
 import type { BroadcastLog } from "./log.ts";
 import { OWED_BYTES } from "./owed.ts";
-import { Reason } from "../reason.ts";
+import { Reason } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 import { Serial } from "../../platform/serial.ts";

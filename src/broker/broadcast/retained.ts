@@ -2,7 +2,7 @@ import { Fifo } from "../../platform/fifo.ts";
 import { errorText } from "../../platform/log.ts";
 import { isAtBound, type LatestStore, type Provider } from "../../storage/contract.ts";
 import { type Message, NO_HEADERS, type QoS, recordSize } from "../../storage/record.ts";
-import { LatestScan } from "../latest_scan.ts";
+import { LatestScan } from "./latest_scan.ts";
 import type { Context } from "../context.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
 import { QUANTUM, type Source } from "../session/outbox.ts";

@@ -2,7 +2,7 @@ import { type Priority, sessionReader } from "../../storage/contract.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Delivery } from "../session/link.ts";
-import { Reason } from "../reason.ts";
+import { Reason } from "../refusals/reason.ts";
 import type { Grant, Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { QUANTUM, type Source } from "../session/outbox.ts";

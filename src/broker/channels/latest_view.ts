@@ -11,7 +11,7 @@ import {
 import type { Context } from "../context.ts";
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { ClientLink } from "../session/link.ts";
-import { Reason } from "../reason.ts";
+import { Reason } from "../refusals/reason.ts";
 import type { Grant, Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import type { WindowEntry } from "../session/window.ts";
@@ -22,7 +22,7 @@ import {
   type OwedDeletions,
   type ScanFilter,
   type ScanKind,
-} from "../latest_scan.ts";
+} from "../broadcast/latest_scan.ts";
 import { TopicsOnWire } from "./topics_on_wire.ts";
 import { ValuesAhead } from "./values_ahead.ts";
 import { WaitingValues } from "./waiting_values.ts";

@@ -1,7 +1,7 @@
 import type { Timer } from "../../platform/timers.ts";
 import type { Offer } from "../../storage/contract.ts";
 import type { ClientLink, Delivery } from "../session/link.ts";
-import { Reason } from "../reason.ts";
+import { Reason } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
 import type { Source } from "../session/outbox.ts";

@@ -1,4 +1,4 @@
-import type { Refusal } from "../reason.ts";
+import type { Refusal } from "../refusals/reason.ts";
 import {
   answer,
   type ControlDependencies,

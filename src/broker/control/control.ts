@@ -8,7 +8,7 @@ import { response } from "./response.ts";
 import { seek } from "./seek.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { PublishRequest } from "../publishing/publish.ts";
-import type { Refusal } from "../reason.ts";
+import type { Refusal } from "../refusals/reason.ts";
 import type { ControlTopic, Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import type { Channel } from "../channels/channel.ts";

@@ -1,4 +1,4 @@
-import { Reason, type Refusal } from "../reason.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
 import {
   answer,
   type ControlDependencies,

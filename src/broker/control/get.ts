@@ -1,7 +1,7 @@
 import { errorText } from "../../platform/log.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { LatestChannel } from "../channels/latest.ts";
-import { Reason, type Refusal } from "../reason.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
 import {
   answer,
   type ControlDependencies,

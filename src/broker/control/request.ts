@@ -3,7 +3,7 @@ import { type Headers, type Message, NO_HEADERS, NO_PROPERTIES } from "../../sto
 import type { Context } from "../context.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { PublishRequest } from "../publishing/publish.ts";
-import { Reason, type Refusal } from "../reason.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import type { Channel } from "../channels/channel.ts";

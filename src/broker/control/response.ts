@@ -1,4 +1,4 @@
-import type { Refusal } from "../reason.ts";
+import type { Refusal } from "../refusals/reason.ts";
 import { type ControlDependencies, type ControlRequest, notAllowed, refusal } from "./request.ts";
 
 const LAPSED = refusal("the lease of this job is no longer current: the answer changes nothing");

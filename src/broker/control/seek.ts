@@ -10,7 +10,7 @@ import { errorText } from "../../platform/log.ts";
 import { type AppendStore, sessionReader, StorageFailure } from "../../storage/contract.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append.ts";
-import type { Refusal } from "../reason.ts";
+import type { Refusal } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
 import {
   type ControlDependencies,

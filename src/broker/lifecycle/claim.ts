@@ -1,5 +1,5 @@
 import type { Login, StorageFailure, StoredWill } from "../../storage/contract.ts";
-import { Reason, type Refusal } from "../reason.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
 import type { SessionAccess } from "../session/access.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";

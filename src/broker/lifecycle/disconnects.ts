@@ -6,7 +6,7 @@ import type { WillCause } from "../counters.ts";
 import type { SessionTeardown } from "./teardown.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
-import { Reason } from "../reason.ts";
+import { Reason } from "../refusals/reason.ts";
 import type { SessionRegistry } from "./registry.ts";
 import type { Session } from "../session/session.ts";
 import { logReaders } from "../broadcast/log_reader.ts";

@@ -2,7 +2,7 @@
 import { sessionReader, StorageFailure } from "../../storage/contract.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import type { AppendChannel } from "../channels/append.ts";
-import { Reason } from "../reason.ts";
+import { Reason } from "../refusals/reason.ts";
 import type { Sessions } from "./sessions.ts";
 
 /** Ends a session as its expiry would, with its connection. False: there is none. @throws StorageFailure */

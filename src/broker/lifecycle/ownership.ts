@@ -1,7 +1,7 @@
 /** Whose a session is, and whether its client could still connect as it did. */
 import type { AccessControl } from "../../auth/acl/access.ts";
 import { type Lapse, USER_REMOVED } from "../../auth/login.ts";
-import { Reason, type Refusal } from "../reason.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
 
 export const ANOTHER_USERS: Refusal = {

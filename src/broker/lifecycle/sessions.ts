@@ -15,7 +15,7 @@ import type { ClientLink } from "../session/link.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import { LateWrites } from "./late_writes.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
-import { Reason, type Refusal } from "../reason.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
 import { SessionRegistry } from "./registry.ts";
 import { Replacing } from "./replacing.ts";
 import type { Session } from "../session/session.ts";

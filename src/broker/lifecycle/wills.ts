@@ -7,7 +7,7 @@ import type { Context } from "../context.ts";
 import type { WillCause } from "../counters.ts";
 import { deniedWill } from "../subscribing/denials.ts";
 import type { Publisher } from "../publishing/publish.ts";
-import { Reason, type Refusal } from "../reason.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
 import { WillRetries } from "./will_retries.ts";
 

@@ -2,7 +2,7 @@ import { errorText } from "../../platform/log.ts";
 import { inSlices, type Steps } from "../../platform/steps.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import type { Context } from "../context.ts";
-import { Reason } from "../reason.ts";
+import { Reason } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
 import { sessionLapse } from "./ownership.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";

@@ -1,7 +1,7 @@
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { Provider, PublishRow, ReleaseRow } from "../../storage/contract.ts";
 import type { Message } from "../../storage/record.ts";
-import type { Refusal } from "../reason.ts";
+import type { Refusal } from "../refusals/reason.ts";
 
 /**
  * What one publish writes beside the record, the log entry and the retained value it is: copies in AMQP

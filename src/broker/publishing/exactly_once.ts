@@ -10,7 +10,7 @@ import {
   type PublishRequest,
   storageRefusal,
 } from "./publish.ts";
-import { Reason, type Refusal } from "../reason.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
 import { SessionSlot } from "../session/slot.ts";
 import type { Destination } from "../destination.ts";

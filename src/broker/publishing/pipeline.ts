@@ -9,7 +9,7 @@ import type { Headers, PublishProperties, QoS } from "../../storage/record.ts";
 import type { Broadcast } from "../broadcast/broadcast.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import type { Arrival } from "./relays.ts";
-import type { Refusal } from "../reason.ts";
+import type { Refusal } from "../refusals/reason.ts";
 import type { Routes } from "../routes.ts";
 import type { Shares } from "../share/shares.ts";
 import type { Destination } from "../destination.ts";

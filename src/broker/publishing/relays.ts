@@ -11,7 +11,7 @@ import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Headers, Message, QoS } from "../../storage/record.ts";
 import { crc32c } from "../../storage/snapshot/crc32c.ts";
-import type { Refusal } from "../reason.ts";
+import type { Refusal } from "../refusals/reason.ts";
 import { ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 import { Succession, type Turn } from "./succession.ts";

@@ -1,4 +1,4 @@
-import { Reason, type Refusal } from "../reason.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** A bridge's number for one sending of a record, and that of the record which has to be stored first. */

@@ -1,5 +1,5 @@
 import type { Headers, Message, QoS } from "../../storage/record.ts";
-import type { ReasonCode } from "../reason.ts";
+import type { ReasonCode } from "../refusals/reason.ts";
 
 /**
  * One PUBLISH towards a client, before a listener turns it into bytes. It is the same for all who are

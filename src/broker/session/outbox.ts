@@ -1,5 +1,5 @@
 import type { Offset } from "../../storage/record.ts";
-import { Reason } from "../reason.ts";
+import { Reason } from "../refusals/reason.ts";
 import type { ClientLink, CloseReason, Delivery } from "./link.ts";
 import { pumpTurns } from "./pump_turns.ts";
 import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./window.ts";

@@ -2,7 +2,7 @@
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { StoredWill } from "../../storage/contract.ts";
 import type { PublishRequest } from "../publishing/publish.ts";
-import { Reason, type Refusal } from "../reason.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
 import type { Route } from "../routes.ts";
 
 const WILL: Refusal = {

@@ -4,7 +4,7 @@ import type { Headers, QoS } from "../../storage/record.ts";
 import { filterFault, isFault, isSystem, levels, splitShared } from "../../topics/filter.ts";
 import { parseDeclaration, type Partitions } from "../../topics/partition.ts";
 import { unreadProperty } from "../session/delivery.ts";
-import { Reason, type Refusal } from "../reason.ts";
+import { Reason, type Refusal } from "../refusals/reason.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import { sharedInner } from "../share/shares.ts";

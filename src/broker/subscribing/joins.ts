@@ -8,7 +8,7 @@ import type { QueueChannel } from "../channels/queue.ts";
 import type { Context } from "../context.ts";
 import { DeclaredSlices } from "./declared_slices.ts";
 import { type FilterRequest, isPlain, isShared, QUEUE_FORM } from "./filter_admission.ts";
-import type { ReasonCode } from "../reason.ts";
+import type { ReasonCode } from "../refusals/reason.ts";
 import { type RetainedDependencies, serveRetained } from "../broadcast/retained.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";

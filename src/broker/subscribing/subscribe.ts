@@ -17,8 +17,8 @@ import {
   QUEUE_FORM,
 } from "./filter_admission.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
-import { Reason, type ReasonCode, type Refusal } from "../reason.ts";
-import { traceRefusal } from "../refusing.ts";
+import { Reason, type ReasonCode, type Refusal } from "../refusals/reason.ts";
+import { traceRefusal } from "../refusals/refusing.ts";
 import type { Routes } from "../routes.ts";
 import type { Session } from "../session/session.ts";
 import { sharedInner, type Shares } from "../share/shares.ts";

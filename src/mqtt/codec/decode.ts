@@ -14,7 +14,7 @@ import type {
 } from "../packet.ts";
 import { PacketType } from "../packet.ts";
 import { NO_PROPERTIES, type QoS } from "../../storage/record.ts";
-import { Reason } from "../../broker/reason.ts";
+import { Reason } from "../../broker/refusals/reason.ts";
 import { MalformedPacket, ReturnCode } from "./fault.ts";
 import { NO_BYTES, type Reader } from "./primitives.ts";
 import { readProperties, Section } from "./properties.ts";

@@ -5,7 +5,7 @@ import {
   decodePacket,
   readDeclaredLevel,
 } from "./decode.ts";
-import { Reason } from "../../broker/reason.ts";
+import { Reason } from "../../broker/refusals/reason.ts";
 import { MalformedPacket, OversizePacket } from "./fault.ts";
 import { NO_BYTES, Reader } from "./primitives.ts";
 import { TopicCache } from "./text.ts";

@@ -1,6 +1,6 @@
 import { MalformedPacket } from "./fault.ts";
 import { decodeText, hasWildcard, type TopicCache } from "./text.ts";
-import { Reason, type ReasonCode } from "../../broker/reason.ts";
+import { Reason, type ReasonCode } from "../../broker/refusals/reason.ts";
 
 /** The largest Variable Byte Integer (1.5.5). */
 export const LARGEST_VARIABLE_BYTE_INTEGER = 268_435_455;

@@ -1,5 +1,5 @@
 import { NO_PROPERTIES } from "../../storage/record.ts";
-import { Reason } from "../../broker/reason.ts";
+import { Reason } from "../../broker/refusals/reason.ts";
 import type { Reader } from "./primitives.ts";
 import { hasWildcard } from "./text.ts";
 

@@ -1,4 +1,4 @@
-import { Reason } from "../../broker/reason.ts";
+import { Reason } from "../../broker/refusals/reason.ts";
 import { readOpening } from "../codec/decoder.ts";
 import { PacketWriter } from "../codec/encode.ts";
 import { returnCode } from "../return_codes.ts";

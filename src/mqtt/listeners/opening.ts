@@ -1,5 +1,5 @@
 import type { Broker } from "../../broker/broker.ts";
-import { Reason, type ReasonCode, refusalName } from "../../broker/reason.ts";
+import { Reason, type ReasonCode, refusalName } from "../../broker/refusals/reason.ts";
 import type { Place } from "../../listeners/admission.ts";
 import { type Accepted, carry, type Layer } from "../../listeners/layers.ts";
 import type { Timer } from "../../platform/timers.ts";

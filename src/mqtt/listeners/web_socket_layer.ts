@@ -1,4 +1,4 @@
-import { Reason, type ReasonCode } from "../../broker/reason.ts";
+import { Reason, type ReasonCode } from "../../broker/refusals/reason.ts";
 import type { Layer } from "../../listeners/layers.ts";
 import type { OriginRules } from "./origin.ts";
 import { readUpgrade } from "./upgrade.ts";

@@ -1,5 +1,5 @@
 /** What arrives, what leaves, what is refused or lost: metrics 21 to 36 of the catalogue. */
-import { type ReasonCode, refusalName } from "../../broker/reason.ts";
+import { type ReasonCode, refusalName } from "../../broker/refusals/reason.ts";
 import type { Family } from "./exposition.ts";
 import { byCause, byReason, type Scrape, single } from "./family.ts";
 

@@ -1,5 +1,5 @@
 import type { Counters } from "../../broker/counters.ts";
-import type { RefusedClient, RefusedClients } from "../../broker/refused_clients.ts";
+import type { RefusedClient, RefusedClients } from "../../broker/refusals/refused_clients.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";

@@ -6,7 +6,7 @@ import { QueueChannel } from "../../../src/broker/channels/queue.ts";
 import { ControlTopics } from "../../../src/broker/control/control.ts";
 import type { Verb } from "../../../src/broker/control/request.ts";
 import type { PublishRequest } from "../../../src/broker/publishing/publish.ts";
-import type { Refusal } from "../../../src/broker/reason.ts";
+import type { Refusal } from "../../../src/broker/refusals/reason.ts";
 import { type Placement, Routes } from "../../../src/broker/routes.ts";
 import type { Session } from "../../../src/broker/session/session.ts";
 import { sessionReader, StorageFailure } from "../../../src/storage/contract.ts";

@@ -1,6 +1,6 @@
-import type { LatestStore, Scan } from "../storage/contract.ts";
-import { type Offset, recordSize, type StoredRecord } from "../storage/record.ts";
-import { SubscriptionTree } from "../topics/tree.ts";
+import type { LatestStore, Scan } from "../../storage/contract.ts";
+import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
+import { SubscriptionTree } from "../../topics/tree.ts";
 
 /** Values of one page, and the bytes they should not pass: a page is all of a pass that is in memory. */
 const PAGE_VALUES = 64;

@@ -1,4 +1,4 @@
-import type { Nanoseconds } from "../platform/clock.ts";
+import type { Nanoseconds } from "../../platform/clock.ts";
 
 /** Clients that are remembered to have been refused. */
 export const MOST_REFUSED = 1_000;

@@ -1,7 +1,7 @@
 /** What a refusal leaves behind: a count by reason, a count by client, a row among the recent ones. */
-import type { OverRate, Spender } from "../auth/publish_rates.ts";
-import type { Log } from "../platform/log.ts";
-import type { Context } from "./context.ts";
+import type { OverRate, Spender } from "../../auth/publish_rates.ts";
+import type { Log } from "../../platform/log.ts";
+import type { Context } from "../context.ts";
 import { Reason, type ReasonCode, type Refusal, refusalName } from "./reason.ts";
 import type { RefusalTrace } from "./recent_refusals.ts";
 import { cutToBytes } from "./refused_clients.ts";
