@@ -20,7 +20,7 @@ import { StorageFailure } from "../storage/contract.ts";
 import { versionLine } from "../version.ts";
 import { readArguments } from "./arguments.ts";
 import { helpText } from "./flags.ts";
-import { missingFolders } from "./folders.ts";
+import { missingFolders } from "../server/folders.ts";
 import { type Input, TerminalInput } from "./input.ts";
 import { rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 import { bindingWarnings } from "../auth/acl/binding_warnings.ts";

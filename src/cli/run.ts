@@ -1,6 +1,6 @@
 import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts";
 import { main, realDependencies } from "./main.ts";
-import { startBroker } from "./start.ts";
+import { startBroker } from "../server/start.ts";
 
 /** Carries out a command line in this process, `spawn` starting its storage workers. The exit code. */
 export function run(argv: readonly string[], spawn: (name: string) => Worker): Promise<number> {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { removePidFile, writePidFile } from "../../src/cli/pid_file.ts";
+import { removePidFile, writePidFile } from "../../src/server/pid_file.ts";
 
 function inDirectory(test: (directory: string) => void): void {
   const directory = Deno.makeTempDirSync();
