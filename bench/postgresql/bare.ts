@@ -1,7 +1,7 @@
 /** The provider's own insert through the same library, without a broker or a fence. */
 import { systemClock } from "../../src/platform/clock.ts";
 import { Packer } from "../../src/storage/database/packing.ts";
-import type { Connection } from "../../src/storage/postgresql/connection.ts";
+import type { PostgresqlConnection } from "../../src/storage/postgresql/connection.ts";
 import {
   appendRecords,
   entriesOf,
@@ -40,7 +40,7 @@ export async function repeated(
 }
 
 export async function bare(
-  session: Connection,
+  session: PostgresqlConnection,
   size: number,
   ms: number,
 ): ReturnType<typeof repeated> {

@@ -1,7 +1,7 @@
 import type { Context } from "../broker/context.ts";
 import type { AmqpConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
-import type { ConnectionContext } from "./connection/context.ts";
+import type { AmqpConnectionContext } from "./connection/context.ts";
 import type { AccessControl } from "../auth/acl/access.ts";
 import type { PublishBudgets } from "../auth/publish_rates.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
@@ -89,7 +89,7 @@ export class Amqp {
   }
 
   /** What the connections of a listener are given. */
-  connectionContext(listener: string, access: Access): ConnectionContext {
+  connectionContext(listener: string, access: Access): AmqpConnectionContext {
     const { configuration, context, host, publishing } = this;
     return {
       host,

@@ -4,7 +4,7 @@ import type { TcpListenerConfiguration } from "../config/configuration.ts";
 import { type Admission, ConnectRate, type Place } from "../listeners/admission.ts";
 import { drain } from "../listeners/drain.ts";
 import { Handshakes } from "../listeners/handshakes.ts";
-import type { Accepted } from "../listeners/layers.ts";
+import type { AcceptedSocket } from "../listeners/layers.ts";
 import { Listener, type Renewal } from "../listeners/listener.ts";
 import type { Amqp } from "./amqp.ts";
 import { AmqpConnection } from "./connection/connection.ts";
@@ -52,7 +52,7 @@ export class AmqpListener {
       },
       amqp.handshakeTimeoutMs,
     );
-    const take = (accepted: Accepted) => {
+    const take = (accepted: AcceptedSocket) => {
       const place = admission.enter();
       if (place?.hasSlot) void this.#run(accepted, place, amqp, handshakes);
       else {
@@ -65,7 +65,7 @@ export class AmqpListener {
   }
 
   async #run(
-    accepted: Accepted,
+    accepted: AcceptedSocket,
     place: Place,
     amqp: Amqp,
     handshakes: Handshakes,

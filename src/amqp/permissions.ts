@@ -30,9 +30,9 @@ export function isServerNamed(name: string): boolean {
   return name.startsWith(GENERATED_PREFIX) || name.startsWith(REPLY_PREFIX);
 }
 
-type Declared = ReadonlyMap<string, { readonly declaredBy: string | null }>;
+type DeclaredObjects = ReadonlyMap<string, { readonly declaredBy: string | null }>;
 
-interface Login {
+interface UserRules {
   readonly rules: ClientRules;
   readonly may: AmqpGrant;
   /** What its bindings to `amq.topic` are held to; undefined for nothing. */
@@ -41,8 +41,8 @@ interface Login {
 
 interface Objects {
   readonly settings: { readonly name: string; readonly crossing: boolean };
-  readonly queues: Declared;
-  readonly exchanges: Declared;
+  readonly queues: DeclaredObjects;
+  readonly exchanges: DeclaredObjects;
   readonly jobQueues: ReadonlyMap<string, unknown>;
 }
 
@@ -50,9 +50,9 @@ interface Objects {
  * What the ACL file lets a login do with queues and exchanges. A method `to...` answers why not, or
  * undefined. The user null is nobody whom the file is about, and is asked nothing.
  */
-export class Permissions {
+export class AmqpPermissions {
   readonly dottedLevels = new DottedLevels();
-  readonly #logins = new Map<string, Login>();
+  readonly #logins = new Map<string, UserRules>();
 
   constructor(
     private readonly objects: Objects,

@@ -15,15 +15,15 @@ import { ResponseTopics } from "./crossing/response_topics.ts";
 import { AmqpCounters } from "./counters.ts";
 import {
   type Binding,
+  type BindingDestination,
   CROSSING_EXCHANGE,
-  type Destination,
   Exchange,
 } from "./exchanges/exchange.ts";
-import { Permissions, REPLY_PREFIX } from "./permissions.ts";
+import { AmqpPermissions, REPLY_PREFIX } from "./permissions.ts";
 import { DeadLetters } from "./publishing/dead_letters.ts";
 import { AmqpQueue, type QueueHost, type QueueOptions } from "./queues/queue.ts";
 import { Removals } from "./queues/removals.ts";
-import type { Source } from "./queues/source.ts";
+import type { ConsumerSource } from "./queues/source.ts";
 import { EMPTY_TABLE, type FieldTable } from "./wire/table.ts";
 import type { Refusals } from "./refusals.ts";
 
@@ -85,7 +85,7 @@ export type StoredPart = () => Promise<void>;
 export class VirtualHost implements QueueHost {
   readonly name: string;
   readonly clock: Clock;
-  readonly permissions: Permissions;
+  readonly permissions: AmqpPermissions;
   readonly deadLetters: DeadLetters = new DeadLetters(this);
   readonly provider: Provider;
   readonly store: AmqpStore;
@@ -102,13 +102,13 @@ export class VirtualHost implements QueueHost {
   readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, AmqpQueue>();
   /** `queue` channels of the broker under their names; they take the place of an AMQP queue. */
-  readonly jobQueues = new Map<string, Source>();
+  readonly jobQueues = new Map<string, ConsumerSource>();
   /** The bindings whose user lacks the right, each with the reason. `revocation.ts` fills it. */
   readonly suspendedBindings = new Map<Binding, string>();
   /** The queues of direct replies, which can be sent to and nothing else. */
   readonly #replies = new Map<string, AmqpQueue>();
   /** The bindings that lead to a queue or an exchange. */
-  readonly #bound = new Map<Destination, Set<Binding>>();
+  readonly #bound = new Map<BindingDestination, Set<Binding>>();
   /** The exclusive queues of each connection. */
   readonly #owned = new Map<object, Set<AmqpQueue>>();
   #bindingCount = 0;
@@ -120,7 +120,7 @@ export class VirtualHost implements QueueHost {
   constructor(readonly settings: HostSettings, options: HostOptions) {
     this.name = settings.name;
     this.clock = options.clock;
-    this.permissions = new Permissions(this, options.access, options.routes);
+    this.permissions = new AmqpPermissions(this, options.access, options.routes);
     this.provider = options.provider;
     this.store = options.provider.amqp();
     this.timers = options.timers;
@@ -144,7 +144,7 @@ export class VirtualHost implements QueueHost {
   }
 
   /** What is read from under this name. */
-  source(name: string): Source | undefined {
+  source(name: string): ConsumerSource | undefined {
     return this.jobQueues.get(name) ?? this.queues.get(name);
   }
 
@@ -153,7 +153,7 @@ export class VirtualHost implements QueueHost {
     return this.queues.get(key) ?? this.#replies.get(key);
   }
 
-  sources(): Source[] {
+  sources(): ConsumerSource[] {
     return [...this.queues.values(), ...this.jobQueues.values()];
   }
 

@@ -17,7 +17,7 @@ export const WAITING_CHECKS = 4_096;
 /** Bytes of the passwords that wait; one may be nearly as long as `limits.max_connect_size`. */
 export const WAITING_BYTES = 8 * 1024 * 1024;
 
-export type Verdict =
+export type PasswordVerdict =
   | "right"
   | "wrong"
   /** No line of the file has the name. To a client the same as `wrong`. */
@@ -34,7 +34,7 @@ interface Check {
   /** A copy: the packet that it came in is gone by the time it is its turn. */
   readonly password: Uint8Array;
   readonly gone: () => boolean;
-  readonly resolve: (verdict: Verdict) => void;
+  readonly resolve: (verdict: PasswordVerdict) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -68,7 +68,7 @@ export class PasswordChecker {
     user: string,
     password: Uint8Array,
     gone: () => boolean = () => false,
-  ): Promise<Verdict> {
+  ): Promise<PasswordVerdict> {
     if (!this.#hasRoom(password.length)) return Promise.resolve("busy");
     const credential = file.credentials.get(user);
     return new Promise((resolve, reject) => {

@@ -5,17 +5,17 @@ import type { Provider } from "../storage/contract.ts";
 import type { Headers, Message } from "../storage/record.ts";
 import { DISCONNECT } from "./client/client_packets.ts";
 import {
-  Connection,
   type ConnectionEvents,
   type ConnectionLoss,
+  PeerConnection,
   type Terms,
 } from "./client/connection.ts";
-import type { Answer, Incoming } from "./client/server_packets.ts";
+import type { Incoming, PeerAcknowledgement } from "./client/server_packets.ts";
 import { Inbox } from "./inbound/inbox.ts";
-import { Subscriptions } from "./inbound/subscriptions.ts";
+import { PeerSubscriptions } from "./inbound/subscriptions.ts";
 import { retainedText } from "./notes.ts";
-import type { Lane } from "./outbound/lane.ts";
-import { Outbox } from "./outbound/outbox.ts";
+import type { BridgeLane } from "./outbound/lane.ts";
+import { BridgeOutbox } from "./outbound/outbox.ts";
 import { OutboundRule } from "./outbound/rule.ts";
 import { openSources } from "./outbound/sources.ts";
 import { BridgeContext } from "./context.ts";
@@ -42,8 +42,8 @@ const MOST_REASONS = 8;
 export class Bridge implements ConnectionEvents {
   readonly deps: BridgeContext;
   readonly inbox: Inbox;
-  readonly outbox: Outbox;
-  readonly subscriptions: Subscriptions;
+  readonly outbox: BridgeOutbox;
+  readonly subscriptions: PeerSubscriptions;
   readonly rules: OutboundRule[] = [];
   readonly retry: Retry;
   /** Connections that the peer accepted. */
@@ -51,8 +51,8 @@ export class Bridge implements ConnectionEvents {
   halted = false;
   /** Monotonic ms at which the link last came or went. */
   changedAt: number;
-  #connection: Connection | undefined;
-  readonly #status: Lane;
+  #connection: PeerConnection | undefined;
+  readonly #status: BridgeLane;
   #announcing = false;
   readonly #said = new Set<string>();
   #carriedBefore = 0;
@@ -66,8 +66,12 @@ export class Bridge implements ConnectionEvents {
     const { context, publisher } = broker;
     this.deps = new BridgeContext(settings, context);
     this.inbox = new Inbox(this.deps, broker);
-    this.outbox = new Outbox(this.deps, publisher.relays, (message) => this.inbox.sent(message));
-    this.subscriptions = new Subscriptions(this.deps, home);
+    this.outbox = new BridgeOutbox(
+      this.deps,
+      publisher.relays,
+      (message) => this.inbox.sent(message),
+    );
+    this.subscriptions = new PeerSubscriptions(this.deps, home);
     this.retry = new Retry(settings, context.timers, () => this.#connect());
     this.changedAt = context.clock.monotonic();
     this.#status = this.outbox.lane(settings.statusTopic ?? "", false);
@@ -127,7 +131,7 @@ export class Bridge implements ConnectionEvents {
   #connect(level = this.deps.settings.level ?? 5): void {
     const { settings, context } = this.deps;
     context.log.debug("a bridge tries to connect", { bridge: settings.name, mqtt_level: level });
-    this.#connection = new Connection(settings, level, this, context);
+    this.#connection = new PeerConnection(settings, level, this, context);
     void this.#connection.run();
   }
 
@@ -166,7 +170,7 @@ export class Bridge implements ConnectionEvents {
     this.inbox.take(packet);
   }
 
-  answered(answer: Answer): void {
+  answered(answer: PeerAcknowledgement): void {
     if (answer.type === PacketType.Pubrel) this.inbox.release(answer.packetId);
     else if (answer.type >= PacketType.Suback) this.subscriptions.answered(answer);
     else this.outbox.answered(answer);

@@ -1,6 +1,6 @@
 /** What the rules of a configuration will carry and where it lands, for the command line. */
 import type { BridgeRule } from "../config/bridges.ts";
-import type { Channel, Configuration } from "../config/configuration.ts";
+import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
 import { plain } from "../config/finding.ts";
 import { covers, intersects } from "../topics/filter.ts";
 import { TopicHolders } from "../topics/holder.ts";
@@ -18,7 +18,7 @@ export interface Crossing {
 }
 
 export class BridgeRoutes {
-  readonly #holders: TopicHolders<Channel>;
+  readonly #holders: TopicHolders<ChannelConfiguration>;
 
   constructor(private readonly configuration: Configuration) {
     const { channels } = configuration;

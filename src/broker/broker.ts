@@ -39,7 +39,7 @@ import {
 import { Sweeps } from "./lifecycle/sweeps.ts";
 import { Wills } from "./lifecycle/wills.ts";
 import type { Channel } from "./channels/channel.ts";
-import type { Claim, ConnectRequest, PassedOver } from "./lifecycle/claim.ts";
+import type { ConnectRequest, PassedOver, SessionClaim } from "./lifecycle/claim.ts";
 import { Withdrawals } from "./lifecycle/withdrawals.ts";
 import { Joins } from "./subscribing/joins.ts";
 import { ConsumerGroups } from "./channels/consumer_groups.ts";
@@ -268,7 +268,7 @@ export class Broker {
   }
 
   /** Serves a CONNECT whose own checks passed: a claim, or why it is refused. */
-  async connect(request: ConnectRequest): Promise<Claim | PassedOver | Refusal> {
+  async connect(request: ConnectRequest): Promise<SessionClaim | PassedOver | Refusal> {
     if (request.will !== undefined) {
       const refusal = this.#wills.refusal(request.will, request.access?.rules);
       if (refusal !== undefined) return refusal;

@@ -27,7 +27,7 @@ function trustedBytes({ burstBytes, slowestReader }: Limits): number {
 }
 
 /** A message in memory, or its offset in the broadcast log. */
-type Key = Message | Offset;
+type BurstKey = Message | Offset;
 
 /** Who takes deliveries: a session, or the members of a group together. */
 export interface Taker {
@@ -53,7 +53,7 @@ export interface Borrower {
  */
 export class Bursts {
   readonly loans = new Set<Loan>();
-  readonly #waiters = new Map<Key, number>();
+  readonly #waiters = new Map<BurstKey, number>();
   #bytes = 0;
 
   constructor(readonly limits: Limits, readonly timers: Timers) {}
@@ -63,7 +63,7 @@ export class Bursts {
   }
 
   /** One list more, or one less, has the message above its bound. */
-  count(key: Key, bytes: number, by: 1 | -1): void {
+  count(key: BurstKey, bytes: number, by: 1 | -1): void {
     const before = this.#waiters.get(key) ?? 0;
     if (before + by === 0) this.#waiters.delete(key);
     else this.#waiters.set(key, before + by);
@@ -83,7 +83,7 @@ export class Bursts {
 
 /** Keeps one list within its bound, or borrows for its newest deliveries while its taker reads. */
 export class Loan {
-  readonly #keys = new Fifo<Key>();
+  readonly #keys = new Fifo<BurstKey>();
   readonly #sizes = new Fifo<number>();
   #lent = 0;
   #largest = 0;
@@ -118,7 +118,7 @@ export class Loan {
   }
 
   /** A delivery of `bytes` was added to the list, which is above its bound. */
-  added(key: Key, bytes: number): void {
+  added(key: BurstKey, bytes: number): void {
     const { bursts, granted, lent, taker: { progress } } = this;
     if (!granted && lent === 0) return this.#bound();
     if (progress !== this.#seenAt) this.#onTrust = 0;

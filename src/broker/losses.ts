@@ -20,7 +20,7 @@ export interface Passing {
 }
 
 /** A reader and what it lost in one channel. */
-export interface Loss {
+export interface PositionLoss {
   readonly reader: string;
   readonly channel: string;
   /** These four are of the latest passing. */
@@ -39,7 +39,7 @@ export interface Loss {
  * least, if it lost more itself.
  */
 export class PositionLosses {
-  readonly #losses = new Map<string, Loss>();
+  readonly #losses = new Map<string, PositionLoss>();
   /** Passings of readers that are not, or no more, among the rows. */
   untracked = 0;
 
@@ -49,7 +49,7 @@ export class PositionLosses {
     return this.#losses.size;
   }
 
-  values(): IterableIterator<Loss> {
+  values(): IterableIterator<PositionLoss> {
     return this.#losses.values();
   }
 

@@ -2,9 +2,9 @@
 import { Acl } from "../auth/acl/acl.ts";
 import type { UserEntry } from "../auth/acl/document.ts";
 import {
+  type AclExplanation,
   EVERYTHING_ALLOWED_BODY,
   explain,
-  type Explanation,
   explanationBody,
   type GrantRow,
   type WithheldRow,
@@ -129,7 +129,7 @@ function answerLine(
   on.stderr(`saguin: ${quoted(user)}: rules with %c need a client id after the user: ${rules}\n`);
 }
 
-function tabLines({ user, grants, rates }: Explanation): string {
+function tabLines({ user, grants, rates }: AclExplanation): string {
   const figures = [
     rates.messagesPerSecond ?? "no bound",
     rates.bytesPerSecond ?? "no bound",
@@ -150,7 +150,7 @@ function verbsOf({ verbs, denies }: GrantRow): readonly string[] {
   return [...verbs, ...denies.map((feature) => `deny:${feature}`)];
 }
 
-function jsonLines({ user, grants, rates }: Explanation): string {
+function jsonLines({ user, grants, rates }: AclExplanation): string {
   const figures = {
     publish_rate: rates.messagesPerSecond ?? null,
     publish_bytes: rates.bytesPerSecond ?? null,
@@ -163,7 +163,7 @@ function jsonLines({ user, grants, rates }: Explanation): string {
 
 // ------------------------------------------------------------------------------------ one user
 
-function readable(explanation: Explanation): string {
+function readable(explanation: AclExplanation): string {
   const { user, clientId, file, entry, shadowed, grants } = explanation;
   const named = clientId === undefined ? "" : `, client id ${quoted(clientId)}`;
   const lines = [`user ${quoted(user)}${named}, by ${plain(file)}`];
@@ -204,7 +204,7 @@ function entryText({ pattern, place, roles }: UserEntry): string {
   return `${quoted(pattern.text)} at line ${place.line}, ${names}`;
 }
 
-function admission({ clientId, clientIdAllowed }: Explanation): string {
+function admission({ clientId, clientIdAllowed }: AclExplanation): string {
   if (clientIdAllowed === undefined) return "";
   const says = clientIdAllowed ? "admitted" : "refused at CONNECT, whatever is granted";
   return `; ${quoted(clientId ?? "")} is ${says}`;

@@ -5,7 +5,7 @@
 import { plain } from "../config/finding.ts";
 import { checkDatabase } from "../storage/check/check_database.ts";
 import { checkSnapshots } from "../storage/check/check_snapshots.ts";
-import type { Checked, CheckReport } from "../storage/check/report.ts";
+import type { CheckedCounts, CheckReport } from "../storage/check/report.ts";
 import { StorageFailure } from "../storage/contract.ts";
 import type { Target } from "../storage/postgresql/connection.ts";
 import { FileDirectory } from "../storage/snapshot/directory.ts";
@@ -61,7 +61,7 @@ export async function checkStorage(
   }
 }
 
-async function check(path: string | Target, report: CheckReport): Promise<Checked> {
+async function check(path: string | Target, report: CheckReport): Promise<CheckedCounts> {
   if (typeof path !== "string") {
     return (await import("../storage/postgresql/check.ts")).checkPostgresql(path, report);
   }

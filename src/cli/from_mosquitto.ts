@@ -8,7 +8,7 @@ import { reason } from "../config/walk.ts";
 import { readCarried, storeCarried } from "../mosquitto/carry_over.ts";
 import { Installation } from "../mosquitto/installation.ts";
 import { keyName, KEYS } from "../mosquitto/keys.ts";
-import { linesOf, Move, readText } from "../mosquitto/move.ts";
+import { linesOf, MosquittoImport, readText } from "../mosquitto/move.ts";
 import { DATABASE_NAME, translate } from "../mosquitto/translate.ts";
 import { systemClock } from "../platform/clock.ts";
 import { removeIfThere } from "../platform/files.ts";
@@ -23,7 +23,7 @@ export interface FromMosquittoCommand {
   readonly directory: string;
 }
 
-interface Checked {
+interface CheckedConfiguration {
   readonly configuration: Configuration;
   readonly credentials: Credentials;
 }
@@ -32,7 +32,7 @@ export interface MoveOptions {
   readonly stdout: (text: string) => void;
   readonly stderr: (text: string) => void;
   /** As `--check-config`; undefined, with the findings printed, where it refuses. */
-  readonly check: (file: string) => Checked | undefined;
+  readonly check: (file: string) => CheckedConfiguration | undefined;
 }
 
 /** Returns the exit code: 0 when what was written can be started, whatever had to be said of it. */
@@ -44,7 +44,7 @@ export async function fromMosquitto(
     on.stderr(`saguin: ${plain(says)}\n`);
     return 1;
   };
-  const move = new Move(resolve(command.file), resolve(command.directory));
+  const move = new MosquittoImport(resolve(command.file), resolve(command.directory));
   const fault = sourceFault(move.source);
   if (fault !== undefined) return refuse(`${move.source} ${fault}`);
   const now = systemClock.wall();

@@ -1,7 +1,7 @@
 /** `--route`: where a topic lands, and what a filter is served from. */
 import { BridgeRoutes, type Crossing } from "../bridge/describe.ts";
 import { plain } from "../config/finding.ts";
-import type { Channel, Configuration } from "../config/configuration.ts";
+import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
 import { loadConfiguration } from "../config/load.ts";
 import type { LoadOptions } from "../config/walk.ts";
 import { filterFault, isSystem } from "../topics/filter.ts";
@@ -26,7 +26,7 @@ export interface RouteStreams {
 }
 
 /** One line of an answer; null where broadcast has nothing to name. */
-interface Row {
+interface RouteLine {
   readonly subject: string;
   readonly channel: string | null;
   readonly type: string;
@@ -39,7 +39,7 @@ const REFUSED = 1;
 /** Resolves as the broker does: over the same claims, by the same functions. */
 export class RouteTable {
   readonly bridges: BridgeRoutes;
-  readonly #holders: TopicHolders<Channel>;
+  readonly #holders: TopicHolders<ChannelConfiguration>;
   readonly #ingest = new SubscriptionTree<string>();
 
   constructor(private readonly configuration: Configuration) {
@@ -55,14 +55,14 @@ export class RouteTable {
   }
 
   /** A topic's holder in one row; a filter's channels in one row each, most exact claim first. */
-  rows(subject: string): Row[] {
+  rows(subject: string): RouteLine[] {
     if (/[+#]/.test(subject)) return this.#filterRows(subject);
     const claim = this.#holders.claim(subject);
     if (claim === undefined) return [{ subject, channel: null, type: "broadcast", why: null }];
     return [{ subject, channel: claim.value.name, type: claim.value.type, why: claim.filter }];
   }
 
-  #filterRows(subject: string): Row[] {
+  #filterRows(subject: string): RouteLine[] {
     const served = { append: "replayed", latest: "current", queue: "excluded" } as const;
     const touched = [...this.#holders.touched(subject)].sort((a, b) => a.name < b.name ? -1 : 1);
     const rows = touched.map((channel) => ({
@@ -169,15 +169,15 @@ async function answerLines(table: RouteTable, json: boolean, on: RouteStreams): 
   return code;
 }
 
-function jsonLine({ subject, channel, type, why }: Row): string {
+function jsonLine({ subject, channel, type, why }: RouteLine): string {
   return `${visibleJson({ subject, channel, type, why })}\n`;
 }
 
-function tabLine({ subject, channel, type, why }: Row): string {
+function tabLine({ subject, channel, type, why }: RouteLine): string {
   return `${[subject, channel ?? "-", type, why ?? "-"].map(plain).join("\t")}\n`;
 }
 
-function readable(subject: string, rows: readonly Row[], table: RouteTable): string {
+function readable(subject: string, rows: readonly RouteLine[], table: RouteTable): string {
   let answers = rows.map((row) => `${sentence(subject, row)}\n`).join("");
   for (const name of table.tables(subject)) {
     answers += `${plain(subject)}: a row of ingest table ${name}\n`;
@@ -199,7 +199,7 @@ function crossed({ bridge, direction, filter, topic }: Crossing, table: RouteTab
   return `${rule}, brings it from the peer as ${topic}, into ${places}`;
 }
 
-function sentence(subject: string, { channel, type, why }: Row): string {
+function sentence(subject: string, { channel, type, why }: RouteLine): string {
   if (channel === null) return `${plain(subject)}: no channel; it is broadcast`;
   const name = `${plain(channel)} (${type})`;
   switch (why) {

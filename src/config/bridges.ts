@@ -1,7 +1,7 @@
 /** Bridges as the broker receives them. */
 import { createHash } from "node:crypto";
 import { expandBraces } from "../topics/braces.ts";
-import { parsePeer, type Peer } from "./peer.ts";
+import { parsePeer, type PeerAddress } from "./peer.ts";
 import type { Block } from "./settings.ts";
 
 /** The store in which bridges keep their notes, in every provider. */
@@ -9,7 +9,7 @@ export const BRIDGE_NOTES = "$saguin/bridges";
 
 export interface BridgeConfiguration {
   readonly name: string;
-  readonly peer: Peer;
+  readonly peer: PeerAddress;
   readonly clientId: string;
   readonly user: string | undefined;
   readonly passwordFile: string | undefined;

@@ -40,7 +40,7 @@ export interface Configuration {
    * Every channel in ascending order of its name's UTF-16 code units, each queue followed directly by
    * its derived dead-letter channel. The order carries no meaning for routing.
    */
-  readonly channels: readonly Channel[];
+  readonly channels: readonly ChannelConfiguration[];
 }
 
 // ------------------------------------------------------------------------------------------- listeners
@@ -317,9 +317,12 @@ export interface Limits {
 
 // ---------------------------------------------------------------------------------------- channels
 
-export type Channel = AppendChannel | LatestChannel | QueueChannel;
+export type ChannelConfiguration =
+  | AppendChannelConfiguration
+  | LatestChannelConfiguration
+  | QueueChannelConfiguration;
 
-interface ChannelBase {
+interface ChannelConfigurationBase {
   readonly name: string;
   /** As written, braces included; `<name>/#` where none is written. */
   readonly filter: string;
@@ -331,7 +334,7 @@ interface ChannelBase {
   readonly place: Place;
 }
 
-export interface AppendChannel extends ChannelBase {
+export interface AppendChannelConfiguration extends ChannelConfigurationBase {
   readonly type: "append";
   /** Where a reader without a stored position starts. */
   readonly start: "floor" | "tail";
@@ -342,14 +345,14 @@ export interface AppendChannel extends ChannelBase {
   readonly deadLetterOf: string | undefined;
 }
 
-export interface LatestChannel extends ChannelBase {
+export interface LatestChannelConfiguration extends ChannelConfigurationBase {
   readonly type: "latest";
   readonly retentionPeriodMs: number | undefined;
   /** How long a deletion is kept; undefined: for the channel's life. */
   readonly deletionRetentionPeriodMs: number | undefined;
 }
 
-export interface QueueChannel extends ChannelBase {
+export interface QueueChannelConfiguration extends ChannelConfigurationBase {
   readonly type: "queue";
   readonly maxBytes: number | undefined;
   readonly visibilityTimeoutMs: number;

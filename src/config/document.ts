@@ -31,7 +31,7 @@ const TOO_DEEP = "is nested too deeply to be read; no key lies that deep";
 /** Lines of one file that are reported as not YAML. */
 const MOST_SYNTAX_FAULTS = 10;
 
-export type Node = ScalarNode | MapNode | ListNode | EmptyNode;
+export type DocumentNode = ScalarNode | MapNode | ListNode | EmptyNode;
 
 export interface ScalarNode {
   readonly form: "scalar";
@@ -43,22 +43,22 @@ export interface ScalarNode {
   readonly include: boolean;
 }
 
-export interface Entry {
+export interface MapEntry {
   readonly key: string;
   readonly place: Place;
-  readonly value: Node;
+  readonly value: DocumentNode;
 }
 
 export interface MapNode {
   readonly form: "map";
   readonly place: Place;
-  readonly entries: readonly Entry[];
+  readonly entries: readonly MapEntry[];
 }
 
 export interface ListNode {
   readonly form: "list";
   readonly place: Place;
-  readonly items: readonly Node[];
+  readonly items: readonly DocumentNode[];
 }
 
 /** A key with nothing after it, or `null`. */
@@ -75,7 +75,7 @@ export function readDocument(
   bytes: Uint8Array,
   file: string,
   findings: Findings,
-): Node | undefined {
+): DocumentNode | undefined {
   const top: Place = { file, line: 1, column: 1 };
   if (bytes.length > LARGEST_FILE_BYTES) {
     findings.add(top, undefined, `is larger than ${LARGEST_FILE_BYTES / 1024 ** 2}MiB; split it`);
@@ -110,7 +110,7 @@ export function readDocument(
     findings.add(top, undefined, TOO_DEEP);
     return undefined;
   }
-  const reader = new Reader(file, lines, findings);
+  const reader = new DocumentReader(file, lines, findings);
   if (document.errors.length > 0) {
     reader.syntax(document.errors);
     return undefined;
@@ -133,7 +133,7 @@ function syntaxFault(code: string, message: string): string {
   return `is not YAML: ${sentence}`;
 }
 
-class Reader {
+class DocumentReader {
   constructor(
     private readonly file: string,
     private readonly lines: LineCounter,
@@ -161,7 +161,7 @@ class Reader {
     }
   }
 
-  node(yaml: YamlNode | null, otherwise: Place, path: string, depth: number): Node {
+  node(yaml: YamlNode | null, otherwise: Place, path: string, depth: number): DocumentNode {
     if (yaml === null) return { form: "empty", place: otherwise };
     const place = yaml.range ? this.place(yaml.range[0]) : otherwise;
     const shown = path === "" ? undefined : path;
@@ -206,8 +206,8 @@ class Reader {
     return { form: "scalar", place, text, quoted, include };
   }
 
-  #entries(map: YAMLMap, place: Place, path: string, depth: number): readonly Entry[] {
-    const entries: Entry[] = [];
+  #entries(map: YAMLMap, place: Place, path: string, depth: number): readonly MapEntry[] {
+    const entries: MapEntry[] = [];
     const first = new Map<string, Place>();
     for (const pair of map.items) {
       const yamlKey = pair.key as YamlNode | null;

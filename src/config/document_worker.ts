@@ -1,6 +1,6 @@
 /** Parses a large YAML file on a thread of its own: the parser cannot be interrupted. */
 import { type Steps, waitFor } from "../platform/steps.ts";
-import { type Entry, type Node, readDocument } from "./document.ts";
+import { type DocumentNode, type MapEntry, readDocument } from "./document.ts";
 import { type Finding, Findings } from "./finding.ts";
 
 /** A smaller file is parsed in less time than a thread takes to start. */
@@ -22,7 +22,7 @@ interface DocumentAnswer {
 
 /** A node or a key. `content` is its text, or how many children follow. */
 type Flat = [
-  form: Node["form"] | "key",
+  form: DocumentNode["form"] | "key",
   line: number,
   column: number,
   content: string | number,
@@ -35,7 +35,7 @@ export function* readDocumentAside(
   request: DocumentRequest,
   findings: Findings,
   spawn: (() => Worker) | undefined,
-): Steps<Node | undefined> {
+): Steps<DocumentNode | undefined> {
   const { bytes, file } = request;
   if (spawn === undefined || bytes.length < LARGE_BYTES) return readDocument(bytes, file, findings);
   const worker = spawn();
@@ -65,7 +65,7 @@ export function answerDocument({ bytes, file }: DocumentRequest): DocumentAnswer
   return { pieces, found: findings.all };
 }
 
-function flatten(node: Node, flat: Flat[]): void {
+function flatten(node: DocumentNode, flat: Flat[]): void {
   const head = [node.form, node.place.line, node.place.column] as const;
   if (node.form === "empty") flat.push([...head, 0]);
   else if (node.form === "scalar") flat.push([...head, node.text, node.quoted, node.include]);
@@ -85,18 +85,18 @@ function* unpack(pieces: readonly string[]): Generator<Flat> {
   for (const piece of pieces) yield* JSON.parse(piece);
 }
 
-function* rebuild(flat: Iterator<Flat>, file: string): Steps<Node> {
+function* rebuild(flat: Iterator<Flat>, file: string): Steps<DocumentNode> {
   const [form, line, column, content, quoted, include] = flat.next().value;
   const place = { file, line, column };
   yield;
   if (form === "empty") return { form, place };
   if (form === "scalar") return { form, place, text: content, quoted, include };
   if (form === "list") {
-    const items: Node[] = [];
+    const items: DocumentNode[] = [];
     while (items.length < content) items.push(yield* rebuild(flat, file));
     return { form, place, items };
   }
-  const entries: Entry[] = [];
+  const entries: MapEntry[] = [];
   while (entries.length < content) {
     const [, line, column, key] = flat.next().value;
     entries.push({ key, place: { file, line, column }, value: yield* rebuild(flat, file) });

@@ -2,7 +2,7 @@
  * Reads `columns`, `levels` and `index` of an ingest route. A setting is a list of texts, so each item is
  * kept as one line of YAML whose collections are JSON.
  */
-import type { MapNode, Node } from "./document.ts";
+import type { DocumentNode, MapNode } from "./document.ts";
 import { COLUMN_TYPES, type ColumnType, type DocumentPath } from "./ingest_table.ts";
 import { list, type RefuseItem } from "./reading.ts";
 import { yamlKey, yamlText } from "./yaml_text.ts";
@@ -42,7 +42,7 @@ export function pathOf(text: string): DocumentPath | undefined {
   return typeof path[0] === "number" ? ["payload", ...path] : path;
 }
 
-export function readColumns(node: Node, refuse: RefuseItem): string[] | undefined {
+export function readColumns(node: DocumentNode, refuse: RefuseItem): string[] | undefined {
   if (node.form !== "map") return undefined;
   return node.entries.flatMap(({ key: name, value }) => {
     if (value.form === "map") return [`${yamlKey(name)}: ${readColumn(name, value, refuse)}`];
@@ -68,7 +68,7 @@ function readColumn(name: string, node: MapNode, refuse: RefuseItem): string {
   return JSON.stringify(column, keys);
 }
 
-export function readLevels(node: Node, refuse: RefuseItem): string[] | undefined {
+export function readLevels(node: DocumentNode, refuse: RefuseItem): string[] | undefined {
   if (node.form !== "map") return undefined;
   return node.entries.flatMap(({ key: name, value }) => {
     if (value.form === "scalar" && /^[1-9]\d{0,3}$/.test(value.text)) {
@@ -79,7 +79,7 @@ export function readLevels(node: Node, refuse: RefuseItem): string[] | undefined
   });
 }
 
-export function readIndexes(node: Node, refuse: RefuseItem): string[] | undefined {
+export function readIndexes(node: DocumentNode, refuse: RefuseItem): string[] | undefined {
   if (node.form !== "list") return undefined;
   return node.items.map((item) => {
     const parts = item.form === "list" ? item.items : [item];

@@ -3,18 +3,18 @@
  * written, so a new kind is one member of `Kind` and one entry here.
  */
 import { addressFault } from "./address.ts";
-import type { Node } from "./document.ts";
+import type { DocumentNode } from "./document.ts";
 import { itemOf, pairsOf, readColumns, readIndexes, readLevels } from "./ingest_items.ts";
 import { COLUMN_TYPES } from "./ingest_table.ts";
 import {
   checked,
   list,
+  type ParsedValue,
   pathWanted,
   range,
   readBytes,
   readCount,
   readFlag,
-  type Reading,
   readMode,
   readMs,
   readPath,
@@ -34,9 +34,9 @@ interface Treatment<K extends Kind> {
   /** What the reference says that the key takes. */
   takes(kind: K): string;
   /** Reads a kind that is one text. */
-  read?(kind: K, written: Written, key: Key): Reading;
+  read?(kind: K, written: Written, key: Key): ParsedValue;
   /** Reads a kind that is several texts; undefined when `node` has another form. */
-  readItems?(kind: K, node: Node, refuse: RefuseItem): string[] | undefined;
+  readItems?(kind: K, node: DocumentNode, refuse: RefuseItem): string[] | undefined;
   /** The lines of `--check-config --output`. Without it the text is quoted where YAML needs that. */
   yaml?(name: string, setting: Setting): string[];
   /** The value in the operations API. Without it, the text as it was written. */
@@ -134,7 +134,7 @@ const KINDS: { readonly [Of in Kind["of"]]: Treatment<KindOf<Of>> } = {
   rows: { wanted: () => "a list of mappings", takes: () => "list of mappings" },
 };
 
-function notEmpty(kind: Kind, { text }: Written): Reading {
+function notEmpty(kind: Kind, { text }: Written): ParsedValue {
   return text === "" ? { fault: `is empty; write ${wanted(kind)}` } : { value: text };
 }
 
@@ -152,7 +152,7 @@ export function isScalarKind(kind: Kind): boolean {
 }
 
 /** Reads one text as a value of `key`. A fault ends a sentence: what is wrong; what to write. */
-export function read(key: Key, written: Written): Reading {
+export function read(key: Key, written: Written): ParsedValue {
   const reading = treatmentOf(key.kind).read?.(key.kind, written, key);
   if (reading === undefined) throw new TypeError(`${key.path} holds no single text`);
   return reading;

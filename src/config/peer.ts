@@ -1,5 +1,5 @@
 /** Where another broker is reached. */
-export interface Peer {
+export interface PeerAddress {
   /** As written. */
   readonly text: string;
   /** Without the brackets of an IPv6 address. */
@@ -30,7 +30,7 @@ export function peerFault(text: string): string | undefined {
 }
 
 /** `text` has no fault. */
-export function parsePeer(text: string): Peer {
+export function parsePeer(text: string): PeerAddress {
   const [, scheme, address, name, port, path = "/mqtt"] = PEER.exec(text)!;
   return {
     text,

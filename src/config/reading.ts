@@ -1,9 +1,9 @@
 /** Reads one written text as the table says, or says what is wrong with it and what to write. */
-import type { Node, ScalarNode } from "./document.ts";
-import { type Key, type KindOf, NONE, type Value } from "./table/key.ts";
+import type { DocumentNode, ScalarNode } from "./document.ts";
+import { type Key, type KindOf, NONE, type SettingValue } from "./table/key.ts";
 import { readDuration, readSize, writeDuration, writeSize } from "./units.ts";
 
-export type Reading = { readonly value: Value } | { readonly fault: string };
+export type ParsedValue = { readonly value: SettingValue } | { readonly fault: string };
 
 /** Shown as an example, where the key can take it. */
 const EXAMPLE_MS = 90_000;
@@ -12,14 +12,14 @@ const EXAMPLE_BYTES = 64 * 1024 ** 2;
 export type Written = Pick<ScalarNode, "text" | "quoted">;
 
 /** Refuses one item of a list, or the one called `name` of a mapping. */
-export type RefuseItem = (item: Node, says: string, name?: string) => void;
+export type RefuseItem = (item: DocumentNode, says: string, name?: string) => void;
 
-export function readWord(kind: KindOf<"word">, { text }: Written, key: Key): Reading {
+export function readWord(kind: KindOf<"word">, { text }: Written, key: Key): ParsedValue {
   if (kind.words.includes(text)) return { value: text };
   return fault(`is not ${kind.noun}`, key.why, `write ${list(kind.words)}${orLeaveOut(key)}`);
 }
 
-export function readFlag({ text, quoted }: Written, { why }: Key): Reading {
+export function readFlag({ text, quoted }: Written, { why }: Key): ParsedValue {
   const isFlag = text === "true" || text === "false";
   if (isFlag && !quoted) return { value: text === "true" };
   const says = isFlag ? "is a text in quotes" : "is neither true nor false";
@@ -28,7 +28,7 @@ export function readFlag({ text, quoted }: Written, { why }: Key): Reading {
 
 export function readTexts(
   kind: KindOf<"texts">,
-  node: Node,
+  node: DocumentNode,
   refuse: RefuseItem,
 ): string[] | undefined {
   if (node.form !== "list") return undefined;
@@ -39,7 +39,11 @@ export function readTexts(
   });
 }
 
-export function readCount(kind: KindOf<"count">, { text, quoted }: Written, { why }: Key): Reading {
+export function readCount(
+  kind: KindOf<"count">,
+  { text, quoted }: Written,
+  { why }: Key,
+): ParsedValue {
   if (text === NONE) return orNone(kind.none, kind, why);
   if (!/^\d+$/.test(text)) {
     const says = /^-\d+$/.test(text) ? "is below zero" : "is not a whole number";
@@ -49,7 +53,7 @@ export function readCount(kind: KindOf<"count">, { text, quoted }: Written, { wh
   return within(Number(text), kind, why);
 }
 
-export function readBytes(kind: KindOf<"size">, { text }: Written, { why }: Key): Reading {
+export function readBytes(kind: KindOf<"size">, { text }: Written, { why }: Key): ParsedValue {
   if (text === NONE) return orNone(kind.none, kind, why);
   const reading = readSize(text);
   if (!("fault" in reading)) return within(reading.bytes, kind, why);
@@ -62,7 +66,7 @@ export function readBytes(kind: KindOf<"size">, { text }: Written, { why }: Key)
   );
 }
 
-export function readMs(kind: KindOf<"duration">, { text }: Written, { why }: Key): Reading {
+export function readMs(kind: KindOf<"duration">, { text }: Written, { why }: Key): ParsedValue {
   if (text === NONE) return orNone(kind.none, kind, why);
   const reading = readDuration(text);
   const units = kind.subsecond ? "ms, s, m, h or d" : "s, m, h or d";
@@ -84,7 +88,7 @@ function orNone(
   none: string | undefined,
   kind: KindOf<"count" | "size" | "duration">,
   why: string | undefined,
-): Reading {
+): ParsedValue {
   return none === undefined
     ? fault("cannot be none", why, `write ${range(kind)}`)
     : { value: NONE };
@@ -94,7 +98,7 @@ function within(
   value: number,
   kind: KindOf<"count" | "size" | "duration">,
   why: string | undefined,
-): Reading {
+): ParsedValue {
   if (value < kind.min) {
     const says = value === 0 ? "is zero" : `is below ${unit(kind, kind.min)}`;
     return fault(says, why, `write ${range(kind)}`);
@@ -131,7 +135,7 @@ function unit(kind: KindOf<"count" | "size" | "duration">, value: number): strin
   return kind.of === "size" ? writeSize(value) : writeDuration(value);
 }
 
-export function readPath(kind: KindOf<"path">, { text }: Written): Reading {
+export function readPath(kind: KindOf<"path">, { text }: Written): ParsedValue {
   if (kind.none !== undefined && text === NONE) return { value: NONE };
   if (text.includes("\0")) {
     return fault("holds a NUL character", undefined, `write ${pathWanted(kind)}`);
@@ -147,7 +151,7 @@ export function pathWanted(kind: KindOf<"path">): string {
   return "a path that begins with /";
 }
 
-export function readMode({ text, quoted }: Written): Reading {
+export function readMode({ text, quoted }: Written): ParsedValue {
   if (/^0?[0-7]{3}$/.test(text) && quoted) return { value: text };
   return fault(
     quoted ? "is not a socket's permissions" : "stands without quotes, where it could be a decimal",
@@ -156,12 +160,12 @@ export function readMode({ text, quoted }: Written): Reading {
   );
 }
 
-export function checked(text: string, faultOf: string | undefined): Reading {
+export function checked(text: string, faultOf: string | undefined): ParsedValue {
   if (faultOf !== undefined) return { fault: faultOf };
   return text === "" ? { fault: "is empty; write a text" } : { value: text };
 }
 
-function fault(says: string, why: string | undefined, remedy: string): Reading {
+function fault(says: string, why: string | undefined, remedy: string): ParsedValue {
   return { fault: `${says}${why === undefined ? "" : `: ${why}`}; ${remedy}` };
 }
 

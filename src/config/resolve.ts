@@ -11,9 +11,9 @@ import { resolveTable } from "./resolve_table.ts";
 import { cleanPath } from "./checks/storage.ts";
 import type {
   AmqpConfiguration,
-  AppendChannel,
+  AppendChannelConfiguration,
   BackoffConfiguration,
-  Channel,
+  ChannelConfiguration,
   Configuration,
   IngestConfiguration,
   IngestRoute,
@@ -24,7 +24,7 @@ import type {
   OperationsListenerConfiguration,
   ProviderConfiguration,
   PublishCommit,
-  QueueChannel,
+  QueueChannelConfiguration,
   TlsConfiguration,
 } from "./configuration.ts";
 import { NamedFiles } from "./named_files.ts";
@@ -334,9 +334,9 @@ function resolveLimits(limits: Block): Limits {
   };
 }
 
-function resolveChannels(blocks: readonly Block[]): readonly Channel[] {
+function resolveChannels(blocks: readonly Block[]): readonly ChannelConfiguration[] {
   const byName = [...blocks].sort((a, b) => a.name < b.name ? -1 : 1);
-  const channels: Channel[] = [];
+  const channels: ChannelConfiguration[] = [];
   for (const block of byName) {
     const channel = resolveChannel(block);
     channels.push(channel);
@@ -345,7 +345,7 @@ function resolveChannels(blocks: readonly Block[]): readonly Channel[] {
   return channels;
 }
 
-function resolveChannel(block: Block): Channel {
+function resolveChannel(block: Block): ChannelConfiguration {
   const filter = text(block, "filter");
   const filters = expandBraces(filter);
   if (isFault(filters)) throw new TypeError(`${block.path}.filter was not checked`);
@@ -389,7 +389,7 @@ function resolveChannel(block: Block): Channel {
 }
 
 /** The channel that takes what a queue gives up on. */
-function deadLetters(queue: QueueChannel, block: Block): AppendChannel {
+function deadLetters(queue: QueueChannelConfiguration, block: Block): AppendChannelConfiguration {
   const filter = deadLetterFilter(queue.filter);
   return {
     name: queue.deadLetter,

@@ -3,7 +3,7 @@
  * that was written, or that the table fills in, with its value and its place.
  */
 import type { Place } from "./finding.ts";
-import { type Key, NONE, type Value } from "./table/key.ts";
+import { type Key, NONE, type SettingValue } from "./table/key.ts";
 
 export interface Setting {
   readonly key: Key;
@@ -13,7 +13,7 @@ export interface Setting {
   readonly place: Place;
   /** As in the file, or as it would be written there. */
   readonly text: string;
-  readonly value: Value;
+  readonly value: SettingValue;
   /** False for what the table filled in. */
   readonly written: boolean;
 }
@@ -52,7 +52,7 @@ export class Block {
   }
 
   /** As read; `none` stays the word. Undefined when absent or refused. */
-  value(key: string): Value | undefined {
+  value(key: string): SettingValue | undefined {
     return this.settings.get(key)?.value;
   }
 

@@ -1,13 +1,13 @@
 /** Reads a document against the schema table: every key known, in its place, of its kind. */
 import { readNamedFile } from "../platform/files.ts";
 import { errorText } from "../platform/log.ts";
-import type { Entry, ListNode, MapNode, Node, ScalarNode } from "./document.ts";
+import type { DocumentNode, ListNode, MapEntry, MapNode, ScalarNode } from "./document.ts";
 import { readDocument } from "./document.ts";
 import { at, type Findings, type Place } from "./finding.ts";
 import { isScalarKind, read, treatmentOf, wanted } from "./kinds.ts";
 import { list } from "./reading.ts";
 import { Block, Settings } from "./settings.ts";
-import type { Key, Kind, KindOf, Value } from "./table/key.ts";
+import type { Key, Kind, KindOf, SettingValue } from "./table/key.ts";
 import { REFUSED_KEYS } from "./table/refused.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "./table/schema.ts";
 import { meantKey, unknownKey } from "./unknown.ts";
@@ -31,7 +31,7 @@ const REFUSED: ReadonlyMap<string, string> = new Map(
 );
 
 /** Reads the root of the main file. */
-export function walk(root: Node, findings: Findings, options: LoadOptions): Settings {
+export function walk(root: DocumentNode, findings: Findings, options: LoadOptions): Settings {
   const settings = new Settings("", { ...root.place, line: 1, column: 1 });
   const walker = new Walker(settings, findings, options);
   if (root.form === "empty") {
@@ -62,7 +62,7 @@ class Walker {
   ) {}
 
   /** Fills `block` from the entries of its mapping, then with what the table adds. */
-  fill(block: Block, schema: SchemaNode, entries: readonly Entry[]): void {
+  fill(block: Block, schema: SchemaNode, entries: readonly MapEntry[]): void {
     const written = new Map(entries.map((entry) => [entry.key, entry]));
     // The type comes first: it decides which of the other keys may stand here.
     for (const entry of entries) {
@@ -77,7 +77,7 @@ class Walker {
     }
   }
 
-  #entry(block: Block, schema: SchemaNode, entry: Entry, type?: string): void {
+  #entry(block: Block, schema: SchemaNode, entry: MapEntry, type?: string): void {
     const path = below(block, entry.key);
     const child = entry.key === "*" ? undefined : schema.children.get(entry.key);
     if (child?.key === undefined) {
@@ -104,7 +104,7 @@ class Walker {
     else this.#collection(block, entry, child, key, path);
   }
 
-  #scalar(block: Block, name: string, key: Key, node: Node, path: string): void {
+  #scalar(block: Block, name: string, key: Key, node: DocumentNode, path: string): void {
     if (node.form !== "scalar") {
       block.refuse(name);
       const says = node.form === "empty"
@@ -130,13 +130,13 @@ class Walker {
     path: string,
     place: Place,
     text: string,
-    value: Value,
+    value: SettingValue,
     written: boolean,
   ): void {
     block.settings.set(name, { key, path, place, text, value, written });
   }
 
-  #collection(block: Block, entry: Entry, schema: SchemaNode, key: Key, path: string): void {
+  #collection(block: Block, entry: MapEntry, schema: SchemaNode, key: Key, path: string): void {
     const { kind } = key;
     const node = entry.value;
     if (!isOfForm(kind, node)) block.refuse(entry.key);
@@ -158,7 +158,7 @@ class Walker {
     }
   }
 
-  #block(key: Key, node: Node, path: string, schema: SchemaNode, place: Place): Block {
+  #block(key: Key, node: DocumentNode, path: string, schema: SchemaNode, place: Place): Block {
     const block = new Block(path, place);
     if (node.form === "map") this.fill(block, schema, node.entries);
     else if (node.form === "empty") this.fill(block, schema, []);
@@ -169,7 +169,7 @@ class Walker {
     return block;
   }
 
-  #wrongForm(key: Key, node: Node, path: string): void {
+  #wrongForm(key: Key, node: DocumentNode, path: string): void {
     const remedy = `write ${wanted(key.kind)}`;
     const why = key.why === undefined ? "" : `: ${key.why}`;
     if (node.form === "scalar") {
@@ -182,7 +182,13 @@ class Walker {
   }
 
   /** One listener is named after its kind; of several, each has a name of its own. */
-  #listeners(key: Key, node: Node, path: string, schema: SchemaNode, place: Place): Block[] {
+  #listeners(
+    key: Key,
+    node: DocumentNode,
+    path: string,
+    schema: SchemaNode,
+    place: Place,
+  ): Block[] {
     if (node.form !== "list") {
       return [this.#block(key, node, listenerPath(path, node, undefined), schema, place)];
     }
@@ -195,7 +201,7 @@ class Walker {
     });
   }
 
-  #rows(key: Key, node: Node, path: string, schema: SchemaNode, place: Place): Block[] {
+  #rows(key: Key, node: DocumentNode, path: string, schema: SchemaNode, place: Place): Block[] {
     if (node.form !== "list" || node.items.length === 0) {
       if (node.form === "list" || node.form === "empty") {
         this.findings.add(place, path, `is empty; write ${wanted(key.kind)}`);
@@ -209,7 +215,7 @@ class Walker {
         return this.#block({ ...key, kind: { of: "block" } }, item, itemPath, schema, item.place);
       }
       const block = new Block(itemPath, item.place);
-      const entries = short(item.text).map(([name, text]): Entry => ({
+      const entries = short(item.text).map(([name, text]): MapEntry => ({
         key: name,
         place: item.place,
         value: { form: "scalar", place: item.place, text, quoted: item.quoted, include: false },
@@ -222,7 +228,7 @@ class Walker {
   /** A mapping of names, or where the table allows it a list of mappings and `!include`. */
   #named(
     kind: KindOf<"named">,
-    node: Node,
+    node: DocumentNode,
     path: string,
     schema: SchemaNode,
     place: Place,
@@ -273,7 +279,7 @@ class Walker {
 
   #namedThing(
     kind: KindOf<"named">,
-    entry: Entry,
+    entry: MapEntry,
     path: string,
     schema: SchemaNode,
   ): Block {
@@ -292,7 +298,7 @@ class Walker {
   }
 
   /** The mapping of an included file; whatever else it holds is a finding of that file. */
-  #include(item: ScalarNode, path: string, noun: string): Node | undefined {
+  #include(item: ScalarNode, path: string, noun: string): DocumentNode | undefined {
     const directory = item.place.file.replace(/[^/]*$/, "");
     const file = item.text.startsWith("/") ? item.text : directory + item.text;
     if (/[*?]/.test(item.text)) {
@@ -320,7 +326,7 @@ class Walker {
     return undefined;
   }
 
-  #notAGroup(node: Node, path: string, noun: string): void {
+  #notAGroup(node: DocumentNode, path: string, noun: string): void {
     const says = `has an item that is neither !include nor a mapping; write ${noun} names`;
     this.findings.add(node.place, path, says, node.form === "scalar" ? node.text : undefined);
   }
@@ -332,7 +338,7 @@ class Walker {
     this.findings.add(node.place, path, says, `!include ${node.text}`);
   }
 
-  #items(block: Block, { key: name, value: node }: Entry, key: Key, path: string): void {
+  #items(block: Block, { key: name, value: node }: MapEntry, key: Key, path: string): void {
     const texts = treatmentOf(key.kind).readItems?.(key.kind, node, (item, says, of) => {
       block.refuse(name);
       const text = item.form === "scalar" ? item.text : undefined;
@@ -401,7 +407,7 @@ function below(block: Block, key: string): string {
 }
 
 /** `broker.mqtt.listen.tcp` for a listener named after its kind, else with its name in brackets. */
-function listenerPath(path: string, listener: Node, otherwise: string | undefined): string {
+function listenerPath(path: string, listener: DocumentNode, otherwise: string | undefined): string {
   const entry = listener.form === "map"
     ? listener.entries.find(({ key }) => key === "name")
     : undefined;
@@ -410,7 +416,7 @@ function listenerPath(path: string, listener: Node, otherwise: string | undefine
 }
 
 /** Whether a collection can be read from `node` at all; what is wrong with it is found on the way. */
-function isOfForm(kind: Kind, node: Node): boolean {
+function isOfForm(kind: Kind, node: DocumentNode): boolean {
   switch (kind.of) {
     case "block":
       return node.form === "map" || node.form === "empty";
@@ -425,7 +431,7 @@ function isOfForm(kind: Kind, node: Node): boolean {
 /** Whether a list holds bare names, or the keys of one thing an item, where mappings of names belong. */
 function isListOfThings({ items }: ListNode, schema: SchemaNode): boolean {
   const keys = schema.children.get("*")?.children;
-  const isKey = ({ key, value }: Entry) =>
+  const isKey = ({ key, value }: MapEntry) =>
     value.form === "scalar" && (key === "name" || keys?.has(key));
   return items.some((item) => item.form === "map" && item.entries.some(isKey)) ||
     (items.length > 0 && items.every((item) => item.form === "scalar" && !item.include));

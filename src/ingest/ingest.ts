@@ -1,5 +1,5 @@
 import type { Context } from "../broker/context.ts";
-import type { Copies, Copying, Origin } from "../broker/publishing/copies.ts";
+import type { Copies, Copying, Protocol } from "../broker/publishing/copies.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
@@ -8,17 +8,17 @@ import { type Message, recordSize } from "../storage/record.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 import { errorText } from "../platform/log.ts";
 import { binaryDocument } from "../storage/tables/document.ts";
-import { type Decoder, Decoders } from "./payloads/decoders.ts";
+import { Decoders, type PayloadDecoder } from "./payloads/decoders.ts";
 import { TableQueries } from "./queries.ts";
 import { IngestRetention } from "./retention.ts";
 import { TableCounts } from "./table_counts.ts";
 import { IngestMaintenance } from "./maintenance.ts";
 
-interface Route {
+interface TableRoute {
   /** Its place in the configuration. */
   readonly order: number;
   readonly table: number;
-  readonly decode: Decoder | undefined;
+  readonly decode: PayloadDecoder | undefined;
 }
 
 const encoder = new TextEncoder();
@@ -30,7 +30,7 @@ export class Ingest implements Copying {
   readonly maintenance: IngestMaintenance;
   readonly queries: TableQueries;
   readonly #retention: IngestRetention;
-  readonly #routes = new SubscriptionTree<Route, number>();
+  readonly #routes = new SubscriptionTree<TableRoute, number>();
 
   constructor(
     private readonly configuration: IngestConfiguration,
@@ -75,7 +75,7 @@ export class Ingest implements Copying {
     this.#retention.stop();
   }
 
-  takes(topic: string, origin: Origin): boolean {
+  takes(topic: string, origin: Protocol): boolean {
     if (origin === "amqp" && !this.configuration.includeAmqp) return false;
     let routed = false;
     this.#routes.match(topic, () => void (routed = true));
@@ -83,10 +83,10 @@ export class Ingest implements Copying {
   }
 
   /** A row a table, by the first route that leads there; none of a retained value's removal. */
-  copies(message: Message, origin: Origin): Copies | undefined {
+  copies(message: Message, origin: Protocol): Copies | undefined {
     if (origin === "amqp" && !this.configuration.includeAmqp) return undefined;
     if (message.retain && message.payload.byteLength === 0) return undefined;
-    let routes: Route[] | undefined;
+    let routes: TableRoute[] | undefined;
     this.#routes.match(message.topic, (route) => void (routes ??= []).push(route));
     if (routes === undefined) return undefined;
     if (routes.length > 1) routes.sort((a, b) => a.order - b.order);
@@ -108,7 +108,7 @@ class IngestedCopies implements Copies {
     private readonly tables: readonly TableCounts[],
   ) {}
 
-  enter({ table, decode }: Route): void {
+  enter({ table, decode }: TableRoute): void {
     const { store } = this;
     if (this.rows.some((row) => row.table === table)) return;
     const message = decode === undefined
@@ -118,7 +118,7 @@ class IngestedCopies implements Copies {
     this.bytes += recordSize(message);
   }
 
-  #decoded(table: number, decode: Decoder): string {
+  #decoded(table: number, decode: PayloadDecoder): string {
     const { payload, topic } = this.message;
     try {
       return decode(payload, topic);

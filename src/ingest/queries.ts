@@ -10,7 +10,7 @@ import type {
   ScannedRow,
 } from "../storage/ingest.ts";
 import { BUCKET, figureColumns, type Figures, readFigures } from "../storage/tables/figures.ts";
-import { type Answer, type Figure, QueryLimitExceeded, type TableQuery } from "./query.ts";
+import { type Figure, QueryLimitExceeded, type QueryResult, type TableQuery } from "./query.ts";
 import type { KeptRollup } from "./rollup.ts";
 import { Groups, Tally } from "./tally.ts";
 
@@ -34,7 +34,7 @@ export class TableQueries {
    * The answer counts against the room of all questions until `use` has ended.
    * @throws BeyondBounds, StorageFailure
    */
-  async ask<T>(query: TableQuery, use: (answer: Answer) => Promise<T>): Promise<T> {
+  async ask<T>(query: TableQuery, use: (answer: QueryResult) => Promise<T>): Promise<T> {
     using inquiry = new Inquiry(query, this.store, this.clock, this.#held);
     const { kind, every, table, zone } = query;
     if (kind === "last") return await use(await inquiry.last());
@@ -70,7 +70,7 @@ class Inquiry implements Disposable {
     this.#release();
   }
 
-  async last(): Promise<Answer> {
+  async last(): Promise<QueryResult> {
     const { by, values, skipsNull } = this.query;
     const scans = skipsNull ? values.map((value) => [value]) : [values];
     const groups = new Groups<ScannedRow[]>(() => []);
@@ -95,7 +95,7 @@ class Inquiry implements Disposable {
     return { source: this.#scan.table, columns: this.#scan.columns, rows };
   }
 
-  async readings(): Promise<Answer> {
+  async readings(): Promise<QueryResult> {
     const groups = new Groups<ScannedRow[]>(() => []);
     await this.#read(this.#scan, (row) => {
       this.#charge(row);
@@ -107,7 +107,7 @@ class Inquiry implements Disposable {
     return { source: this.#scan.table, columns: this.#scan.columns, rows };
   }
 
-  async figures(buckets: Buckets, rollups: readonly KeptRollup[]): Promise<Answer> {
+  async figures(buckets: Buckets, rollups: readonly KeptRollup[]): Promise<QueryResult> {
     const { time, by, values, from, to } = this.query;
     for (const kept of rollups.toSorted((a, b) => b.buckets.widthMs - a.buckets.widthMs)) {
       const { rollup } = kept;
@@ -177,7 +177,7 @@ class Inquiry implements Disposable {
     };
   }
 
-  #answerOf(source: string, tally: Tally): Answer {
+  #answerOf(source: string, tally: Tally): QueryResult {
     const { by, values, figures: wanted } = this.query;
     return {
       source,

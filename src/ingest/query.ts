@@ -24,7 +24,7 @@ export interface TableQuery {
   readonly figures: readonly Figure[];
 }
 
-export interface Answer {
+export interface QueryResult {
   /** The table or rollup that was read. */
   readonly source: string;
   /** Of the cells after the time. */

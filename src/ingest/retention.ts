@@ -8,7 +8,7 @@ import type { IngestStore } from "../storage/ingest.ts";
 /** The shortest time between two sweeps, as for channels. */
 const SHORTEST_SWEEP_MS = 1_000;
 
-interface Swept {
+interface SweptTable {
   readonly name: string;
   /** Its place in the store. */
   readonly table: number;
@@ -17,7 +17,7 @@ interface Swept {
 
 /** Deletes rows older than their table's `retention_period`, by the time they were received. */
 export class IngestRetention {
-  readonly #swept: readonly Swept[];
+  readonly #swept: readonly SweptTable[];
   readonly #everyMs: number;
   readonly #startedAt: number;
   #timer: Timer | undefined;
@@ -54,13 +54,13 @@ export class IngestRetention {
   }
 
   async #begin(): Promise<void> {
-    const due: Swept[] = [];
+    const due: SweptTable[] = [];
     const began = this.context.clock.monotonic();
     for (const each of this.#swept) if (await this.mayTrim(each.table)) due.push(each);
     await withoutStep(this.context.clock, () => this.#sweep(due, began)).finally(() => this.#arm());
   }
 
-  async #sweep(due: readonly Swept[], began: number): Promise<void> {
+  async #sweep(due: readonly SweptTable[], began: number): Promise<void> {
     const now = toMilliseconds(this.context.clock.wall());
     const runMs = this.context.clock.monotonic() - this.#startedAt;
     // Rows that came while the rollups were working may not be counted yet, however old they are by now.
@@ -73,7 +73,11 @@ export class IngestRetention {
   }
 
   /** One that fails is said, and runs again at its next turn. */
-  async #trim({ name, table }: Swept, before: number, after: number | undefined): Promise<void> {
+  async #trim(
+    { name, table }: SweptTable,
+    before: number,
+    after: number | undefined,
+  ): Promise<void> {
     let removed = 0;
     try {
       while (!this.#stopped) {

@@ -1,5 +1,11 @@
 import type { ByteLink } from "./byte_link.ts";
-import { type Accepted, type Carried, carry, type Layer, type LayerContext } from "./layers.ts";
+import {
+  type AcceptedSocket,
+  carry,
+  type Layer,
+  type LayerContext,
+  type LayeredConnection,
+} from "./layers.ts";
 
 /** The connections of one listener whose layers are being put on, each with a deadline. */
 export class Handshakes {
@@ -17,7 +23,7 @@ export class Handshakes {
   }
 
   /** Undefined when there is nothing to serve: the connection is closed. Never rejects. */
-  async carry(accepted: Accepted): Promise<Carried | undefined> {
+  async carry(accepted: AcceptedSocket): Promise<LayeredConnection | undefined> {
     const { link } = accepted;
     this.#links.add(link);
     const deadline = this.context.timers.after(this.deadlineMs, () => link.close());

@@ -7,14 +7,14 @@ import type { TlsTerminator } from "./tls_terminator.ts";
 import type { CertificateProof } from "./client_trust.ts";
 
 /** A connection as it was accepted. */
-export interface Accepted {
+export interface AcceptedSocket {
   readonly link: ByteLink;
   /** Peer address as logs print it. */
   readonly address: string;
 }
 
 /** What one connection has become so far. */
-export interface Carried extends Accepted {
+export interface LayeredConnection extends AcceptedSocket {
   /** Somebody was vouched for: a certificate was verified, here or by a proxy. It may name nobody. */
   readonly certified: boolean;
   /** The user name that a certificate or a proxy proved. */
@@ -39,15 +39,23 @@ export interface LayerContext {
  * One layer of a connection, put on before its protocol begins. Undefined when that failed: the reason is
  * then logged and the link below is not used any more. Ends when the link below is closed. Never rejects.
  */
-export type Layer = (below: Carried, context: LayerContext) => Promise<Carried | undefined>;
+export type Layer = (
+  below: LayeredConnection,
+  context: LayerContext,
+) => Promise<LayeredConnection | undefined>;
 
 /** Puts on all layers of a listener, in order; undefined when one of them failed. Never rejects. */
 export async function carry(
-  { link, address }: Accepted,
+  { link, address }: AcceptedSocket,
   layers: readonly Layer[],
   context: LayerContext,
-): Promise<Carried | undefined> {
-  let carried: Carried | undefined = { link, address, certified: false, proved: undefined };
+): Promise<LayeredConnection | undefined> {
+  let carried: LayeredConnection | undefined = {
+    link,
+    address,
+    certified: false,
+    proved: undefined,
+  };
   for (const layer of layers) {
     carried = await layer(carried, context);
     if (carried === undefined) return undefined;

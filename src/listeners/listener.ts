@@ -2,7 +2,7 @@ import type { Address, TlsConfiguration } from "../config/configuration.ts";
 import { errorText, type Log } from "../platform/log.ts";
 import type { ConnectRate } from "./admission.ts";
 import { ConnLink } from "./conn_link.ts";
-import { type Accepted, type Layer, proxyLayer, tlsLayer } from "./layers.ts";
+import { type AcceptedSocket, type Layer, proxyLayer, tlsLayer } from "./layers.ts";
 import { readTlsFiles } from "./tls_files.ts";
 import { TlsTerminator } from "./tls_terminator.ts";
 import { UnixSocket } from "./unix_socket.ts";
@@ -130,13 +130,13 @@ export class Listener {
    *
    * @param rate how fast they are taken from the kernel's queue; as fast as they come without it
    */
-  accept(take: (accepted: Accepted) => void, log: Log, rate?: ConnectRate): void {
+  accept(take: (accepted: AcceptedSocket) => void, log: Log, rate?: ConnectRate): void {
     this.#accepting = this.#accept(this.#listener!, take, log, rate);
   }
 
   async #accept(
     listener: Deno.Listener,
-    take: (accepted: Accepted) => void,
+    take: (accepted: AcceptedSocket) => void,
     log: Log,
     rate: ConnectRate | undefined,
   ): Promise<void> {
@@ -147,7 +147,7 @@ export class Listener {
         await pause(Math.max(wait, SHORTEST_WAIT_MS));
         continue;
       }
-      let accepted: Accepted;
+      let accepted: AcceptedSocket;
       try {
         accepted = await this.#next(listener);
       } catch (error) {
@@ -169,7 +169,7 @@ export class Listener {
   }
 
   /** The next connection that is still there: a health check that has reset its own costs nobody time. */
-  async #next(listener: Deno.Listener): Promise<Accepted> {
+  async #next(listener: Deno.Listener): Promise<AcceptedSocket> {
     for (;;) {
       try {
         return this.#accepted(await listener.accept());
@@ -180,7 +180,7 @@ export class Listener {
   }
 
   /** @throws Error when the peer is gone already, where the system says so; the connection is closed */
-  #accepted(conn: Deno.Conn): Accepted {
+  #accepted(conn: Deno.Conn): AcceptedSocket {
     const link = new ConnLink(conn);
     if (this.configuration.kind === "unix") return { link, address: this.configuration.socket };
     try {

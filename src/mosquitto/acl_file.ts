@@ -2,10 +2,10 @@
 import { LONGEST_PATTERN } from "../auth/acl/pattern.ts";
 import { hasControlCharacter } from "../auth/password_lines.ts";
 import { filterFault, isSystem } from "../topics/filter.ts";
-import { type Line, linesOf, type Move, readText } from "./move.ts";
+import { linesOf, type MosquittoImport, readText, type Remark } from "./move.ts";
 
 export interface AclLine {
-  readonly at: Line;
+  readonly at: Remark;
   readonly filter: string;
   readonly deny: boolean;
   readonly verbs: readonly string[];
@@ -26,7 +26,11 @@ export class AclFile {
   readonly users = new Map<string, AclLine[]>();
 
   /** @throws what the system says of the file */
-  constructor(path: string, private readonly move: Move, private readonly systemTopics: boolean) {
+  constructor(
+    path: string,
+    private readonly move: MosquittoImport,
+    private readonly systemTopics: boolean,
+  ) {
     let open = this.anonymous;
     for (const line of linesOf(readText(path), path)) {
       if (line.key === "user") open = this.#user(line);
@@ -44,7 +48,7 @@ export class AclFile {
     }
   }
 
-  #user(line: Line): AclLine[] {
+  #user(line: Remark): AclLine[] {
     const name = line.value;
     if (
       name === "" || name.includes("*") || hasControlCharacter(name) ||
@@ -60,7 +64,7 @@ export class AclFile {
     return this.users.get(name)!;
   }
 
-  #rule(at: Line): AclLine | undefined {
+  #rule(at: Remark): AclLine | undefined {
     const leftOut = (why: string) => this.move.note(at, `is left out: ${why}`);
     const [, access = "readwrite", written] = /^(?:(\S+)\s+)?(.*)/s.exec(at.value)!;
     const verbs = VERBS.get(access);

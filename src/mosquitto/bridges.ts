@@ -3,7 +3,7 @@ import { peerFault } from "../config/peer.ts";
 import { filterFault, isSystem, topicFault } from "../topics/filter.ts";
 import { templateFault } from "../topics/template.ts";
 import type { Section } from "./installation.ts";
-import { freeName, type Line, type Move, readText } from "./move.ts";
+import { freeName, type MosquittoImport, readText, type Remark } from "./move.ts";
 
 const LEFT_OUT = "the bridge is left out";
 
@@ -15,7 +15,10 @@ export const SESSION_EXPIRY = "365d";
 
 const DAY_SECONDS = 86_400;
 
-export function translateBridges(sections: readonly Section[], move: Move): Map<string, object> {
+export function translateBridges(
+  sections: readonly Section[],
+  move: MosquittoImport,
+): Map<string, object> {
   const bridges = new Map<string, object>();
   const sessions = new Set<string>();
   for (const section of sections) {
@@ -43,7 +46,7 @@ export function isLocalId(bridge: Section, clientId: string): boolean {
   return clientId.startsWith("local.") && clientId.endsWith(`.${bridge.head.value}`);
 }
 
-function translate(section: Section, name: string, move: Move) {
+function translate(section: Section, name: string, move: MosquittoImport) {
   const clean = section.flag("cleansession") === true;
   const queues = !(section.flag("local_cleansession") ?? clean);
   const rules = section.all("topic").flatMap((line) => rulesOf(line, queues, move));
@@ -89,7 +92,7 @@ function translate(section: Section, name: string, move: Move) {
   };
 }
 
-function linkOf(section: Section, name: string, move: Move) {
+function linkOf(section: Section, name: string, move: MosquittoImport) {
   if (section.get("bridge_psk")) {
     return section.note(
       "bridge_psk",
@@ -148,7 +151,7 @@ interface Rule {
 }
 
 /** `topic PATTERN [DIRECTION [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]`, where `""` is an empty word. */
-function rulesOf(line: Line, queues: boolean, move: Move): Rule[] {
+function rulesOf(line: Remark, queues: boolean, move: MosquittoImport): Rule[] {
   const leftOut = (why: string) => move.note(line, `is left out: ${why}`) ?? [];
   const words = line.value.replace(/\s#.*/, "").match(/"[^"]*"|\S+/g)!.map((word) =>
     word.replace(/^"(.*)"$/, "$1")

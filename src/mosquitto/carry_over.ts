@@ -21,9 +21,9 @@ import { filterFault, isSystem, matches, topicFault } from "../topics/filter.ts"
 import { isLocalId } from "./bridges.ts";
 import { type SavedMessage, type SavedSession, SavedState } from "./database.ts";
 import type { Installation } from "./installation.ts";
-import type { Move } from "./move.ts";
+import type { MosquittoImport } from "./move.ts";
 
-export interface Carried {
+export interface ImportedState {
   readonly retained: readonly SavedMessage[];
   readonly sessions: readonly SavedSession[];
 }
@@ -31,9 +31,9 @@ export interface Carried {
 /** What can come over and has not expired; undefined where there is no database to read. */
 export function readCarried(
   { broker, bridges }: Installation,
-  move: Move,
+  move: MosquittoImport,
   now: Nanoseconds,
-): Carried | undefined {
+): ImportedState | undefined {
   if (!broker.flag("persistence")) {
     return broker.note(
       "persistence",
@@ -95,7 +95,7 @@ export function readCarried(
 
 /** Imports the retained messages and the sessions, and finishes the import. */
 export async function storeCarried(
-  { retained, sessions }: Carried,
+  { retained, sessions }: ImportedState,
   target: StorageImport,
   configuration: Configuration,
   credentials: Credentials,

@@ -5,8 +5,8 @@
  */
 import { Buffer } from "node:buffer";
 import { MalformedPacket } from "../mqtt/codec/fault.ts";
-import { Reader } from "../mqtt/codec/primitives.ts";
-import { type Properties, readProperties, Section } from "../mqtt/codec/properties.ts";
+import { PacketReader } from "../mqtt/codec/primitives.ts";
+import { type PacketProperties, readProperties, Section } from "../mqtt/codec/properties.ts";
 import type { StoredSubscription } from "../storage/contract.ts";
 import type { QoS } from "../storage/record.ts";
 
@@ -28,7 +28,7 @@ export interface SavedMessage {
   readonly publisher: string;
   /** Seconds since 1970; 0 for never. */
   readonly expiresAt: number;
-  readonly properties: Readonly<Properties>;
+  readonly properties: Readonly<PacketProperties>;
 }
 
 export interface SavedSession {
@@ -133,7 +133,7 @@ export class SavedState {
 function message(chunk: Buffer): SavedMessage {
   const lengths = [...[22, 24, 26].map((at) => chunk.readUInt16BE(at)), chunk.readUInt32BE(16)];
   const [publisher, _user, topic, payload, rest] = pieces(chunk, 32, lengths);
-  const reader = new Reader();
+  const reader = new PacketReader();
   reader.bytes = new Uint8Array(rest);
   reader.end = rest.length;
   return {

@@ -2,20 +2,20 @@
 import { join } from "node:path/posix";
 import { nearestName } from "../config/unknown.ts";
 import { keyName, KEYS, type Scope } from "./keys.ts";
-import { type Line, linesOf, type Move, readText } from "./move.ts";
+import { linesOf, type MosquittoImport, readText, type Remark } from "./move.ts";
 
 /** The lines about one listener, one bridge, one plugin, or the broker. The last of a key counts. */
 export class Section {
-  readonly lines: Line[] = [];
+  readonly lines: Remark[] = [];
 
   /** `head` is the line that opens it. */
-  constructor(readonly head: Line, private readonly move: Move) {}
+  constructor(readonly head: Remark, private readonly move: MosquittoImport) {}
 
-  all(key: string): Line[] {
+  all(key: string): Remark[] {
     return this.lines.filter((line) => keyName(line.key) === key);
   }
 
-  get(key: string): Line | undefined {
+  get(key: string): Remark | undefined {
     return this.all(key).at(-1);
   }
 
@@ -69,7 +69,7 @@ export class Installation {
   readonly plugins: { readonly options: Section; readonly owner: Section | undefined }[] = [];
 
   /** @throws what the system says of the main file */
-  constructor(private readonly move: Move) {
+  constructor(private readonly move: MosquittoImport) {
     const top = { file: move.source, line: 1, key: "the default listener", value: "" };
     this.broker = new Section(top, move);
     this.defaultListener = new Section(top, move);
@@ -102,7 +102,7 @@ export class Installation {
     ).map(({ options }) => options);
   }
 
-  #take(line: Line, included: boolean): void {
+  #take(line: Remark, included: boolean): void {
     const { move } = this;
     const name = keyName(line.key);
     const key = KEYS.get(name);
@@ -139,7 +139,7 @@ export class Installation {
   }
 
   /** The section of a scope that was opened last. mosquitto begins each file outside any section. */
-  #open(scope: Scope, { file }: Line): Section | undefined {
+  #open(scope: Scope, { file }: Remark): Section | undefined {
     const here = ({ head }: Section) => head.file === file;
     const listener = this.listeners.findLast(here) ?? this.defaultListener;
     switch (scope) {
@@ -156,7 +156,7 @@ export class Installation {
     }
   }
 
-  #included(at: Line): Line[] {
+  #included(at: Remark): Remark[] {
     const lost = "it may restrict clients, so nothing is granted without an ACL file";
     const missing = () => {
       this.incomplete = true;

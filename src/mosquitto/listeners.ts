@@ -5,7 +5,7 @@ import { originFault } from "../config/table/listeners.ts";
 import { TlsFiles } from "../listeners/tls_files.ts";
 import { readNamedFile } from "../platform/files.ts";
 import type { Installation, Section } from "./installation.ts";
-import { freeName, type Line, type Move } from "./move.ts";
+import { freeName, type MosquittoImport, type Remark } from "./move.ts";
 import { Passwords } from "./passwords.ts";
 
 export interface MosquittoListener {
@@ -14,7 +14,7 @@ export interface MosquittoListener {
   readonly kind: "tcp" | "ws" | "unix";
   /** Its block of saguin.yaml. */
   readonly keys: Record<string, unknown>;
-  readonly aclFile: Line | undefined;
+  readonly aclFile: Remark | undefined;
   /** A plugin, or a file that could not be read, may have decided what its clients could do. */
   readonly rulesUnknown: boolean;
   /** Some of its clients prove a name. */
@@ -34,7 +34,7 @@ export class Listeners {
   readonly #passwords: Passwords;
   readonly #addresses: Address[] = [];
 
-  constructor(private readonly installation: Installation, private readonly move: Move) {
+  constructor(private readonly installation: Installation, private readonly move: MosquittoImport) {
     this.#passwords = new Passwords(move);
     for (const { options } of installation.plugins) {
       if (namesFile(options)) continue;
@@ -229,7 +229,7 @@ export class Listeners {
   }
 
   /** Since 2.1 either file may be named as the option of a plugin. */
-  #file(section: Section, key: "acl_file" | "password_file"): Line | undefined {
+  #file(section: Section, key: "acl_file" | "password_file"): Remark | undefined {
     const [first, ...others] = [
       this.installation.security(section).get(key),
       ...this.installation.pluginsOf(section).map((plugin) => plugin.get(`plugin_opt_${key}`)),

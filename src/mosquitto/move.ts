@@ -6,7 +6,7 @@ import { reason } from "../config/walk.ts";
 import { readNamedFile } from "../platform/files.ts";
 
 /** One line of a file of mosquitto: its first word and the rest. */
-export interface Line {
+export interface Remark {
   readonly file: string;
   readonly line: number;
   readonly key: string;
@@ -14,7 +14,7 @@ export interface Line {
 }
 
 /** The lines that are no comments. A byte order mark and carriage returns count as blanks. */
-export function linesOf(text: string, file: string): Line[] {
+export function linesOf(text: string, file: string): Remark[] {
   return text.split("\n").flatMap((written, i) => {
     const [, key, value] = /^([^#\s]\S*)\s*(.*)/s.exec(written.trim()) ?? [];
     return key === undefined ? [] : { file, line: i + 1, key, value };
@@ -25,16 +25,16 @@ export function readText(path: string): string {
   return new TextDecoder().decode(readNamedFile(path));
 }
 
-export class Move {
+export class MosquittoImport {
   /** What is to be written, by path. */
   readonly files = new Map<string, string>();
-  readonly #notes = new Map<string, Line>();
+  readonly #notes = new Map<string, Remark>();
 
   /** Both paths are absolute. */
   constructor(readonly source: string, readonly directory: string) {}
 
   /** Says what does not come over as it is. The value is never shown: it may be a password. */
-  note(at: Line, says: string): undefined {
+  note(at: Remark, says: string): undefined {
     this.#notes.set(plain(`${at.file}:${at.line}: ${at.key.slice(0, 80)} ${says}`), at);
   }
 
@@ -55,7 +55,7 @@ export class Move {
    * Where a file that a line names is. An installation that was copied, or is a container's volume,
    * has its files near mosquitto.conf and not at the paths written there.
    */
-  path(at: Line, written = at.value): string {
+  path(at: Remark, written = at.value): string {
     const home = dirname(this.source);
     if (!isAbsolute(written)) {
       return [join(home, written), resolve(written)].find(existsSync) ?? join(home, written);
@@ -73,7 +73,7 @@ export class Move {
   }
 
   /** What `read` makes of the file that a line names; `otherwise` says what follows when it throws. */
-  read<T>(at: Line, otherwise: string, read: (path: string) => T): T | undefined {
+  read<T>(at: Remark, otherwise: string, read: (path: string) => T): T | undefined {
     const path = this.path(at);
     try {
       return read(path);
@@ -89,8 +89,8 @@ export class Move {
   /** One file with the authorities of a `cafile` and a `capath`; undefined when either is unreadable. */
   authorities(
     name: string,
-    file: Line | undefined,
-    folder: Line | undefined,
+    file: Remark | undefined,
+    folder: Remark | undefined,
     otherwise: string,
   ): string | undefined {
     const own = file === undefined ? "" : this.read(file, otherwise, readText);

@@ -1,17 +1,17 @@
 import { readHash, writeHash } from "../auth/hash.ts";
 import { readLine, userNameFault } from "../auth/password_lines.ts";
 import { quoted } from "../config/finding.ts";
-import { type Line, type Move, readText } from "./move.ts";
+import { type MosquittoImport, readText, type Remark } from "./move.ts";
 
 /** Copies password files, without the lines that would keep the broker from starting. */
 export class Passwords {
   /** The path of each copy by that of its original. */
   readonly #copies = new Map<string | undefined, string>();
 
-  constructor(private readonly move: Move) {}
+  constructor(private readonly move: MosquittoImport) {}
 
   /** The path of the copy. Without an original it admits nobody until users are added. */
-  copy(at: Line | undefined): string {
+  copy(at: Remark | undefined): string {
     const original = at && this.move.path(at);
     let path = this.#copies.get(original);
     if (path === undefined) {

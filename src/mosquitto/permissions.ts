@@ -4,9 +4,9 @@ import { covers, intersects } from "../topics/filter.ts";
 import { AclFile, type AclLine } from "./acl_file.ts";
 import type { Section } from "./installation.ts";
 import type { MosquittoListener } from "./listeners.ts";
-import { freeName, type Move } from "./move.ts";
+import { freeName, type MosquittoImport } from "./move.ts";
 
-export class Permissions {
+export class TranslatedAcl {
   /** False: mosquitto let every client do everything. */
   restricted = false;
   readonly document: object;
@@ -17,7 +17,7 @@ export class Permissions {
   constructor(
     listeners: readonly MosquittoListener[],
     private readonly broker: Section,
-    private readonly move: Move,
+    private readonly move: MosquittoImport,
     private readonly systemTopics: boolean,
   ) {
     const all = new Map(listeners.map((listener) => [listener.name, this.#assign(listener)]));

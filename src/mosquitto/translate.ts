@@ -4,12 +4,12 @@ import { Document, isScalar, visit } from "yaml";
 import { plain } from "../config/finding.ts";
 import { writeSize } from "../config/units.ts";
 import { seconds, SESSION_EXPIRY, translateBridges } from "./bridges.ts";
-import type { Carried } from "./carry_over.ts";
+import type { ImportedState } from "./carry_over.ts";
 import type { SavedMessage } from "./database.ts";
 import type { Installation, Section } from "./installation.ts";
 import { Listeners, type MosquittoListener } from "./listeners.ts";
-import type { Move } from "./move.ts";
-import { Permissions } from "./permissions.ts";
+import type { MosquittoImport } from "./move.ts";
+import { TranslatedAcl } from "./permissions.ts";
 
 export const DATABASE_NAME = "saguin.db";
 
@@ -24,15 +24,15 @@ const UNIT_SECONDS = { s: 1, h: 3_600, d: 86_400, w: 604_800, m: 2_592_000, y: 3
 /** Puts every file into `move`, and returns the path of saguin.yaml. */
 export function translate(
   installation: Installation,
-  carried: Carried | undefined,
-  move: Move,
+  carried: ImportedState | undefined,
+  move: MosquittoImport,
 ): string {
   const { broker } = installation;
   const listeners = new Listeners(installation, move).all;
   const sysInterval = broker.number("sys_interval") === 0
     ? undefined
     : broker.bound("sys_interval") ?? 10;
-  const permissions = new Permissions(listeners, broker, move, sysInterval !== undefined);
+  const permissions = new TranslatedAcl(listeners, broker, move, sysInterval !== undefined);
   const aclFile = move.write(
     "acl.yaml",
     yamlText(permissions.document, [
@@ -80,7 +80,7 @@ export function translate(
 function limits(
   broker: Section,
   listeners: readonly MosquittoListener[],
-  carried: Carried | undefined,
+  carried: ImportedState | undefined,
 ) {
   const payload = broker.bound("message_size_limit");
   if (payload !== undefined) {

@@ -18,7 +18,7 @@ const FIRST_SLOTS = 8;
  * The publishes of one connection that are not answered yet, in order of arrival: answers leave in
  * that order whatever order the stores settle them in (MQTT-4.6.0-2).
  */
-export class Answers implements PublishCallback {
+export class OrderedAnswers implements PublishCallback {
   // Nothing is allocated before the first publish: most connections of a fleet are idle subscribers.
   #kinds = NO_KINDS;
   #packetIds = NO_IDS;

@@ -6,19 +6,19 @@ import { refusedConnection } from "../broker/refusals/refusing.ts";
 import type { Session } from "../broker/session/session.ts";
 import type { DisconnectCause } from "../broker/lifecycle/sessions.ts";
 import { errorText } from "../platform/log.ts";
-import { Answers } from "./answers.ts";
+import { OrderedAnswers } from "./answers.ts";
 import { acceptance, shortened } from "./connack.ts";
 import { type MalformedPacket, OversizePacket } from "./codec/fault.ts";
 import type { ByteLink } from "../listeners/byte_link.ts";
 import {
   type Arrival,
-  type ConnectionContext,
   decideConnect,
+  type MqttConnectionContext,
   type Rejection,
   type Welcome,
 } from "./handshake.ts";
 import { KeepAlive } from "./keep_alive.ts";
-import { OutputQueue, type Sender } from "./output_queue.ts";
+import { type OutputOwner, OutputQueue } from "./output_queue.ts";
 import {
   type ConnectPacket,
   type DisconnectPacket,
@@ -58,24 +58,24 @@ const LAST_WRITE_MS = 5_000;
 /** More than the topic and the properties of any delivery. */
 const AMPLE_BYTES = 255 * 1024 * 1024;
 
-type State = "opening" | "connected" | "closing" | "closed";
+type MqttConnectionState = "opening" | "connected" | "closing" | "closed";
 
 /**
  * One MQTT connection: bytes to packets to the broker core, and back. Reading goes on while publishes
  * are being stored; what must keep its place behind them (SUBSCRIBE, UNSUBSCRIBE, control topics,
  * DISCONNECT) waits until they are answered.
  */
-export class MqttConnection implements Requester, PacketTaker, Sender {
+export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   readonly listener: string;
   readonly address: string;
   level: 4 | 5 = 5;
-  #state: State = "opening";
+  #state: MqttConnectionState = "opening";
   /** The client is a bridge of another saguin. */
   #relays = false;
   #session: Session | undefined;
   readonly #broker: Broker;
   readonly output: OutputQueue;
-  readonly #answers: Answers;
+  readonly #answers: OrderedAnswers;
   readonly keepAlive: KeepAlive;
   readonly pacing: Pacing;
   /** Of a client that is connected. */
@@ -88,7 +88,7 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
   #served: Set<MqttConnection> | undefined;
 
   constructor(
-    private readonly context: ConnectionContext,
+    private readonly context: MqttConnectionContext,
     private readonly link: ByteLink,
     private readonly arrival: Arrival,
   ) {
@@ -106,7 +106,7 @@ export class MqttConnection implements Requester, PacketTaker, Sender {
       limits,
       this,
     );
-    this.#answers = new Answers((kind, packetId, refusal) => {
+    this.#answers = new OrderedAnswers((kind, packetId, refusal) => {
       this.pacing.answered();
       this.#requests?.answer(kind, packetId, refusal);
     });

@@ -3,14 +3,14 @@ import type { Claimed, Identification } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";
 import { BAD_CREDENTIALS } from "../broker/lifecycle/connect_access.ts";
 import { Reason, type Refusal } from "../broker/refusals/reason.ts";
-import type { Claim, ConnectRequest, PassedOver } from "../broker/lifecycle/claim.ts";
+import type { ConnectRequest, PassedOver, SessionClaim } from "../broker/lifecycle/claim.ts";
 import { keepAliveSeconds } from "./connack.ts";
 import { admitConnect, type ConnectRules, identified } from "./connect.ts";
 import type { ConnectPacket } from "./packet.ts";
 import type { Login } from "../storage/contract.ts";
 
 /** What every connection of a listener is given. */
-export interface ConnectionContext {
+export interface MqttConnectionContext {
   readonly broker: Broker;
   readonly rules: ConnectRules;
   readonly listener: string;
@@ -41,7 +41,7 @@ export interface Welcome {
   readonly request: ConnectRequest;
   readonly login: Login;
   readonly assignedClientId: string | undefined;
-  readonly claim: Claim | PassedOver;
+  readonly claim: SessionClaim | PassedOver;
 }
 
 /** A CONNECT that is to be refused, under the names that are known of its client. */
@@ -54,7 +54,7 @@ export interface Rejection {
 /** Undefined when the client was `gone` before a session was claimed for it. */
 export async function decideConnect(
   packet: ConnectPacket,
-  context: ConnectionContext,
+  context: MqttConnectionContext,
   arrival: Arrival,
   gone: () => boolean,
 ): Promise<Welcome | Rejection | undefined> {
@@ -74,7 +74,7 @@ export async function decideConnect(
 /** The user, or why there is none to serve. */
 async function logIn(
   packet: ConnectPacket,
-  context: ConnectionContext,
+  context: MqttConnectionContext,
   arrival: Arrival,
   gone: () => boolean,
 ): Promise<Login | Refusal> {

@@ -17,7 +17,7 @@ interface WriteLimits {
 }
 
 /** The connection as its output sees it. */
-export interface Sender {
+export interface OutputOwner {
   /** By this a peer that reads slowly is told from one that does not read. */
   readonly deliveriesAnswered: number;
   /** A write has left nothing behind. */
@@ -54,7 +54,7 @@ export class OutputQueue {
     private readonly clock: Clock,
     private readonly timers: Timers,
     private readonly limits: WriteLimits,
-    private readonly sender: Sender,
+    private readonly sender: OutputOwner,
   ) {}
 
   /** Bytes not yet taken by the socket. */

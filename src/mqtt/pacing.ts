@@ -1,6 +1,6 @@
 import type { Timers } from "../platform/timers.ts";
 import type { Provider } from "../storage/contract.ts";
-import type { Answers } from "./answers.ts";
+import type { OrderedAnswers } from "./answers.ts";
 import type { KeepAlive } from "./keep_alive.ts";
 
 /** Publishes of one connection that may wait for their stores before it is read no further. */
@@ -22,7 +22,7 @@ export class Pacing {
   #ended = false;
 
   constructor(
-    private readonly answers: Answers,
+    private readonly answers: OrderedAnswers,
     private readonly keepAlive: KeepAlive,
     private readonly timers: Timers,
   ) {}

@@ -10,7 +10,7 @@ import type { Session } from "../broker/session/session.ts";
 import { SubscribeProtocolError } from "../broker/subscribing/subscribe.ts";
 import { errorText } from "../platform/log.ts";
 import { isSystem, splitShared } from "../topics/filter.ts";
-import type { AnswerKind, Answers } from "./answers.ts";
+import type { AnswerKind, OrderedAnswers } from "./answers.ts";
 import type { OutputQueue } from "./output_queue.ts";
 import type {
   AcknowledgementPacket,
@@ -57,7 +57,7 @@ export class Requests {
     private readonly session: Session,
     private readonly link: Requester,
     private readonly output: OutputQueue,
-    private readonly answers: Answers,
+    private readonly answers: OrderedAnswers,
     private readonly pacing: Pacing,
     private readonly bridge: boolean,
   ) {

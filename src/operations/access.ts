@@ -7,7 +7,7 @@ import { ACTIONS, scopeCovers, scopesReach } from "../auth/scopes.ts";
 import { type RequestHead, single } from "../listeners/request_head.ts";
 
 /** What the connection that a request came in by says of its peer, whatever the request says. */
-export interface Peer {
+export interface HttpPeer {
   readonly kind: "tcp" | "unix";
   /**
    * A verified certificate, the peer's own or one that a proxy verified: its name, or undefined for one
@@ -23,7 +23,7 @@ export interface Caller {
 }
 
 /** Served, or an answer; `why` is for the log and holds nothing of a credential. */
-export type Decision =
+export type AccessDecision =
   /** `operator`: the caller's name, if it has no scopes or one that names this action. */
   | { readonly served: true; readonly operator?: string; readonly caller?: Caller }
   | {
@@ -35,7 +35,7 @@ export type Decision =
     readonly user: string | undefined;
   };
 
-const SERVED: Decision = { served: true };
+const SERVED: AccessDecision = { served: true };
 
 /** The route that somebody without an entry in the file may read. */
 const OPEN_TO_NAMED = "/metrics";
@@ -51,10 +51,10 @@ const OPEN_TO_OPERATORS = ["/", "/v1/operations/me"];
 export async function decide(
   head: RequestHead,
   path: string,
-  peer: Peer,
+  peer: HttpPeer,
   operators: PasswordFile | undefined,
   checker: PasswordChecker,
-): Promise<Decision> {
+): Promise<AccessDecision> {
   if (operators !== undefined && head.fields.has("authorization")) {
     return await byPassword(head, path, operators, checker);
   }
@@ -83,7 +83,7 @@ async function byPassword(
   path: string,
   operators: PasswordFile,
   checker: PasswordChecker,
-): Promise<Decision> {
+): Promise<AccessDecision> {
   const basic = readBasic(single(head, "authorization"));
   if (basic === undefined) return refused(401, "the credential is not HTTP Basic", undefined);
   const { user, password } = basic;
@@ -99,7 +99,7 @@ async function byPassword(
   return byName(user, path, operators);
 }
 
-function byName(name: string, path: string, operators: PasswordFile | undefined): Decision {
+function byName(name: string, path: string, operators: PasswordFile | undefined): AccessDecision {
   const entry = operators?.credentials.get(name);
   if (entry === undefined) {
     return path === OPEN_TO_NAMED
@@ -115,7 +115,7 @@ function byName(name: string, path: string, operators: PasswordFile | undefined)
 }
 
 /** A page of another site that had this name resolved to this machine is not to read. */
-function byHost(head: RequestHead): Decision {
+function byHost(head: RequestHead): AccessDecision {
   const host = single(head, "host") ?? "";
   const name = host.replace(/:\d*$/, "").toLowerCase();
   const literal = name === "localhost" || /^\[[0-9a-f:.]+\]$/.test(name) || isIPv4(name);
@@ -142,7 +142,7 @@ function refused(
   text: string,
   user: string | undefined,
   why = text,
-): Decision {
+): AccessDecision {
   return { served: false, status, text, why, user };
 }
 

@@ -9,20 +9,22 @@ import {
   textResponse,
 } from "./http/message.ts";
 import { Pace } from "../platform/pace.ts";
-import type { Route } from "./router.ts";
+import type { HttpRoute } from "./router.ts";
 
-type Json = Record<string, unknown>;
+type JsonObject = Record<string, unknown>;
 
 export interface ApiRoute {
   readonly method: string;
   /** Below `/api/`. A level `{name}` stands for any, and is given to `answer` under that name. */
   readonly path: string;
   /** Whether it changes something; by default every method but GET does. */
-  readonly acts?: (body: Json) => boolean;
+  readonly acts?: (body: JsonObject) => boolean;
   readonly showsPayloads?: boolean;
   readonly answer: (
-    call: { names: Record<string, string>; body: Json; query: URLSearchParams },
-  ) => Promise<{ readonly status: number; readonly json?: object; readonly rows?: Iterable<Json> }>;
+    call: { names: Record<string, string>; body: JsonObject; query: URLSearchParams },
+  ) => Promise<
+    { readonly status: number; readonly json?: object; readonly rows?: Iterable<JsonObject> }
+  >;
 }
 
 const LARGEST_PAGE = 500;
@@ -33,8 +35,8 @@ export function apiRoute(
   actions: Actions,
   clock: Clock,
   unguarded: () => boolean,
-): Route {
-  const answer: Route["answer"] = async (request, rest, operator, caller) => {
+): HttpRoute {
+  const answer: HttpRoute["answer"] = async (request, rest, operator, caller) => {
     const levels = levelsOf(rest);
     if (levels === undefined) return failure(400, "the path is not percent-encoded UTF-8");
     const here = routes.filter(({ path }) => namesIn(levels, path) !== undefined);
@@ -107,7 +109,7 @@ function columns(row: object, query: URLSearchParams | undefined): object {
 
 /** A list under `name`, `sort`, `sort_reverse`, `columns`, `page` and `page_size`. */
 async function list(
-  rows: Iterable<Json>,
+  rows: Iterable<JsonObject>,
   { query }: HttpRequest,
   pace: Pace,
 ): Promise<HttpResponse> {

@@ -4,7 +4,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { Pace } from "../platform/pace.ts";
 import type { Provider } from "../storage/contract.ts";
 import { Disks } from "./history/disks.ts";
-import { History, type Reading } from "./history/history.ts";
+import { History, type HistorySample } from "./history/history.ts";
 import { type BrokerStats, StatsCollector } from "./stats.ts";
 import { channelRow, owed, providerRow, totalsBody } from "./v1/overview.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
@@ -98,7 +98,7 @@ export class Dashboard {
     });
   }
 
-  async reading(): Promise<Reading> {
+  async reading(): Promise<HistorySample> {
     const { broker, amqp } = this.deps;
     const stats = await this.stats();
     const { sessions, channels } = stats;

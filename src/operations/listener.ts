@@ -1,11 +1,11 @@
 import type { OperationsListenerConfiguration } from "../config/configuration.ts";
 import { Handshakes } from "../listeners/handshakes.ts";
-import type { Accepted } from "../listeners/layers.ts";
+import type { AcceptedSocket } from "../listeners/layers.ts";
 import { Listener, type Renewal } from "../listeners/listener.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
-import type { Peer } from "./access.ts";
+import type { HttpPeer } from "./access.ts";
 import { HttpConnection } from "./http/connection.ts";
 import { type HttpRequest, type HttpResponse, textResponse } from "./http/message.ts";
 
@@ -19,7 +19,7 @@ export const MOST_CONNECTIONS = 64;
 const HANDSHAKE_MS = 10_000;
 
 /** A request, and what its connection says of whoever sent it. */
-export type Answer = (request: HttpRequest, peer: Peer) => Promise<HttpResponse>;
+export type RequestHandler = (request: HttpRequest, peer: HttpPeer) => Promise<HttpResponse>;
 
 export interface OperationsListenerOptions {
   readonly clock: Clock;
@@ -56,8 +56,8 @@ export class OperationsListener {
   }
 
   /** Accepts connections from now on. */
-  serve(answer: Answer): void {
-    const take = (accepted: Accepted) => {
+  serve(answer: RequestHandler): void {
+    const take = (accepted: AcceptedSocket) => {
       if (this.#makeRoom()) void this.#serve(accepted, answer);
       else accepted.link.close();
     };
@@ -75,7 +75,7 @@ export class OperationsListener {
     return false;
   }
 
-  async #serve(accepted: Accepted, answer: Answer): Promise<void> {
+  async #serve(accepted: AcceptedSocket, answer: RequestHandler): Promise<void> {
     const { clock, timers, log } = this.on;
     const carried = await this.#handshakes.carry(accepted);
     if (carried === undefined) return;
@@ -83,7 +83,7 @@ export class OperationsListener {
       carried.link.close();
       return;
     }
-    const peer: Peer = {
+    const peer: HttpPeer = {
       kind: this.configuration.kind,
       certificate: carried.certified ? { name: carried.proved } : undefined,
     };

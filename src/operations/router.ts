@@ -1,7 +1,7 @@
 import type { PasswordChecker } from "../auth/password_checker.ts";
 import type { PasswordFile } from "../auth/password_file.ts";
 import type { Log } from "../platform/log.ts";
-import { type Caller, CHALLENGE, decide, type Decision, type Peer } from "./access.ts";
+import { type AccessDecision, type Caller, CHALLENGE, decide, type HttpPeer } from "./access.ts";
 import {
   failureResponse,
   type HttpRequest,
@@ -10,7 +10,7 @@ import {
 } from "./http/message.ts";
 
 /** What a path answers with. */
-export interface Route {
+export interface HttpRoute {
   readonly methods: readonly ("GET" | "HEAD" | "POST" | "PUT" | "DELETE")[];
   /** `rest` is what of the path stands for something, still percent-encoded; otherwise empty. */
   readonly answer: (
@@ -28,7 +28,7 @@ export interface Route {
 }
 
 /** Routes by path; one that ends in `/` stands for the paths with one level more. */
-export type Routes = ReadonlyMap<string, Route>;
+export type HttpRoutes = ReadonlyMap<string, HttpRoute>;
 
 /** The listener that a request came in by. */
 export interface Entrance {
@@ -43,7 +43,7 @@ export class Router {
   readonly #notFound: string;
 
   constructor(
-    private readonly routes: Routes,
+    private readonly routes: HttpRoutes,
     private readonly checker: PasswordChecker,
     private readonly log: Log,
   ) {
@@ -53,7 +53,7 @@ export class Router {
     this.#notFound = `there is no such route; there are:\n${paths.join("\n")}\n`;
   }
 
-  async answer(request: HttpRequest, peer: Peer, listener: Entrance): Promise<HttpResponse> {
+  async answer(request: HttpRequest, peer: HttpPeer, listener: Entrance): Promise<HttpResponse> {
     const found = this.#find(request.path);
     if (found === undefined) return textResponse(404, this.#notFound);
     const { route, rest } = found;
@@ -74,7 +74,7 @@ export class Router {
     }
   }
 
-  #find(path: string): { readonly route: Route; readonly rest: string } | undefined {
+  #find(path: string): { readonly route: HttpRoute; readonly rest: string } | undefined {
     const route = this.routes.get(path);
     // "/" is a path of its own; every other route that ends so needs its last level.
     if (route !== undefined && (path === "/" || !path.endsWith("/"))) return { route, rest: "" };
@@ -93,7 +93,7 @@ export class Router {
   #refuse(
     request: HttpRequest,
     listener: Entrance,
-    { status, text, why, user }: Decision & { readonly served: false },
+    { status, text, why, user }: AccessDecision & { readonly served: false },
   ): HttpResponse {
     const fields = { listener: listener.name, status, user, reason: why };
     // Browsers ask without a password first, and again with one.

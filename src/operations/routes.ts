@@ -10,7 +10,7 @@ import type { Family } from "./metrics/exposition.ts";
 import type { Scrape } from "./metrics/family.ts";
 import { Scrapes } from "./metrics/scrape.ts";
 import { pageResponse } from "./page/page.ts";
-import type { Route, Routes } from "./router.ts";
+import type { HttpRoute, HttpRoutes } from "./router.ts";
 import { unconfirmed } from "./standby.ts";
 import { acl } from "./v1/acl.ts";
 import { ConfigRoute } from "./v1/config.ts";
@@ -49,7 +49,7 @@ export function routesOf(
   deps: RouteDependencies,
   minScrapeIntervalMs: number,
   dashboard = new Dashboard(deps),
-): Routes {
+): HttpRoutes {
   const { broker, configuration, credentials, version, startedAt, timers } = deps;
   const { extensions } = deps;
   const { clock, timers: clockwork, counters } = broker.context;
@@ -81,7 +81,7 @@ export function routesOf(
     configuration.amqp!.listeners.some((listener) =>
       listener.kind === "tcp" && listener.allowAnonymous && !listener.tls?.requireCertificate
     );
-  return new Map<string, Route>([
+  return new Map<string, HttpRoute>([
     ["/", { methods: ["GET", "HEAD"], answer: () => page }],
     ["/health", {
       methods: ["GET", "HEAD"],
@@ -119,7 +119,7 @@ export function routesOf(
   ]);
 }
 
-function listing(name: string, answer: Route["answer"]): [path: string, route: Route] {
+function listing(name: string, answer: HttpRoute["answer"]): [path: string, route: HttpRoute] {
   return [`/v1/operations/${name}`, { methods: ["GET"], answer }];
 }
 

@@ -1,7 +1,7 @@
 /** What a broker answers that a load balancer should send nobody to. */
 import type { Provider } from "../storage/contract.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "./http/message.ts";
-import type { Route, Routes } from "./router.ts";
+import type { HttpRoute, HttpRoutes } from "./router.ts";
 
 const methods = ["GET", "HEAD"] as const;
 
@@ -11,7 +11,7 @@ const METRICS =
 saguin_standby 1
 `;
 
-export const STANDBY_ROUTES: Routes = new Map<string, Route>([
+export const STANDBY_ROUTES: HttpRoutes = new Map<string, HttpRoute>([
   ["/", {
     methods,
     answer: () => textResponse(503, "this broker stands by; the one that serves has the page\n"),

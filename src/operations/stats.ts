@@ -6,7 +6,7 @@ import type { Broker } from "../broker/broker.ts";
 import type { Counters } from "../broker/counters.ts";
 import type { Routes } from "../broker/routes.ts";
 import type { Session } from "../broker/session/session.ts";
-import type { Channel as Settings, Configuration } from "../config/configuration.ts";
+import type { ChannelConfiguration as Settings, Configuration } from "../config/configuration.ts";
 import type { ProviderStatistics } from "../storage/contract.ts";
 import type { Pace } from "../platform/pace.ts";
 import { logReaders } from "../broker/broadcast/log_reader.ts";
@@ -26,7 +26,7 @@ export interface SessionTotals {
   readonly held: number;
 }
 
-interface ChannelBase {
+interface ChannelStatsBase {
   readonly name: string;
   readonly filter: string;
   readonly provider: string;
@@ -34,7 +34,7 @@ interface ChannelBase {
   readonly retentionRemoved: number;
 }
 
-export interface AppendStats extends ChannelBase {
+export interface AppendStats extends ChannelStatsBase {
   readonly type: "append";
   /** Derived from a queue. */
   readonly deadLetters: boolean;
@@ -49,13 +49,13 @@ export interface AppendStats extends ChannelBase {
   readonly positionsLost: number;
 }
 
-export interface LatestStats extends ChannelBase {
+export interface LatestStats extends ChannelStatsBase {
   readonly type: "latest";
   readonly topics: number;
   readonly superseded: number;
 }
 
-export interface QueueStats extends ChannelBase {
+export interface QueueStats extends ChannelStatsBase {
   readonly type: "queue";
   readonly bytes: number;
   readonly depth: number;

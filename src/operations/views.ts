@@ -1,7 +1,7 @@
 /** What this listener is given of parts that it does not import. */
 
 /** A job, a dead letter or a message of an AMQP queue. */
-export interface Waiting {
+export interface WaitingMessage {
   readonly id: number;
   readonly topic: string;
   /** Where a job is, or why a dead letter is one. */
@@ -24,7 +24,7 @@ export type QueueAction = (
 export interface Messages {
   readonly total: number;
   /** In the order of delivery. The caller stops after `most`. */
-  batches(only: number | undefined, most: number): AsyncIterable<readonly Waiting[]>;
+  batches(only: number | undefined, most: number): AsyncIterable<readonly WaitingMessage[]>;
   readonly purge: QueueAction;
 }
 

@@ -39,7 +39,7 @@ function zoned(at: number, zone: string): Temporal.ZonedDateTime {
 }
 
 /** The time between two changes of the clocks, with its offset from UTC. */
-interface Stretch {
+interface OffsetPeriod {
   readonly from: number;
   readonly to: number;
   readonly ms: number;
@@ -50,11 +50,11 @@ interface Stretch {
 
 /** Remembers the stretches between changes of the clocks: asking the zone costs more than a row does. */
 export class Zone {
-  readonly #known: Stretch[] = [];
+  readonly #known: OffsetPeriod[] = [];
 
   constructor(readonly name: string) {}
 
-  offsetAt(at: number): Stretch {
+  offsetAt(at: number): OffsetPeriod {
     for (const known of this.#known) if (known.from <= at && at < known.to) return known;
     const moment = zoned(at, this.name);
     const from = zoned(at + 1, this.name).getTimeZoneTransition("previous")?.epochMilliseconds;

@@ -12,7 +12,7 @@ export const COUNTED_FOR_MS = 60_000;
 export const MOST_KINDS = 100;
 
 /** One message about one peer for one reason, or about all that found no place. */
-interface Kind {
+interface MessageTally {
   readonly msg: string;
   written: number;
   /** Not written since the last count. */
@@ -27,9 +27,9 @@ interface Kind {
  * back, and none at level debug. Counters are nobody's business here and stay exact.
  */
 export class CoalescingLog implements Log {
-  readonly #kinds = new Map<string, Kind>();
+  readonly #kinds = new Map<string, MessageTally>();
   /** By their message, which is constant: what found no place among the kinds. */
-  readonly #others = new Map<string, Kind>();
+  readonly #others = new Map<string, MessageTally>();
   #armed = false;
 
   constructor(private readonly under: Log, private readonly timers: Timers) {}
@@ -71,13 +71,13 @@ export class CoalescingLog implements Log {
     for (const kind of this.#others.values()) this.#count(kind, { peers: "several" });
   }
 
-  #count(kind: Kind, fields: LogFields): void {
+  #count(kind: MessageTally, fields: LogFields): void {
     if (kind.held === 0) return;
     this.under.warn(kind.msg, { ...fields, times: kind.held });
     kind.held = 0;
   }
 
-  #kind(msg: string, peer: Peer, { code, limit, reason, why }: LogFields): Kind {
+  #kind(msg: string, peer: PeerKey, { code, limit, reason, why }: LogFields): MessageTally {
     const name = `${msg}\0${peer}\0${code}\0${limit ?? reason ?? why}`;
     return this.#kinds.get(name) ??
       (this.#kinds.size < MOST_KINDS
@@ -85,7 +85,7 @@ export class CoalescingLog implements Log {
         : this.#others.get(msg) ?? this.#add(this.#others, msg, msg));
   }
 
-  #add(among: Map<string, Kind>, name: string, msg: string): Kind {
+  #add(among: Map<string, MessageTally>, name: string, msg: string): MessageTally {
     const kind = { msg, written: 0, held: 0, latest: {} };
     among.set(name, kind);
     if (!this.#armed) this.#arm();
@@ -105,13 +105,13 @@ export class CoalescingLog implements Log {
   }
 }
 
-type Peer = LogFields[string];
+type PeerKey = LogFields[string];
 
 /**
  * Whom a line is about: the name that was given, or where it came from, without its port; of a job that
  * nobody could do, its queue.
  */
-function peerOf({ client, user, address, listener, queue }: LogFields): Peer {
+function peerOf({ client, user, address, listener, queue }: LogFields): PeerKey {
   if (client) return client;
   if (user) return user;
   return typeof address === "string" ? address.replace(/:\d+$/, "") : listener ?? queue;

@@ -1,13 +1,13 @@
 import { TurnoverMap } from "./turnover_map.ts";
 
 /** Called once, with what is to be done when everything before it has been. */
-export type Place = (work: () => void) => void;
+export type OrderSlot = (work: () => void) => void;
 
-interface Entry<Key> {
+interface OrderedEntry<Key> {
   readonly keys: readonly Key[];
   /** Entries directly before it that are not done. */
   before: number;
-  readonly followers: Entry<Key>[];
+  readonly followers: OrderedEntry<Key>[];
   work: (() => void) | undefined;
 }
 
@@ -16,7 +16,7 @@ interface Entry<Key> {
  * entered; a key under which nothing waits costs nothing.
  */
 export class InOrder<Key> {
-  readonly #last = new TurnoverMap<Key, Entry<Key>>();
+  readonly #last = new TurnoverMap<Key, OrderedEntry<Key>>();
 
   /** Nothing waits under `key`. */
   idle(key: Key): boolean {
@@ -24,8 +24,8 @@ export class InOrder<Key> {
   }
 
   /** Takes the last place under each of `keys`, which differ. */
-  enter(...keys: readonly Key[]): Place {
-    const entry: Entry<Key> = { keys, before: 0, followers: [], work: undefined };
+  enter(...keys: readonly Key[]): OrderSlot {
+    const entry: OrderedEntry<Key> = { keys, before: 0, followers: [], work: undefined };
     for (const key of keys) {
       const last = this.#last.get(key);
       this.#last.set(key, entry);
@@ -40,7 +40,7 @@ export class InOrder<Key> {
   }
 
   /** Work that throws holds up nothing behind it: the error is passed on at the end. */
-  #run(first: Entry<Key>): void {
+  #run(first: OrderedEntry<Key>): void {
     const due = [first];
     let failure: { readonly error: unknown } | undefined;
     for (const entry of due) {

@@ -20,7 +20,7 @@ import type { Scrape } from "../operations/metrics/family.ts";
 import { amqpFamilies } from "./amqp_metrics.ts";
 import { amqpView } from "./amqp_overview.ts";
 import type { Identities } from "./identities.ts";
-import type { Change } from "./reload.ts";
+import type { PreparedReload } from "./reload.ts";
 import type { AmqpView } from "../operations/views.ts";
 
 /** How long clients have to answer our close when the broker stops. */
@@ -54,7 +54,7 @@ export class AmqpService {
    * Reads the certificates again; password files come with the identities, whose change has to be in force
    * before this one. @throws Error with one sentence naming the listener and the file
    */
-  reread(): Change {
+  reread(): PreparedReload {
     const renewals = this.#listeners.map((listener) => listener.renew());
     return {
       apply: () => {

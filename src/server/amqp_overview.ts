@@ -6,7 +6,7 @@ import {
   batchesOf,
   deathOf,
   entriesOf,
-  type Found,
+  type FoundMessage,
   purge,
   sendBack,
 } from "../amqp/management/queue_actions.ts";
@@ -14,7 +14,7 @@ import { propertiesKey } from "../amqp/management/views.ts";
 import { bodyOf } from "../amqp/message.ts";
 import { refuse, Reply } from "../amqp/reply.ts";
 import { textOf } from "../amqp/wire/table.ts";
-import type { AmqpView, SuspendedBindingRow, Waiting } from "../operations/views.ts";
+import type { AmqpView, SuspendedBindingRow, WaitingMessage } from "../operations/views.ts";
 
 export function amqpView({ host }: Amqp): AmqpView {
   return {
@@ -79,7 +79,7 @@ function suspendedRow(binding: Binding): SuspendedBindingRow {
   };
 }
 
-function waiting({ entry, message }: Found): Waiting {
+function waiting({ entry, message }: FoundMessage): WaitingMessage {
   const death = deathOf(message);
   return {
     id: entry.seq,

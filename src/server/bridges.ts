@@ -6,14 +6,14 @@ import type { Configuration } from "../config/configuration.ts";
 import type { Family } from "../operations/metrics/exposition.ts";
 import type { Scrape } from "../operations/metrics/family.ts";
 
-type Metric = readonly [
+type BridgeMetric = readonly [
   name: string,
   help: string,
   value: (bridge: BridgeReport) => number | boolean | Readonly<Record<string, number>>,
   label?: string,
 ];
 
-const METRICS: readonly Metric[] = [
+const METRICS: readonly BridgeMetric[] = [
   ["info", "Constant 1 naming a bridge's peer.", (b) => ({ [b.peer]: 1 }), "peer"],
   ["connected", "1 while the link is up.", (b) => b.connected],
   ["stopped", "1 if the bridge halted itself and needs a person.", (b) => b.state === "stopped"],

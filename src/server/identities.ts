@@ -12,7 +12,7 @@ import { Findings } from "../config/finding.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../config/walk.ts";
 import type { Identify } from "../mqtt/handshake.ts";
 import type { Log } from "../platform/log.ts";
-import type { Change } from "./reload.ts";
+import type { PreparedReload } from "./reload.ts";
 import { inSlices } from "../platform/steps.ts";
 import { DOCUMENT_WORKER } from "../config/worker_name.ts";
 import { type Lapse, lapseOf, passwordMark, USER_REMOVED } from "../auth/login.ts";
@@ -95,7 +95,10 @@ export class Identities {
    * Reads every file again, by its path at the start. Clients are served meanwhile.
    * @throws Error with every finding in one sentence each
    */
-  async reread(spawn: (name: string) => Worker, enforce: Change["enforce"]): Promise<Change> {
+  async reread(
+    spawn: (name: string) => Worker,
+    enforce: PreparedReload["enforce"],
+  ): Promise<PreparedReload> {
     const findings = new Findings();
     const fresh = await inSlices(
       loadingCredentials(

@@ -3,10 +3,10 @@ import { PasswordChecker } from "../auth/password_checker.ts";
 import type { OperationsConfiguration } from "../config/configuration.ts";
 import { OperationsListener, type OperationsListenerOptions } from "../operations/listener.ts";
 import { STANDBY_ROUTES } from "../operations/standby.ts";
-import { Router, type Routes } from "../operations/router.ts";
+import { type HttpRoutes, Router } from "../operations/router.ts";
 import { type RouteDependencies, routesOf } from "../operations/routes.ts";
 import type { Identities } from "./identities.ts";
-import type { Change } from "./reload.ts";
+import type { PreparedReload } from "./reload.ts";
 import { Dashboard } from "../operations/dashboard.ts";
 
 export class OperationsService {
@@ -54,7 +54,7 @@ export class OperationsService {
     this.#answerWith(STANDBY_ROUTES);
   }
 
-  #answerWith(routes: Routes): void {
+  #answerWith(routes: HttpRoutes): void {
     const listening = this.#router !== undefined;
     this.#router = new Router(routes, this.#checker, this.on.log);
     if (listening) return;
@@ -74,7 +74,7 @@ export class OperationsService {
    * Reads the certificates again; the password files are among the identities.
    * @throws Error with one sentence naming the listener, the key and the file
    */
-  reread(): Change {
+  reread(): PreparedReload {
     const renewals = this.#listeners.map((listener) => ({
       name: listener.configuration.name,
       renewal: listener.renew(),

@@ -1,5 +1,9 @@
 import { providersInUse } from "../broker/broker.ts";
-import type { Channel, Configuration, ProviderConfiguration } from "../config/configuration.ts";
+import type {
+  ChannelConfiguration,
+  Configuration,
+  ProviderConfiguration,
+} from "../config/configuration.ts";
 import type { Clock } from "../platform/clock.ts";
 import { behindLinks } from "../platform/files.ts";
 import type { Log, LogFields } from "../platform/log.ts";
@@ -64,7 +68,7 @@ export function makeProviders(
 /** A configuration that keeps nothing anywhere is never silent about it. */
 function sayWhatIsLost(
   inUse: readonly ProviderConfiguration[],
-  channels: readonly Channel[],
+  channels: readonly ChannelConfiguration[],
   log: Log,
 ): void {
   const forgetful = inUse.filter((each) =>

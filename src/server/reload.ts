@@ -11,7 +11,7 @@ import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts
 const MOST_KEYS = 5;
 
 /** What one part of the broker has read and not yet put into force. */
-export interface Change {
+export interface PreparedReload {
   /** Cannot fail. */
   apply(): void;
   /** Ends what leaned on the old state, after all changes were applied. */
@@ -26,7 +26,7 @@ export interface Change {
  *
  * @throws Error with one sentence naming the file or the listener; the part is as it was
  */
-export type Prepare = (now: Configuration) => Change | Promise<Change>;
+export type Prepare = (now: Configuration) => PreparedReload | Promise<PreparedReload>;
 
 /**
  * A reload is all or nothing: everything is read first, and only when all of it is good
@@ -52,7 +52,7 @@ export async function reload(
     log.error("nothing was reloaded: the configuration is invalid", { file });
     return;
   }
-  const changes: Change[] = [];
+  const changes: PreparedReload[] = [];
   try {
     for (const prepare of parts) changes.push(await prepare(loading.configuration));
   } catch (error) {

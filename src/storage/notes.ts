@@ -6,7 +6,7 @@ import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "./record.ts
 /** The store of the page's history, and of the dead letters that an operator has dealt with. */
 export const OPERATIONS_NOTES = "$saguin/operations";
 
-export type MessageRow = Exclude<RecordRow, { kind: "hold" }>;
+export type MessageRecordRow = Exclude<RecordRow, { kind: "hold" }>;
 
 /** A message of the broker's own making. */
 export function retainedText(topic: string, text: string, timestamp: Nanoseconds = 0n): Message {
@@ -31,7 +31,7 @@ export function noteRow(
   topic: string,
   value: unknown,
   at?: Nanoseconds,
-): MessageRow {
+): MessageRecordRow {
   return { kind: "set", store, message: retainedText(topic, JSON.stringify(value), at), offset: 0 };
 }
 
@@ -45,7 +45,7 @@ export function noted({ payload }: Message): unknown {
 }
 
 /** Stores all of the rows or none. @throws StorageFailure */
-export function storeRows(provider: Provider, rows: readonly MessageRow[]): Promise<void> {
+export function storeRows(provider: Provider, rows: readonly MessageRecordRow[]): Promise<void> {
   return new Promise((resolve, reject) =>
     provider.submit({
       rows,

@@ -25,7 +25,7 @@ const READ_BYTES = 64 * 1024;
 const OVERDUE_READ_JOBS = 32;
 
 /** A job that no offer may choose: with a worker, spent and waiting for its move, or being moved. */
-interface Out {
+interface LeaseState {
   readonly epoch: number;
   state: "delivering" | "leased" | "spent" | "moving";
   attempts: number;
@@ -46,7 +46,7 @@ interface Ahead {
   readonly ended: Set<Offset>;
 }
 
-function moving(epoch: number): Out {
+function moving(epoch: number): LeaseState {
   return {
     epoch,
     state: "moving",
@@ -78,7 +78,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   readonly kind = "queue";
   readonly channel: string;
 
-  #out = new TurnoverMap<Offset, Out>();
+  #out = new TurnoverMap<Offset, LeaseState>();
   #returned = new ReturnedJobs();
   /** Every job below is out, returned, spent or gone; those from here on were not looked at. */
   #scanFrom: Offset = 0;
@@ -405,7 +405,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /** The entry of a delivery that is still the current one; a write of it may be under way. */
-  #current(lease: Lease): Out | undefined {
+  #current(lease: Lease): LeaseState | undefined {
     const out = this.#out.get(lease.offset);
     return out?.epoch === lease.epoch ? out : undefined;
   }
@@ -415,7 +415,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
    * `done` or `failed`, before whoever waits for the write looks again.
    */
   async #write<T>(
-    out: Out,
+    out: LeaseState,
     write: () => Promise<T>,
     done: () => void,
     failed?: () => void,
@@ -435,7 +435,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     }
   }
 
-  async #stored(offset: Offset, out: Out): Promise<Job | undefined> {
+  async #stored(offset: Offset, out: LeaseState): Promise<Job | undefined> {
     const [job] = await this.rows.read(offset, 1, READ_BYTES);
     if (job === undefined || job.offset !== offset) return undefined;
     if (out.state !== "spent" || job.attempts === out.attempts) return job;

@@ -13,22 +13,22 @@ export interface ReturnedJob {
   readonly readyAt: number;
 }
 
-interface Slot extends ReturnedJob {
+interface ReturnedJobSlot extends ReturnedJob {
   due: boolean;
   /** Place in the heap it is in: `#waiting` until due, `#ready` from then on. */
   index: number;
 }
 
-type Before = (a: Slot, b: Slot) => boolean;
+type Before = (a: ReturnedJobSlot, b: ReturnedJobSlot) => boolean;
 
 /**
  * The jobs of one queue that are available again, or will be once their backoff gap is over. Two heaps:
  * those that wait, by the end of the gap; those that are ready, by offset.
  */
 export class ReturnedJobs {
-  #byOffset = new Map<Offset, Slot>();
-  #waiting: Slot[] = [];
-  #ready: Slot[] = [];
+  #byOffset = new Map<Offset, ReturnedJobSlot>();
+  #waiting: ReturnedJobSlot[] = [];
+  #ready: ReturnedJobSlot[] = [];
 
   get size(): number {
     return this.#byOffset.size;
@@ -40,7 +40,7 @@ export class ReturnedJobs {
 
   /** The job that was given up to stay under `MOST_RETURNED_JOBS`; undefined when there was room. */
   add(job: ReturnedJob): ReturnedJob | undefined {
-    const slot: Slot = { ...job, due: false, index: 0 };
+    const slot: ReturnedJobSlot = { ...job, due: false, index: 0 };
     this.#byOffset.set(job.offset, slot);
     push(this.#waiting, slot, endsSooner);
     if (this.#byOffset.size <= MOST_RETURNED_JOBS) return undefined;
@@ -75,13 +75,13 @@ const endsSooner: Before = (a, b) =>
 
 const standsLower: Before = (a, b) => a.offset < b.offset;
 
-function push(heap: Slot[], slot: Slot, before: Before): void {
+function push(heap: ReturnedJobSlot[], slot: ReturnedJobSlot, before: Before): void {
   slot.index = heap.length;
   heap.push(slot);
   rise(heap, slot.index, before);
 }
 
-function take(heap: Slot[], slot: Slot, before: Before): void {
+function take(heap: ReturnedJobSlot[], slot: ReturnedJobSlot, before: Before): void {
   const last = heap.pop()!;
   if (last === slot) return;
   heap[slot.index] = last;
@@ -90,13 +90,13 @@ function take(heap: Slot[], slot: Slot, before: Before): void {
   rise(heap, last.index, before);
 }
 
-function swap(heap: Slot[], i: number, j: number): void {
+function swap(heap: ReturnedJobSlot[], i: number, j: number): void {
   [heap[i], heap[j]] = [heap[j], heap[i]];
   heap[i].index = i;
   heap[j].index = j;
 }
 
-function rise(heap: Slot[], from: number, before: Before): void {
+function rise(heap: ReturnedJobSlot[], from: number, before: Before): void {
   for (let i = from; i > 0;) {
     const parent = (i - 1) >> 1;
     if (!before(heap[i], heap[parent])) return;
@@ -105,7 +105,7 @@ function rise(heap: Slot[], from: number, before: Before): void {
   }
 }
 
-function sink(heap: Slot[], from: number, before: Before): void {
+function sink(heap: ReturnedJobSlot[], from: number, before: Before): void {
   for (let i = from;;) {
     let least = i;
     const left = 2 * i + 1;

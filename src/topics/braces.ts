@@ -1,4 +1,4 @@
-import { type Fault, levelEnd } from "./filter.ts";
+import { type FilterFault, levelEnd } from "./filter.ts";
 
 /** Filters one written filter may stand for. A typing mistake, not a plant, needs more. */
 export const MAX_EXPANSIONS = 1024;
@@ -8,7 +8,7 @@ export const MAX_EXPANSIONS = 1024;
  * in the order written; a filter without braces stands for itself. Braces take a whole level and
  * do not nest. Whether the outcome is a Topic Filter is for `filterFault` to say.
  */
-export function expandBraces(filter: string): string[] | Fault {
+export function expandBraces(filter: string): string[] | FilterFault {
   if (!filter.includes("{") && !filter.includes("}")) return [filter];
   const choices: (readonly string[])[] = [];
   let count = 1;
@@ -37,7 +37,7 @@ export function expandBraces(filter: string): string[] | Fault {
 }
 
 /** What one level may read as. */
-function alternatives(level: string): readonly string[] | Fault {
+function alternatives(level: string): readonly string[] | FilterFault {
   const opens = level.startsWith("{");
   const closes = level.endsWith("}");
   if (!opens && !closes) {
@@ -59,7 +59,7 @@ function alternatives(level: string): readonly string[] | Fault {
   return listed;
 }
 
-function partial(level: string): Fault {
+function partial(level: string): FilterFault {
   const open = level.includes("{");
   if (open !== level.includes("}")) {
     return {

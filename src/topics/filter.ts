@@ -12,12 +12,12 @@ const HASH = 0x23;
 const DOLLAR = 0x24;
 
 /** What is wrong with a text, as a sentence for its author. */
-export interface Fault {
+export interface FilterFault {
   readonly fault: string;
 }
 
 /** Tells a fault from what the same function returns when all is well. */
-export function isFault(outcome: unknown): outcome is Fault {
+export function isFault(outcome: unknown): outcome is FilterFault {
   return typeof outcome === "object" && outcome !== null && "fault" in outcome;
 }
 
@@ -236,7 +236,7 @@ function beginsShare(filter: string): boolean {
  * fault for one that is misshapen, nested, or spelled in other letter cases. Whether the inner
  * filter is valid is not asked: it is refused as it would be alone.
  */
-export function splitShared(filter: string): SharedFilter | Fault | undefined {
+export function splitShared(filter: string): SharedFilter | FilterFault | undefined {
   if (!beginsShare(filter)) return undefined;
   if (!filter.startsWith(SHARE)) {
     return { fault: "a shared subscription begins with $share in lower case" };

@@ -2,7 +2,7 @@ import { compareExactness, covers, intersects, levelEnd, levels } from "./filter
 import { intersection } from "./intersection.ts";
 
 /** One plain filter, braces expanded, and what holds the topics it matches. */
-export interface Claim<T> {
+export interface FilterClaim<T> {
   readonly filter: string;
   readonly value: T;
 }
@@ -16,11 +16,11 @@ const CACHED_TOPIC_LENGTH = 256;
 const TAKE_HASH = -1;
 
 /** What is claimed at and below one level. */
-class Branch<T> {
-  literal: Map<string, Branch<T>> | undefined;
-  plus: Branch<T> | undefined;
-  here: Claim<T> | undefined;
-  hash: Claim<T> | undefined;
+class HolderNode<T> {
+  literal: Map<string, HolderNode<T>> | undefined;
+  plus: HolderNode<T> | undefined;
+  here: FilterClaim<T> | undefined;
+  hash: FilterClaim<T> | undefined;
 }
 
 /**
@@ -30,19 +30,19 @@ class Branch<T> {
  */
 export class TopicHolders<T> {
   /** Every claim, most exact first. */
-  readonly claims: readonly Claim<T>[];
-  readonly #root = new Branch<T>();
-  readonly #branches: Branch<T>[] = [];
+  readonly claims: readonly FilterClaim<T>[];
+  readonly #root = new HolderNode<T>();
+  readonly #branches: HolderNode<T>[] = [];
   readonly #offsets: number[] = [];
-  #recent = new Map<string, Claim<T> | null>();
-  #older = new Map<string, Claim<T> | null>();
+  #recent = new Map<string, FilterClaim<T> | null>();
+  #older = new Map<string, FilterClaim<T> | null>();
 
   /**
    * @param pairs valid plain filters; one value may appear with several of them
    * @throws Error when a filter appears twice: the configuration is checked for that before
    */
   constructor(pairs: Iterable<readonly [filter: string, value: T]>) {
-    const claims: Claim<T>[] = [];
+    const claims: FilterClaim<T>[] = [];
     for (const [filter, value] of pairs) {
       const claim = { filter, value };
       this.#plant(claim);
@@ -51,7 +51,7 @@ export class TopicHolders<T> {
     this.claims = claims.sort((a, b) => compareExactness(a.filter, b.filter));
   }
 
-  #plant(claim: Claim<T>): void {
+  #plant(claim: FilterClaim<T>): void {
     const filter = claim.filter;
     let branch = this.#root;
     for (let at = 0; at <= filter.length;) {
@@ -63,11 +63,11 @@ export class TopicHolders<T> {
         return;
       }
       if (level === "+") {
-        branch = branch.plus ??= new Branch();
+        branch = branch.plus ??= new HolderNode();
       } else {
-        const children = branch.literal ??= new Map<string, Branch<T>>();
+        const children = branch.literal ??= new Map<string, HolderNode<T>>();
         let child = children.get(level);
-        if (child === undefined) children.set(level, child = new Branch());
+        if (child === undefined) children.set(level, child = new HolderNode());
         branch = child;
       }
       at = end + 1;
@@ -82,7 +82,7 @@ export class TopicHolders<T> {
   }
 
   /** The claim by which `topic` is held. */
-  claim(topic: string): Claim<T> | undefined {
+  claim(topic: string): FilterClaim<T> | undefined {
     let found = this.#recent.get(topic);
     if (found !== undefined) return found ?? undefined;
     found = this.#older.get(topic);
@@ -101,7 +101,7 @@ export class TopicHolders<T> {
    * Depth first, most exact first, so the first claim met is the holder. The stack replaces
    * recursion; no branch is met twice, so the work is bounded by what is claimed.
    */
-  #find(topic: string): Claim<T> | undefined {
+  #find(topic: string): FilterClaim<T> | undefined {
     const branches = this.#branches;
     const offsets = this.#offsets;
     const reserved = topic.startsWith("$");
@@ -152,8 +152,8 @@ export class TopicHolders<T> {
    * The claims that hold some topic which `filter` matches, each narrowed to what `filter` matches of it.
    * A claim is left out if more exact ones take all of that part.
    */
-  holding(filter: string): Claim<T>[] {
-    const held: Claim<T>[] = [];
+  holding(filter: string): FilterClaim<T>[] {
+    const held: FilterClaim<T>[] = [];
     const taken: string[] = [];
     for (const { filter: claimed, value } of this.claims) {
       const part = intersection(claimed, filter);
@@ -169,7 +169,7 @@ export class TopicHolders<T> {
    * entirely inside that queue and inside no more exact channel, so a subscription to it is
    * refused; when it is another channel, that channel (or a more exact one) holds all its topics.
    */
-  inside(filter: string): Claim<T> | undefined {
+  inside(filter: string): FilterClaim<T> | undefined {
     return this.claims.find((claim) => covers(claim.filter, filter));
   }
 }

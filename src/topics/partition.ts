@@ -3,7 +3,7 @@
  * `saguin-filter` User Property that declares slices.
  */
 
-import type { Fault } from "./filter.ts";
+import type { FilterFault } from "./filter.ts";
 
 /** What a subscription declared: `indices` of `count` partitions, ascending, each once. */
 export interface Partitions {
@@ -141,7 +141,7 @@ const Refused = {
  * Reads the `saguin-filter` values of one SUBSCRIBE. Undefined for an empty list:
  * nothing was declared. A fault is the Reason String that goes with 0x83 on every filter.
  */
-export function parseDeclaration(values: readonly string[]): Partitions | Fault | undefined {
+export function parseDeclaration(values: readonly string[]): Partitions | FilterFault | undefined {
   if (values.length === 0) return undefined;
   const indices = new Set<number>();
   let count = 0;
@@ -156,7 +156,7 @@ export function parseDeclaration(values: readonly string[]): Partitions | Fault 
 }
 
 /** One `topic_hash(<partitions>, <index>)`, scanned in time linear in its length. */
-function parseCall(value: string): { count: number; index: number } | Fault {
+function parseCall(value: string): { count: number; index: number } | FilterFault {
   const call = trim(value);
   if (call === "") return { fault: Refused.empty };
   const open = call.indexOf("(");

@@ -44,21 +44,21 @@ class Subscribers<V, K> {
 }
 
 /** One level. Most levels have one literal child, which stands alone until there is a second. */
-class Node<V, K> {
-  only: Node<V, K> | undefined;
-  many: Map<string, Node<V, K>> | undefined;
-  plus: Node<V, K> | undefined;
+class TreeNode<V, K> {
+  only: TreeNode<V, K> | undefined;
+  many: Map<string, TreeNode<V, K>> | undefined;
+  plus: TreeNode<V, K> | undefined;
   here: Subscribers<V, K> | undefined;
   hash: Subscribers<V, K> | undefined;
 
-  constructor(readonly parent: Node<V, K> | undefined, readonly level: string) {}
+  constructor(readonly parent: TreeNode<V, K> | undefined, readonly level: string) {}
 
-  literal(level: string): Node<V, K> | undefined {
+  literal(level: string): TreeNode<V, K> | undefined {
     if (this.only !== undefined) return this.only.level === level ? this.only : undefined;
     return this.many?.get(level);
   }
 
-  attach(child: Node<V, K>): void {
+  attach(child: TreeNode<V, K>): void {
     if (child.level === "+") {
       this.plus = child;
     } else if (this.many !== undefined) {
@@ -71,7 +71,7 @@ class Node<V, K> {
     }
   }
 
-  detach(child: Node<V, K>): void {
+  detach(child: TreeNode<V, K>): void {
     if (this.plus === child) {
       this.plus = undefined;
     } else if (this.only === child) {
@@ -97,13 +97,13 @@ class Node<V, K> {
  * delivery, and how a client with several is served, is for the caller.
  */
 export class SubscriptionTree<V, K = string> {
-  readonly #root = new Node<V, K>(undefined, "");
+  readonly #root = new TreeNode<V, K>(undefined, "");
   readonly #none = new Subscribers<V, K>("");
   #size = 0;
   #nodes = 0;
   #walks = 0;
-  #now: Node<V, K>[] = [];
-  #next: Node<V, K>[] = [];
+  #now: TreeNode<V, K>[] = [];
+  #next: TreeNode<V, K>[] = [];
   #hits: Subscribers<V, K>[] | undefined;
 
   /** Subscriptions held: pairs of filter and key. */
@@ -133,7 +133,7 @@ export class SubscriptionTree<V, K = string> {
       }
       let child = level === "+" ? node.plus : node.literal(level);
       if (child === undefined) {
-        child = new Node(node, own(level));
+        child = new TreeNode(node, own(level));
         node.attach(child);
         this.#nodes++;
       }
@@ -192,8 +192,8 @@ export class SubscriptionTree<V, K = string> {
   }
 
   /** The node of a filter's last level, or of the level above its `#`. */
-  #descend(filter: string): Node<V, K> | undefined {
-    let node: Node<V, K> | undefined = this.#root;
+  #descend(filter: string): TreeNode<V, K> | undefined {
+    let node: TreeNode<V, K> | undefined = this.#root;
     for (let at = 0; node !== undefined && at <= filter.length;) {
       const end = levelEnd(filter, at);
       const level = filter.slice(at, end);

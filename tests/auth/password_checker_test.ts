@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
 import { hashPassword, writeHash } from "../../src/auth/hash.ts";
-import { CHECKS_AT_ONCE, PasswordChecker, type Verdict } from "../../src/auth/password_checker.ts";
+import {
+  CHECKS_AT_ONCE,
+  PasswordChecker,
+  type PasswordVerdict,
+} from "../../src/auth/password_checker.ts";
 import { type PasswordFile, readPasswordFile } from "../../src/auth/password_file.ts";
 import { Findings } from "../../src/config/finding.ts";
 import { cheapHash, utf8 } from "./support.ts";
@@ -40,7 +44,7 @@ class Held {
 
 Deno.test("02b 6 right, wrong and unknown are told apart", async () => {
   const checker = new PasswordChecker();
-  const verdicts: [string, string, Verdict][] = [
+  const verdicts: [string, string, PasswordVerdict][] = [
     ["alice", "pw", "right"],
     ["alice", "wp", "wrong"],
     ["bob", "wp", "right"],

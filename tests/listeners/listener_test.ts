@@ -5,7 +5,7 @@ import { connect } from "node:net";
 import { ConnectRate } from "../../src/listeners/admission.ts";
 import { type ClosingConnection, drain } from "../../src/listeners/drain.ts";
 import { Handshakes } from "../../src/listeners/handshakes.ts";
-import { type Accepted, proxyLayer } from "../../src/listeners/layers.ts";
+import { type AcceptedSocket, proxyLayer } from "../../src/listeners/layers.ts";
 import { Listener, type ListenerConfiguration } from "../../src/listeners/listener.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
 import { within } from "../support/wait.ts";
@@ -26,8 +26,8 @@ function portOf({ address }: Listener): number {
 }
 
 /** The next connection that `listener` accepts. */
-function accepting(listener: Listener, rate?: ConnectRate): () => Promise<Accepted> {
-  const waiting: Accepted[] = [];
+function accepting(listener: Listener, rate?: ConnectRate): () => Promise<AcceptedSocket> {
+  const waiting: AcceptedSocket[] = [];
   let wake: (() => void) | undefined;
   listener.accept(
     (accepted) => {
@@ -178,7 +178,7 @@ Deno.test("health checks that connect and reset are no reason to rest from accep
   const log = new RecordingLog();
   const first = await within(
     "a connection",
-    new Promise<Accepted>((take) => listener.accept(take, log)),
+    new Promise<AcceptedSocket>((take) => listener.accept(take, log)),
   );
   first.link.close();
   listener.close();

@@ -14,7 +14,7 @@ import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
 import { MqttConnection } from "../../src/mqtt/connection.ts";
-import type { ConnectionContext } from "../../src/mqtt/handshake.ts";
+import type { MqttConnectionContext } from "../../src/mqtt/handshake.ts";
 import type { Provider } from "../../src/storage/contract.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
 import { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
@@ -76,7 +76,7 @@ interface Life {
   readonly time: LifeTime;
   readonly broker: Broker;
   readonly provider: Provider;
-  readonly context: ConnectionContext;
+  readonly context: MqttConnectionContext;
 }
 
 export class InProcessBroker implements TestBroker {

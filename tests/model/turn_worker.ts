@@ -1,7 +1,7 @@
 /** The writer and the keeper of a SQLite provider, without their threads. */
 import { Checkpointer } from "../../src/storage/sqlite/workers/checkpointer.ts";
 import { roleOf } from "../../src/storage/sqlite/worker_name.ts";
-import { Writer } from "../../src/storage/sqlite/workers/writer.ts";
+import { SqliteWriter } from "../../src/storage/sqlite/workers/writer.ts";
 
 type Handler = { handle(request: never): unknown };
 
@@ -15,7 +15,7 @@ export class TurnWorker {
   #answers: unknown[] = [];
 
   constructor(name: string) {
-    this.#part = roleOf(name) === "writer" ? new Writer() : new Checkpointer();
+    this.#part = roleOf(name) === "writer" ? new SqliteWriter() : new Checkpointer();
   }
 
   postMessage(request: { ask: string }, transfer: Transferable[]): void {

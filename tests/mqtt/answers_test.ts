@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Reason } from "../../src/broker/refusals/reason.ts";
-import { Answers } from "../../src/mqtt/answers.ts";
+import { OrderedAnswers } from "../../src/mqtt/answers.ts";
 import { seeded } from "../support/random.ts";
 
 const REFUSED = { code: Reason.QuotaExceeded, reason: "full" };
@@ -8,7 +8,7 @@ const REFUSED = { code: Reason.QuotaExceeded, reason: "full" };
 Deno.test("MQTT-4.6.0-2 answers leave in order of arrival, whatever order they are settled in", () => {
   const random = seeded("answers");
   const left: [number, number, boolean][] = [];
-  const answers = new Answers((kind, packetId, refusal) =>
+  const answers = new OrderedAnswers((kind, packetId, refusal) =>
     left.push([kind, packetId, refusal !== undefined])
   );
   const expected: [number, number, boolean][] = [];
@@ -33,7 +33,7 @@ Deno.test("MQTT-4.6.0-2 answers leave in order of arrival, whatever order they a
 });
 
 Deno.test("answers count what waits, in publishes and bytes", () => {
-  const answers = new Answers(() => {});
+  const answers = new OrderedAnswers(() => {});
   const first = answers.push(1, 7, 100);
   const second = answers.push(1, 8, 50);
   assert.deepEqual([answers.outstanding, answers.outstandingBytes], [2, 150]);

@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { PasswordChecker } from "../../src/auth/password_checker.ts";
 import type { PasswordFile } from "../../src/auth/password_file.ts";
 import { parseRequestHead, type RequestHead } from "../../src/listeners/request_head.ts";
-import { decide, type Peer } from "../../src/operations/access.ts";
+import { decide, type HttpPeer } from "../../src/operations/access.ts";
 import { ask, basic } from "../support/http.ts";
 import { openListener, operators } from "./listener.ts";
 
-const TCP: Peer = { kind: "tcp", certificate: undefined };
-const UNIX: Peer = { kind: "unix", certificate: undefined };
-const named = (name: string): Peer => ({ kind: "tcp", certificate: { name } });
-const NAMELESS: Peer = { kind: "tcp", certificate: { name: undefined } };
+const TCP: HttpPeer = { kind: "tcp", certificate: undefined };
+const UNIX: HttpPeer = { kind: "unix", certificate: undefined };
+const named = (name: string): HttpPeer => ({ kind: "tcp", certificate: { name } });
+const NAMELESS: HttpPeer = { kind: "tcp", certificate: { name: undefined } };
 
 const FILE = operators({
   ada: ["engine"],
@@ -29,7 +29,7 @@ function head(headers: Readonly<Record<string, string | readonly string[]>>): Re
 }
 
 async function status(
-  peer: Peer,
+  peer: HttpPeer,
   file: PasswordFile | undefined,
   path: string,
   headers: Readonly<Record<string, string | readonly string[]>> = {},
@@ -100,7 +100,7 @@ Deno.test("05 4.2 X-Saguin-Principal names somebody on a Unix listener and is no
   assert.equal(await status(UNIX, FILE, V1, says(["ada", "viewer"])), 400);
   assert.equal(await status(UNIX, FILE, V1, says("\xff")), 400);
   // A certificate, or the proxy's header, stands above it.
-  const proxied: Peer = { kind: "unix", certificate: { name: "stranger" } };
+  const proxied: HttpPeer = { kind: "unix", certificate: { name: "stranger" } };
   assert.equal(await status(proxied, FILE, V1, says("ada")), 403);
 });
 

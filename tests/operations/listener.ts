@@ -5,11 +5,11 @@ import type { OperationsListenerConfiguration } from "../../src/config/configura
 import { Findings } from "../../src/config/finding.ts";
 import { OperationsListener } from "../../src/operations/listener.ts";
 import { textResponse } from "../../src/operations/http/message.ts";
-import { type Route, Router, type Routes } from "../../src/operations/router.ts";
+import { type HttpRoute, type HttpRoutes, Router } from "../../src/operations/router.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
 
-export const ROUTES: Routes = new Map<string, Route>([
+export const ROUTES: HttpRoutes = new Map<string, HttpRoute>([
   ["/health", { methods: ["GET", "HEAD"], open: true, answer: () => textResponse(200, "healthy") }],
   ["/metrics", { methods: ["GET", "HEAD"], answer: () => textResponse(200, "metrics") }],
   ["/", { methods: ["GET", "HEAD"], answer: () => textResponse(200, "page") }],

@@ -1,9 +1,9 @@
 /** Opens a database as the writer does, and kills itself at the given line of its progress. */
-import { Writer } from "../../src/storage/sqlite/workers/writer.ts";
+import { SqliteWriter } from "../../src/storage/sqlite/workers/writer.ts";
 
 const [filePath, line] = Deno.args;
 let lines = 0;
-const writer = new Writer(undefined, () => {
+const writer = new SqliteWriter(undefined, () => {
   if (++lines === Number(line)) Deno.kill(Deno.pid, "SIGKILL");
 });
 console.error(writer.handle({

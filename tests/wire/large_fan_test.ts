@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { type LogReader, logReaders } from "../../src/broker/broadcast/log_reader.ts";
 import { Session } from "../../src/broker/session/session.ts";
-import type { Grant } from "../../src/broker/session/filters.ts";
+import type { SubscriptionGrant } from "../../src/broker/session/filters.ts";
 import { type House, overBoth, text } from "../support/house.ts";
 import { encodePublish, join } from "../support/mqtt_bytes.ts";
 import { until } from "../support/wait.ts";
@@ -14,7 +14,12 @@ const PUBLISH_MS = 20;
 
 /** Sessions that are away and owed every message of `fan/#`; `owed` runs once a message. */
 function crowd(house: House, owed: () => void): void {
-  const grant: Grant = { qos: 1, retainAsPublished: false, identifiers: [], several: false };
+  const grant: SubscriptionGrant = {
+    qos: 1,
+    retainAsPublished: false,
+    identifiers: [],
+    several: false,
+  };
   const { broadcast } = house.broker.publisher.destinations;
   for (let i = 0; i < SESSIONS; i++) {
     const session = new Session({ clientId: `away${i}`, user: "", queueBytes: 1_024 });

@@ -9,13 +9,13 @@ import {
   type MethodName,
   type MethodOf,
 } from "../wire/methods.ts";
-import type { Reader } from "../wire/reader.ts";
+import type { FieldReader } from "../wire/reader.ts";
 import { IncomingContent } from "./content.ts";
 import { Deliveries, type DeliveryLink } from "./deliveries.ts";
 import type { ChannelLink, OpenChannel } from "./link.ts";
 import { ChannelMethods } from "./methods.ts";
 import { Publishes } from "./publishes.ts";
-import { Steps } from "./steps.ts";
+import { ChannelSteps } from "./steps.ts";
 
 /**
  * - `open`: what is asked for is done
@@ -24,14 +24,14 @@ import { Steps } from "./steps.ts";
  * - `leaving`: the client closes it
  * - `closed`: its number is free, or its connection is gone
  */
-type State = "open" | "failing" | "closing" | "leaving" | "closed";
+type AmqpChannelState = "open" | "failing" | "closing" | "leaving" | "closed";
 
 /**
  * One AMQP channel: its order of work, and how it ends. basic.publish is in `publishes.ts`, the other
  * methods are in `methods.ts`.
  */
-export class Channel implements DeliveryLink, OpenChannel {
-  #state: State = "open";
+export class AmqpChannel implements DeliveryLink, OpenChannel {
+  #state: AmqpChannelState = "open";
   /** False once something was refused: what arrives is discarded. */
   #accepting = true;
   #failed = false;
@@ -41,14 +41,14 @@ export class Channel implements DeliveryLink, OpenChannel {
   #settled = 0;
   readonly deliveries: Deliveries;
   readonly #content: IncomingContent;
-  readonly #steps: Steps;
+  readonly #steps: ChannelSteps;
   readonly #methods: ChannelMethods;
   readonly #publishes: Publishes;
 
   constructor(readonly number: number, readonly link: ChannelLink) {
     this.deliveries = new Deliveries(this, link.maxUnacked, link.host.responseTopics);
     this.#content = new IncomingContent(link.maxMessageBytes, link.partial);
-    this.#steps = new Steps((error) => link.internalError(error));
+    this.#steps = new ChannelSteps((error) => link.internalError(error));
     this.#publishes = new Publishes(this, this.#steps);
     this.#methods = new ChannelMethods(this, this.#publishes);
   }
@@ -112,7 +112,7 @@ export class Channel implements DeliveryLink, OpenChannel {
   }
 
   /** A header frame. @throws WireFault */
-  header(reader: Reader): void {
+  header(reader: FieldReader): void {
     if (!this.#accepting) return;
     if (this.#content.expected !== "header") this.#unexpected("header");
     const content = this.#content.header(reader);

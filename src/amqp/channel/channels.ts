@@ -1,11 +1,11 @@
-import { Channel } from "./channel.ts";
+import { AmqpChannel } from "./channel.ts";
 import type { ChannelLink } from "./link.ts";
 import { Reply } from "../reply.ts";
 import { WireFault } from "../wire/fault.ts";
 
 /** The open channels of one connection, by number. */
-export class Channels {
-  readonly #open = new Map<number, Channel>();
+export class AmqpChannels {
+  readonly #open = new Map<number, AmqpChannel>();
   /** The highest number; known after tuning. */
   most = 0;
 
@@ -28,14 +28,14 @@ export class Channels {
         `channel ${number} is above the channel_max of ${this.most}`,
       );
     }
-    const channel = new Channel(number, this.link);
+    const channel = new AmqpChannel(number, this.link);
     this.#open.set(number, channel);
     this.link.host.counters.channels++;
     channel.write("channel.open-ok", {});
   }
 
   /** @throws WireFault 504 when no such channel is open */
-  get(number: number, what: string): Channel {
+  get(number: number, what: string): AmqpChannel {
     const channel = this.#open.get(number);
     if (channel === undefined) {
       throw new WireFault(Reply.ChannelError, `${what} on channel ${number}, which is not open`);

@@ -3,7 +3,7 @@ import { type Refusal, refuse, Reply } from "../reply.ts";
 import { WireFault } from "../wire/fault.ts";
 import type { MethodOf } from "../wire/methods.ts";
 import { type PropertyNotes, readProperties } from "../wire/properties.ts";
-import type { Reader } from "../wire/reader.ts";
+import type { FieldReader } from "../wire/reader.ts";
 
 /** The class of every content of the standard. */
 const BASIC = 60;
@@ -11,7 +11,7 @@ const BASIC = 60;
 /** Up to this a declared body is allocated at once; a larger one grows with what arrives. */
 const TRUSTED_BYTES = 16 * 1024;
 
-export interface Content {
+export interface PublishContent {
   readonly publish: MethodOf<"basic.publish">;
   readonly message: AmqpMessage;
   readonly notes: PropertyNotes;
@@ -55,7 +55,7 @@ export class IncomingContent {
    * The header frame that `reader` stands at: the content if it has no body, undefined if one follows,
    * or why the message is not taken. @throws WireFault
    */
-  header(reader: Reader): Content | Refusal | undefined {
+  header(reader: FieldReader): PublishContent | Refusal | undefined {
     const classId = reader.short();
     if (classId !== BASIC) {
       throw new WireFault(Reply.UnexpectedFrame, `a content header of class ${classId}`);
@@ -81,7 +81,7 @@ export class IncomingContent {
   }
 
   /** A body frame's payload. @throws WireFault */
-  body(bytes: Uint8Array, start: number, end: number): Content | undefined {
+  body(bytes: Uint8Array, start: number, end: number): PublishContent | undefined {
     const needed = this.#filled + end - start;
     const total = this.#propertyBytes + this.#size;
     if (needed > total) {
@@ -117,7 +117,7 @@ export class IncomingContent {
     this.#filled += end - start;
   }
 
-  #finish(): Content {
+  #finish(): PublishContent {
     const publish = this.#publish!;
     const { exchange, routingKey } = publish;
     const notes = this.#notes!;

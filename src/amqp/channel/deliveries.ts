@@ -1,7 +1,7 @@
 import type { ResponseTopics } from "../crossing/response_topics.ts";
 import type { AmqpMessage } from "../message.ts";
 import { keepsBlindKeys } from "../publishing/death.ts";
-import type { QueueItem, Source, Taker } from "../queues/source.ts";
+import type { ConsumerSource, QueueItem, Taker } from "../queues/source.ts";
 import { type Refusal, refuse, Reply } from "../reply.ts";
 import { withHeader } from "../wire/headers.ts";
 import { notesOf } from "../wire/properties.ts";
@@ -32,7 +32,7 @@ export interface DeliveryLink {
 }
 
 /** ack; nack or reject with requeue, and without; going back without a word of the client. */
-export type Verdict = "ack" | "retry" | "discard" | "return";
+export type Settlement = "ack" | "retry" | "discard" | "return";
 
 interface Unacked {
   /** A transaction has a verdict on it that is not committed. */
@@ -49,7 +49,7 @@ export class Consumer implements Taker {
 
   constructor(
     readonly tag: string,
-    readonly source: Source,
+    readonly source: ConsumerSource,
     readonly noAck: boolean,
     readonly exclusive: boolean,
     readonly priority: number,
@@ -138,7 +138,7 @@ export class Deliveries {
   /** The caller joins it to its source once consume-ok is written. */
   consume(
     tag: string,
-    source: Source,
+    source: ConsumerSource,
     noAck: boolean,
     exclusive: boolean,
     priority: number,
@@ -271,7 +271,7 @@ export class Deliveries {
     if (consumer.active) consumer.source.wake();
   }
 
-  settle(tags: readonly number[], verdict: Verdict): void {
+  settle(tags: readonly number[], verdict: Settlement): void {
     const wasFull = !this.consumersHaveRoom;
     let back: QueueItem[] | undefined;
     for (const tag of tags) {

@@ -2,7 +2,7 @@ import { bind, type BindRequest, unbind } from "../declaring/bindings.ts";
 import { invalidArg } from "../declaring/common.ts";
 import { declareExchange, deleteExchange } from "../declaring/exchanges.ts";
 import { declareQueue, deleteQueue, purgeQueue, sourceFor } from "../declaring/queues.ts";
-import type { QueueItem, Source } from "../queues/source.ts";
+import type { ConsumerSource, QueueItem } from "../queues/source.ts";
 import { isRefusal, placeOf, type Refusal, refuse, Reply } from "../reply.ts";
 import type { Method, MethodName, MethodOf } from "../wire/methods.ts";
 import { DIRECT_REPLY } from "../wire/properties.ts";
@@ -180,7 +180,7 @@ export class ChannelMethods {
 
   // ---------------------------------------------------------------------------------------- consuming
 
-  #source(queue: string): Source | Refusal {
+  #source(queue: string): ConsumerSource | Refusal {
     const name = this.#queueName(queue);
     if (isRefusal(name)) return name;
     return sourceFor(this.channel.link.host, name, this.channel.link);
@@ -221,7 +221,7 @@ export class ChannelMethods {
     return undefined;
   }
 
-  #replyQueue(noAck: boolean): Source | Refusal {
+  #replyQueue(noAck: boolean): ConsumerSource | Refusal {
     if (!noAck) return refuse(Reply.PreconditionFailed, "reply consumer cannot acknowledge");
     if (this.publishes.replyAddress !== undefined) {
       return refuse(Reply.PreconditionFailed, "reply consumer already set");
@@ -230,7 +230,7 @@ export class ChannelMethods {
   }
 
   /** Why a consumer of it would not be alone, or leave another alone. */
-  #exclusion(source: Source, exclusive: boolean): Refusal | undefined {
+  #exclusion(source: ConsumerSource, exclusive: boolean): Refusal | undefined {
     if (!source.heldExclusively && !(exclusive && source.consumerCount > 0)) return undefined;
     return refuse(
       Reply.AccessRefused,
@@ -258,7 +258,7 @@ export class ChannelMethods {
     return this.#got(method, source, item);
   }
 
-  #got(method: MethodOf<"basic.get">, source: Source, item: QueueItem | undefined): void {
+  #got(method: MethodOf<"basic.get">, source: ConsumerSource, item: QueueItem | undefined): void {
     const { channel } = this;
     if (!channel.canDeliver) return item && source.requeue([item]);
     if (item === undefined) return channel.write("basic.get-empty", {});

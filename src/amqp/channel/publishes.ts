@@ -1,17 +1,17 @@
 import { Reason } from "../../broker/refusals/reason.ts";
 import { StorageFailure } from "../../storage/contract.ts";
-import type { Outcome, Publication } from "../publishing/publication.ts";
-import type { Sender } from "../publishing/publishing.ts";
+import type { Publication, PublishOutcome } from "../publishing/publication.ts";
+import type { AmqpPublisher } from "../publishing/publishing.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import { isRefusal, type Refusal, refuse, Reply, storageRefusal } from "../reply.ts";
 import { Confirms } from "./confirms.ts";
-import type { Content } from "./content.ts";
+import type { PublishContent } from "./content.ts";
 import type { OpenChannel } from "./link.ts";
-import type { PublishStep, Steps } from "./steps.ts";
+import type { ChannelSteps, PublishStep } from "./steps.ts";
 import { Transaction } from "./transaction.ts";
 
 /** What one channel publishes, and how it is answered: not at all, by confirms, or at a commit. */
-export class Publishes implements Sender {
+export class Publishes implements AmqpPublisher {
   /** Where its direct replies wait for the socket. */
   replyQueue: AmqpQueue | undefined;
   transaction: Transaction | undefined;
@@ -19,7 +19,7 @@ export class Publishes implements Sender {
   #confirms: Confirms | undefined;
   readonly #decided = () => this.steps.proceed();
 
-  constructor(readonly channel: OpenChannel, private readonly steps: Steps) {}
+  constructor(readonly channel: OpenChannel, private readonly steps: ChannelSteps) {}
 
   get user(): string {
     return this.channel.link.user;
@@ -62,7 +62,7 @@ export class Publishes implements Sender {
   }
 
   /** A content was read whole. */
-  add(content: Content): void {
+  add(content: PublishContent): void {
     this.channel.link.host.counters.published++;
     const step = new Publish(content, this);
     if (!this.steps.idle) {
@@ -76,7 +76,7 @@ export class Publishes implements Sender {
   }
 
   /** Routes a publish in its turn, or says why not; undefined when there is nothing to wait for. */
-  start({ message, notes, publish }: Content): Publication | Refusal | undefined {
+  start({ message, notes, publish }: PublishContent): Publication | Refusal | undefined {
     const { channel, transaction } = this;
     // A connection that is lost has published what it sent whole; a failed channel has not.
     if (channel.failed) return undefined;
@@ -140,7 +140,7 @@ export class Publishes implements Sender {
     link.outbound.schedule();
   }
 
-  #failure(outcome: Exclude<Outcome, "stored">): Refusal {
+  #failure(outcome: Exclude<PublishOutcome, "stored">): Refusal {
     if (outcome instanceof StorageFailure) {
       this.channel.link.host.alarm.raise(outcome);
       return storageRefusal(outcome);
@@ -199,7 +199,7 @@ class Publish implements PublishStep {
   #refusal: Refusal | undefined;
   #waits = false;
 
-  constructor(private readonly content: Content, private readonly publishes: Publishes) {}
+  constructor(private readonly content: PublishContent, private readonly publishes: Publishes) {}
 
   get ready(): boolean {
     return this.#started &&

@@ -3,7 +3,7 @@ import { Fifo } from "../../platform/fifo.ts";
 /** A publish of a channel: begun as soon as only publishes are before it, ended in its turn. */
 export interface PublishStep {
   readonly kind: "publish";
-  /** Its outcome is known; `Steps.proceed` is called when that changes. */
+  /** Its outcome is known; `ChannelSteps.proceed` is called when that changes. */
   readonly ready: boolean;
   start(): void;
   finish(): void;
@@ -24,7 +24,7 @@ export interface MethodStep {
  * '-- begun: #started --'  '- waits for them; what is behind it is not begun
  * ```
  */
-export class Steps {
+export class ChannelSteps {
   readonly #waiting = new Fifo<PublishStep | MethodStep>();
   #started = 0;
   #running = false;

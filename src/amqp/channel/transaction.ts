@@ -1,24 +1,24 @@
 import type { AmqpDropRow } from "../../storage/amqp.ts";
-import type { Accepted } from "../publishing/publishing.ts";
+import type { AcceptedPublish } from "../publishing/publishing.ts";
 import { QueueEntry } from "../queues/entry.ts";
 import { AmqpQueue } from "../queues/queue.ts";
 import { type Refusal, refuse, Reply } from "../reply.ts";
 import type { PartialBytes } from "./content.ts";
-import type { Deliveries, Verdict } from "./deliveries.ts";
+import type { Deliveries, Settlement } from "./deliveries.ts";
 
 /** What a publish that waits for its commit takes beside its content, about. */
 const PUBLISH_BYTES = 512;
 
 /** What a channel in `tx` mode has published and settled since its last commit or rollback. */
 export class Transaction {
-  publishes: { readonly accepted: Accepted; readonly mandatory: boolean }[] = [];
-  #verdicts: { readonly tags: readonly number[]; readonly verdict: Verdict }[] = [];
+  publishes: { readonly accepted: AcceptedPublish; readonly mandatory: boolean }[] = [];
+  #verdicts: { readonly tags: readonly number[]; readonly verdict: Settlement }[] = [];
   #bytes = 0;
 
   /** @param partial publishes count as unfinished contents of the connection until their commit */
   constructor(private readonly deliveries: Deliveries, private readonly partial: PartialBytes) {}
 
-  publish(accepted: Accepted, mandatory: boolean): Refusal | undefined {
+  publish(accepted: AcceptedPublish, mandatory: boolean): Refusal | undefined {
     const { partial } = this;
     const bytes = accepted.message.content.length + PUBLISH_BYTES;
     if (partial.bytes + bytes > partial.most) {
@@ -32,7 +32,7 @@ export class Transaction {
     return undefined;
   }
 
-  settle(tags: readonly number[], verdict: Verdict): void {
+  settle(tags: readonly number[], verdict: Settlement): void {
     this.deliveries.promise(tags, true);
     if (tags.length > 0) this.#verdicts.push({ tags, verdict });
   }

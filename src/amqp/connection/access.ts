@@ -1,6 +1,6 @@
 import { identify, type ListenerAccess, provedName } from "../../auth/identity.ts";
 import type { PasswordChecker } from "../../auth/password_checker.ts";
-import type { Access, Credentials, LoginOutcome } from "./login.ts";
+import type { Access, LoginOutcome, SaslCredentials } from "./login.ts";
 import { lapseOf, passwordMark } from "../../auth/login.ts";
 
 /** Logins of one listener: its password file, and whether the name may come in by AMQP at all. */
@@ -16,7 +16,7 @@ export class ListenerLogins implements Access {
   ) {}
 
   async login(
-    { user, password, proved }: Credentials,
+    { user, password, proved }: SaslCredentials,
     gone: () => boolean,
   ): Promise<LoginOutcome> {
     // PLAIN has no way to offer no name but an empty one.

@@ -1,12 +1,12 @@
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
-import type { Channels } from "../channel/channels.ts";
+import type { AmqpChannels } from "../channel/channels.ts";
 import { type Refusal, replyText } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import { WireFault } from "../wire/fault.ts";
 import { type Arguments, formOf, type MethodName, readMethod } from "../wire/methods.ts";
-import type { Reader } from "../wire/reader.ts";
+import type { FieldReader } from "../wire/reader.ts";
 import type { Outbound } from "./outbound.ts";
 
 /** How long a peer has for its close-ok, and how long it may be silent after ours. */
@@ -20,7 +20,7 @@ export interface Closable {
   readonly host: VirtualHost;
   readonly user: string;
   readonly outbound: Outbound;
-  readonly channels: Channels;
+  readonly channels: AmqpChannels;
   write<N extends MethodName>(name: N, args: Arguments<N>): void;
   /** Whatever kept it from being read does so no longer. */
   stopWaiting(): void;
@@ -78,7 +78,7 @@ export class Closing {
   }
 
   /** A method on channel 0 after an exception: nothing counts but the end. */
-  method(reader: Reader): void {
+  method(reader: FieldReader): void {
     try {
       const { method } = readMethod(reader);
       if (method === "connection.close-ok") this.end();

@@ -1,15 +1,15 @@
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import type { Timer } from "../../platform/timers.ts";
 import { BlockedPublisher } from "./blocked_publisher.ts";
-import type { Channel } from "../channel/channel.ts";
+import type { AmqpChannel } from "../channel/channel.ts";
 import type { ChannelLink } from "../channel/link.ts";
 import { type Closable, Closing } from "./closing.ts";
-import { Channels } from "../channel/channels.ts";
+import { AmqpChannels } from "../channel/channels.ts";
 import type { PartialBytes } from "../channel/content.ts";
-import type { ConnectionContext } from "./context.ts";
+import type { AmqpConnectionContext } from "./context.ts";
 import { Heartbeats } from "./heartbeats.ts";
 import { Handshake, type HandshakeEvents } from "./handshake.ts";
-import { Inbound, type Reading } from "./inbound.ts";
+import { type FrameConsumer, Inbound } from "./inbound.ts";
 import { Intake } from "./intake.ts";
 import type { Publishing } from "../publishing/publishing.ts";
 import { type Refusal, refuse, Reply, replyText } from "../reply.ts";
@@ -26,7 +26,7 @@ import {
   type MethodName,
   readMethod,
 } from "../wire/methods.ts";
-import { Reader } from "../wire/reader.ts";
+import { FieldReader } from "../wire/reader.ts";
 import type { FieldTable } from "../wire/table.ts";
 
 /** Unfinished contents of one connection: two of the largest at once, or many small ones. */
@@ -35,7 +35,7 @@ const LEAST_PARTIAL_BYTES = 16 * 1024 * 1024;
 
 /** What a pause waits for; the frame that met it is done first when it is over. */
 interface Held {
-  readonly channel: Channel;
+  readonly channel: AmqpChannel;
   readonly method: Method;
   readonly bytes: number;
 }
@@ -45,7 +45,7 @@ interface Held {
  * What publishes wait for does not stop the reading, up to a bound; what stops it is an alarm, a full
  * provider, a peer that does not read, and the socket itself.
  */
-export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Closable {
+export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEvents, Closable {
   readonly host: VirtualHost;
   readonly publishing: Publishing;
   readonly partial: PartialBytes;
@@ -59,8 +59,8 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
   agreed: TuneOffer;
   readonly outbound: Outbound;
   readonly #inbound: Inbound;
-  readonly #reader = new Reader();
-  readonly channels: Channels;
+  readonly #reader = new FieldReader();
+  readonly channels: AmqpChannels;
   readonly #intake: Intake;
   /** The method that an exception of the frame at hand names. */
   #offender: MethodName | undefined;
@@ -79,7 +79,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
   readonly closed = new Promise<void>((resolve) => this.#closed = resolve);
 
   constructor(
-    private readonly context: ConnectionContext,
+    private readonly context: AmqpConnectionContext,
     link: ByteLink,
     arrival: { readonly address: string; readonly proved?: string },
   ) {
@@ -106,7 +106,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
     );
     this.#closing = new Closing(this, link);
     this.#inbound = new Inbound(link, this);
-    this.channels = new Channels(this);
+    this.channels = new AmqpChannels(this);
     this.#blocked = new BlockedPublisher(
       host.alarm,
       (reason) => {
@@ -216,7 +216,7 @@ export class AmqpConnection implements Reading, ChannelLink, HandshakeEvents, Cl
     this.#closing.end();
   }
 
-  #frame(type: number, channel: number, reader: Reader): void {
+  #frame(type: number, channel: number, reader: FieldReader): void {
     if (type === FrameType.Method) {
       const bytes = reader.end - reader.at;
       const method = readMethod(reader);

@@ -6,7 +6,7 @@ import type { TuneOffer } from "./tuning.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 
 /** What a listener gives to all of its connections. */
-export interface ConnectionContext {
+export interface AmqpConnectionContext {
   readonly host: VirtualHost;
   readonly publishing: Publishing;
   readonly access: Access;

@@ -4,7 +4,7 @@ import { WireFault } from "../wire/fault.ts";
 import { FRAME_END, FrameDecoder, type FrameSink, WrongProtocol } from "../wire/frames.ts";
 
 /** What a connection does with what is read, and what keeps it from being read. */
-export interface Reading extends FrameSink {
+export interface FrameConsumer extends FrameSink {
   /** Nothing more is looked at. */
   readonly ended: boolean;
   /** Something came in. */
@@ -34,7 +34,7 @@ export class Inbound {
 
   constructor(
     private readonly link: ByteLink,
-    private readonly reading: Reading,
+    private readonly reading: FrameConsumer,
   ) {
     this.#decoder = new FrameDecoder(reading);
   }

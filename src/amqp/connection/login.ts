@@ -8,7 +8,7 @@ import { decodeText } from "../wire/text.ts";
 /** The SASL mechanisms. */
 export const MECHANISMS = ["PLAIN", "AMQPLAIN"];
 
-export interface Credentials {
+export interface SaslCredentials {
   readonly user: string;
   readonly password: Uint8Array;
   /** The name that a verified certificate proved; it stands above what was typed. */
@@ -28,13 +28,13 @@ export type LoginOutcome =
 /** Who may log in here and publish what; what stands behind it is no business of this module. */
 export interface Access {
   /** `gone` is asked before work is done for nobody. */
-  login(credentials: Credentials, gone: () => boolean): Promise<LoginOutcome>;
+  login(credentials: SaslCredentials, gone: () => boolean): Promise<LoginOutcome>;
 }
 
 /** The credentials of a start-ok, or why there are none. */
 export function credentialsOf(
   { mechanism, response }: MethodOf<"connection.start-ok">,
-): Credentials | Refusal {
+): SaslCredentials | Refusal {
   if (mechanism === "AMQPLAIN") return tableCredentials(response);
   if (mechanism !== "PLAIN") {
     return refuse(
@@ -56,7 +56,7 @@ export function credentialsOf(
 }
 
 /** The response of AMQPLAIN is a field table without its length. */
-function tableCredentials(response: Uint8Array): Credentials | Refusal {
+function tableCredentials(response: Uint8Array): SaslCredentials | Refusal {
   const fields = new Map<string, FieldValue>();
   const reader = readerOf(response);
   try {

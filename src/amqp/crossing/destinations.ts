@@ -1,8 +1,8 @@
-import type { Origin } from "../../broker/publishing/copies.ts";
+import type { Protocol } from "../../broker/publishing/copies.ts";
 import type { Publisher } from "../../broker/publishing/publish.ts";
 
 /** Whether a channel, a subscriber, a group, a table or a bridge takes a publish to `topic`. */
-export function takenOutsideAmqp(publisher: Publisher, topic: string, origin: Origin): boolean {
+export function takenOutsideAmqp(publisher: Publisher, topic: string, origin: Protocol): boolean {
   const { routes, broadcast, shares } = publisher.destinations;
   return routes.route(topic).kind === "channel" ||
     broadcast.subscribers(topic).some(({ access }) => access?.mayReceive(topic) ?? true) ||

@@ -1,4 +1,10 @@
-import type { Copies, Copying, Offered, Origin, Rights } from "../../broker/publishing/copies.ts";
+import type {
+  Copies,
+  Copying,
+  OfferedMessage,
+  Protocol,
+  Rights,
+} from "../../broker/publishing/copies.ts";
 import type { Publisher } from "../../broker/publishing/publish.ts";
 import { InOrder } from "../../platform/in_order.ts";
 import { Reason, type Refusal } from "../../broker/refusals/reason.ts";
@@ -40,7 +46,7 @@ export class FromMqtt implements Copying {
    * A publish that is to be acknowledged is refused while a durable queue has no room for its copy, unless
    * that queue may miss it.
    */
-  noRoom(publish: Offered, rights: Rights | undefined): Refusal | undefined {
+  noRoom(publish: OfferedMessage, rights: Rights | undefined): Refusal | undefined {
     const { topic, payload, properties } = publish;
     if (this.host.settings.whenFull === "skip") return undefined;
     if (this.#topics.bindingCount === 0 || skipCause(topic) !== undefined) return undefined;
@@ -69,7 +75,7 @@ export class FromMqtt implements Copying {
 
   /** The full queues of users who may only read the topic, if another destination takes the publish. */
   #fullReadersQueues(
-    { topic, payload, retain }: Pick<Offered, "topic" | "payload" | "retain">,
+    { topic, payload, retain }: Pick<OfferedMessage, "topic" | "payload" | "retain">,
     routing: Routing,
     queues: readonly AmqpQueue[],
   ): ReadonlySet<AmqpQueue> | undefined {
@@ -82,7 +88,7 @@ export class FromMqtt implements Copying {
     return new Set(full.filter((queue) => isReadersBoundedQueue(this.host, routing, queue)));
   }
 
-  copies(published: Message, origin: Origin, rights: Rights | undefined): Copies | undefined {
+  copies(published: Message, origin: Protocol, rights: Rights | undefined): Copies | undefined {
     const { host } = this;
     const { topic, qos, properties: { responseTopic } } = published;
     if (origin === "amqp" || this.#topics.bindingCount === 0 && !topic.startsWith("amq/")) {

@@ -14,7 +14,7 @@ import { type Headers, type Message, NO_PROPERTIES, utf8Length } from "../../sto
 import type { AmqpMessage } from "../message.ts";
 import { LONGEST_TTL_MS } from "../queues/arguments.ts";
 import { readHeaders } from "../wire/headers.ts";
-import { LONGEST_SHORT_STRING, type Properties, propertiesOf } from "../wire/properties.ts";
+import { type BasicProperties, LONGEST_SHORT_STRING, propertiesOf } from "../wire/properties.ts";
 import {
   EMPTY_TABLE,
   encodeTable,
@@ -41,7 +41,7 @@ export function amqpProperties(
   { properties, headers }: Pick<Message, "properties" | "headers">,
   leftOut: () => void,
   more: FieldTable = EMPTY_TABLE,
-): Properties {
+): BasicProperties {
   if (properties === NO_PROPERTIES && headers.length + more.size === 0) return {};
   const { contentType, responseTopic, correlationData: correlation, messageExpiry } = properties;
   const short = (text: string | undefined) => {

@@ -1,5 +1,5 @@
 import type { Publisher } from "../../broker/publishing/publish.ts";
-import type { Accepted } from "../publishing/publishing.ts";
+import type { AcceptedPublish } from "../publishing/publishing.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import { takenOutsideAmqp } from "./destinations.ts";
@@ -16,7 +16,7 @@ export class Replies {
   constructor(private readonly host: VirtualHost, private readonly publisher: Publisher) {}
 
   /** The Response Topic that a publish goes to; undefined if its key is the name of a queue. */
-  topicOf({ message, user }: Pick<Accepted, "message" | "user">): string | undefined {
+  topicOf({ message, user }: Pick<AcceptedPublish, "message" | "user">): string | undefined {
     const { host, publisher } = this;
     const named = host.responseTopics.answeredBy(user, message);
     if (named === undefined) return undefined;
@@ -33,7 +33,7 @@ export class Replies {
   }
 
   /** Notes a publish that went to a queue, so that no later request turns that user's publishes away from it. */
-  sentToQueue({ message, user }: Pick<Accepted, "message" | "user">): void {
+  sentToQueue({ message, user }: Pick<AcceptedPublish, "message" | "user">): void {
     const { host } = this;
     const queue = host.permissions.hasAclFile ? host.addressed(message.routingKey) : undefined;
     if (queue === undefined) return;

@@ -6,7 +6,7 @@ import type { SkipCause } from "../counters.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
 import { type AmqpMessage, bodyBytes, bodyOf } from "../message.ts";
 import type { Publication } from "../publishing/publication.ts";
-import type { Accepted, Elsewhere } from "../publishing/publishing.ts";
+import type { AcceptedPublish, Elsewhere } from "../publishing/publishing.ts";
 import { type Refusal, refuse, Reply } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import { takenOutsideAmqp } from "./destinations.ts";
@@ -30,11 +30,11 @@ export class ToMqtt implements Elsewhere {
     this.#replies = new Replies(host, publisher);
   }
 
-  takes(publish: Accepted): boolean {
+  takes(publish: AcceptedPublish): boolean {
     return publish.message.exchange === DEFAULT_EXCHANGE && this.#topic(publish) !== undefined;
   }
 
-  objection(publish: Accepted): Refusal | undefined {
+  objection(publish: AcceptedPublish): Refusal | undefined {
     const { message, keys, user } = publish;
     const { permissions, settings, jobQueues } = this.host;
     if (message.exchange === DEFAULT_EXCHANGE) {
@@ -65,7 +65,7 @@ export class ToMqtt implements Elsewhere {
     );
   }
 
-  #topicRefusal(topic: string, { message, user }: Accepted): Refusal | undefined {
+  #topicRefusal(topic: string, { message, user }: AcceptedPublish): Refusal | undefined {
     const { host: { permissions }, publisher } = this;
     const crosses = this.#skipCause(topic) === undefined;
     const refusal = crosses
@@ -119,7 +119,7 @@ export class ToMqtt implements Elsewhere {
   }
 
   /** Undefined for a message that stays within AMQP. */
-  #topic(publish: Pick<Accepted, "message" | "user">): string | undefined {
+  #topic(publish: Pick<AcceptedPublish, "message" | "user">): string | undefined {
     const { exchange, routingKey } = publish.message;
     if (exchange === CROSSING_EXCHANGE && this.host.settings.crossing) return topicOf(routingKey);
     if (exchange !== DEFAULT_EXCHANGE) return undefined;

@@ -2,7 +2,7 @@
 import { DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
 import { GENERATED_PREFIX, REPLY_PREFIX } from "../permissions.ts";
 import { invalidArgument, policyOf, QUEUE_ARGUMENTS } from "../queues/arguments.ts";
-import type { Source } from "../queues/source.ts";
+import type { ConsumerSource } from "../queues/source.ts";
 import { notFound, placeOf, type Refusal, refuse, Reply } from "../reply.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import type { Arguments } from "../wire/methods.ts";
@@ -31,7 +31,7 @@ import {
 const GENERATED_NAME_BYTES = 16;
 
 /** What queue.declare-ok tells. */
-export type DeclaredQueue = Pick<Source, "name" | "messageCount" | "consumerCount">;
+export type DeclaredQueue = Pick<ConsumerSource, "name" | "messageCount" | "consumerCount">;
 
 type Declare = Omit<Arguments<"queue.declare">, "noWait">;
 
@@ -185,7 +185,7 @@ export function purgeQueue(
 }
 
 /** The source of a consume or a get. */
-export function sourceFor(host: VirtualHost, name: string, asker: Asker): Source | Refusal {
+export function sourceFor(host: VirtualHost, name: string, asker: Asker): ConsumerSource | Refusal {
   return host.permissions.toConsume(asker.user, name) ?? locked(host, name, asker) ??
     host.source(name) ?? notFound("queue", name, host.name);
 }

@@ -31,12 +31,12 @@ export interface ExchangeOptions {
   readonly declaredBy: string | null;
 }
 
-export type Destination = AmqpQueue | Exchange;
+export type BindingDestination = AmqpQueue | Exchange;
 
 /** Identified by its first four parts. */
 export interface Binding {
   readonly exchange: Exchange;
-  readonly destination: Destination;
+  readonly destination: BindingDestination;
   readonly routingKey: string;
   readonly args: FieldTable;
   /** The login by whose rights it routes; null where that is not known. */

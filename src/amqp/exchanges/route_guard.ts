@@ -3,7 +3,7 @@ import { EVERY_LEVEL, type WholeLevels } from "../../auth/acl/key_patterns.ts";
 import type { Log } from "../../platform/log.ts";
 import { topicOf } from "../crossing/names.ts";
 import type { AmqpCounters, WithheldCause } from "../counters.ts";
-import type { Permissions } from "../permissions.ts";
+import type { AmqpPermissions } from "../permissions.ts";
 import type { Binding } from "./exchange.ts";
 
 /** Whoever gave a message its routing keys. For a dead letter that is the user who declared the queue. */
@@ -18,7 +18,7 @@ export interface Author {
 }
 
 /** A copy that a queue or an exchange did not get. */
-export interface Withheld {
+export interface WithheldCopy {
   readonly cause: WithheldCause;
   readonly destination: string;
   readonly key: string;
@@ -33,11 +33,11 @@ export interface Withheld {
  */
 export class RouteGuard {
   /** The copies that were withheld so far; undefined while there is none. */
-  withheld: Withheld[] | undefined;
+  withheld: WithheldCopy[] | undefined;
 
   /** @param empty the message has no body, which on a `latest` channel is a deletion */
   constructor(
-    private readonly permissions: Permissions,
+    private readonly permissions: AmqpPermissions,
     private readonly author: Author,
     private readonly empty: boolean,
   ) {}
@@ -109,7 +109,7 @@ export class RouteGuard {
     return rules !== undefined && keys.some((key) => rules.deniesKey(topic ?? topicOf(key)));
   }
 
-  withhold(copy: Withheld): false {
+  withhold(copy: WithheldCopy): false {
     (this.withheld ??= []).push(copy);
     return false;
   }

@@ -1,5 +1,5 @@
 import type { AmqpMessage } from "../message.ts";
-import type { Permissions } from "../permissions.ts";
+import type { AmqpPermissions } from "../permissions.ts";
 import { keepsBlindKeys } from "../publishing/death.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import { headersOf } from "../wire/headers.ts";
@@ -12,7 +12,7 @@ export interface Topology {
   readonly exchanges: ReadonlyMap<string, Exchange>;
   /** The queue that the default exchange has under this key. */
   addressed(key: string): AmqpQueue | undefined;
-  readonly permissions: Pick<Permissions, "passesOn">;
+  readonly permissions: Pick<AmqpPermissions, "passesOn">;
 }
 
 const NO_QUEUES: readonly AmqpQueue[] = [];

@@ -5,10 +5,10 @@
  * A key is matched against all patterns at once by walking the set of nodes that the words so far can
  * have reached, so its cost is words times nodes and never branches.
  */
-interface Node<T> {
-  readonly children: Map<string, Node<T>>;
-  one: Node<T> | undefined;
-  many: Node<T> | undefined;
+interface KeyNode<T> {
+  readonly children: Map<string, KeyNode<T>>;
+  one: KeyNode<T> | undefined;
+  many: KeyNode<T> | undefined;
   /** This node stands behind a `#`: any further word leaves it reached. */
   readonly stays: boolean;
   readonly values: Map<T, number>;
@@ -16,7 +16,7 @@ interface Node<T> {
   reached: number;
 }
 
-function node<T>(stays: boolean): Node<T> {
+function node<T>(stays: boolean): KeyNode<T> {
   return {
     children: new Map(),
     one: undefined,
@@ -75,7 +75,7 @@ export class TopicKeys<T> {
 
   /** Calls `found` for every value with a pattern that matches, maybe several times. */
   match(key: string, found: (value: T) => void): void {
-    let reached: Node<T>[] = [];
+    let reached: KeyNode<T>[] = [];
     this.#step++;
     this.#reach(this.#root, reached);
     for (const word of wordsOf(key)) {
@@ -94,8 +94,8 @@ export class TopicKeys<T> {
   }
 
   /** Adds a node, and those behind it that need no word. */
-  #reach(from: Node<T>, reached: Node<T>[]): void {
-    for (let at: Node<T> | undefined = from; at !== undefined; at = at.many) {
+  #reach(from: KeyNode<T>, reached: KeyNode<T>[]): void {
+    for (let at: KeyNode<T> | undefined = from; at !== undefined; at = at.many) {
       if (at.reached === this.#step) return;
       at.reached = this.#step;
       reached.push(at);
@@ -103,11 +103,11 @@ export class TopicKeys<T> {
   }
 }
 
-function child<T>(of: Node<T>, word: string): Node<T> | undefined {
+function child<T>(of: KeyNode<T>, word: string): KeyNode<T> | undefined {
   return word === "#" ? of.many : word === "*" ? of.one : of.children.get(word);
 }
 
-function isEmpty<T>(at: Node<T>): boolean {
+function isEmpty<T>(at: KeyNode<T>): boolean {
   return at.values.size === 0 && at.children.size === 0 && at.one === undefined &&
     at.many === undefined;
 }

@@ -4,8 +4,8 @@ import { utf8Length } from "../../storage/record.ts";
 import type { AmqpMessage } from "../message.ts";
 import { readHeaders } from "../wire/headers.ts";
 import {
+  type BasicProperties,
   LONGEST_SHORT_STRING,
-  type Properties,
   propertiesOf,
   PROPERTY_NAMES,
 } from "../wire/properties.ts";
@@ -120,8 +120,8 @@ export function wordFrom(value: unknown, what: string, words: readonly string[])
   return word;
 }
 
-export function propertiesFrom(json: unknown): Properties {
-  const properties: Properties = {};
+export function propertiesFrom(json: unknown): BasicProperties {
+  const properties: BasicProperties = {};
   for (const [given, value] of entriesOf(json)) {
     const name = PROPERTY_NAMES.find((each) => each === given);
     if (name === undefined) throw new ApiError(400, `a message has no property '${given}'`);

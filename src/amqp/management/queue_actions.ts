@@ -12,7 +12,7 @@ import { headersOf } from "../wire/headers.ts";
 import { notesOf } from "../wire/properties.ts";
 import { integerOf, textOf } from "../wire/table.ts";
 
-export interface Found {
+export interface FoundMessage {
   readonly entry: QueueEntry;
   readonly message: AmqpMessage;
 }
@@ -52,7 +52,7 @@ export async function* batchesOf(
   host: VirtualHost,
   queue: AmqpQueue,
   entries: readonly QueueEntry[],
-): AsyncIterable<Found[]> {
+): AsyncIterable<FoundMessage[]> {
   const pace = new Pace(host.clock);
   for (let from = 0, end = 0; from < entries.length; from = end) {
     await pace.yieldIfDue();
@@ -99,7 +99,7 @@ export async function sendBack(
 function placeBack(
   host: VirtualHost,
   from: AmqpQueue,
-  { entry, message }: Found,
+  { entry, message }: FoundMessage,
 ): Publication | string {
   const death = deathOf(message);
   if (death === undefined) return `message ${entry.seq} is no dead letter`;

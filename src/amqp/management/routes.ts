@@ -20,14 +20,14 @@ interface Call {
   readonly query: URLSearchParams;
 }
 
-interface Answer {
+interface ApiResponse {
   readonly status?: number;
   readonly json?: object;
   readonly rows?: Iterable<Json>;
 }
 
 /** By method and path. */
-type Handlers = Record<string, (call: Call) => Answer | Promise<Answer>>;
+type Handlers = Record<string, (call: Call) => ApiResponse | Promise<ApiResponse>>;
 
 const CREATED = { status: 201 };
 const DONE = { status: 204 };
@@ -129,7 +129,7 @@ function declared(body: Json) {
   };
 }
 
-function bindingsWith(views: Views, wanted: Json): Answer {
+function bindingsWith(views: Views, wanted: Json): ApiResponse {
   const fields = Object.entries(wanted);
   return {
     rows: views.bindings().filter((row) => fields.every(([name, value]) => row[name] === value)),

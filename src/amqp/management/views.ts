@@ -4,7 +4,7 @@ import { VERSION } from "../../version.ts";
 import { RABBITMQ_VERSION } from "../connection/tuning.ts";
 import { type Binding, DEFAULT_EXCHANGE, Exchange, EXCHANGE_TYPES } from "../exchanges/exchange.ts";
 import { AmqpQueue } from "../queues/queue.ts";
-import type { Source } from "../queues/source.ts";
+import type { ConsumerSource } from "../queues/source.ts";
 import type { OpenConnection, VirtualHost } from "../virtual_host.ts";
 import { EMPTY_TABLE, encodeTable } from "../wire/table.ts";
 import { type Json, tableJson } from "./json.ts";
@@ -68,7 +68,7 @@ export class Views {
     return { name: this.host.name, ...totals(this.host.sources()) };
   }
 
-  queue(source: Source): Json {
+  queue(source: ConsumerSource): Json {
     const queue = source instanceof AmqpQueue ? source : undefined;
     return {
       name: source.name,
@@ -122,7 +122,7 @@ export class Views {
 
   #binding(
     binding: Pick<Binding, "exchange" | "routingKey" | "args">,
-    to: Source | Exchange,
+    to: ConsumerSource | Exchange,
   ): Json {
     return {
       source: binding.exchange.name,
@@ -163,7 +163,7 @@ export function propertiesKey({ routingKey, args }: Pick<Binding, "routingKey" |
   return `${key}~${createHash("sha256").update(encodeTable(args)).digest("hex").slice(0, 16)}`;
 }
 
-function totals(sources: readonly Source[]): Json {
+function totals(sources: readonly ConsumerSource[]): Json {
   const ready = sources.reduce((sum, { messageCount }) => sum + messageCount, 0);
   const out = sources.reduce((sum, { unackedCount }) => sum + unackedCount, 0);
   return { messages: ready + out, messages_ready: ready, messages_unacknowledged: out };

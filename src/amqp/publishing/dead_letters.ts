@@ -8,7 +8,7 @@ import type { Alarm } from "../alarm.ts";
 import type { DeathReason } from "../counters.ts";
 import type { Binding } from "../exchanges/exchange.ts";
 import { routeDeadLetter, type Topology } from "../exchanges/router.ts";
-import type { Permissions } from "../permissions.ts";
+import type { AmqpPermissions } from "../permissions.ts";
 import { fitsBatch } from "../queues/contents.ts";
 import type { QueueEntry } from "../queues/entry.ts";
 import { type AmqpQueue, fateOf } from "../queues/queue.ts";
@@ -29,7 +29,7 @@ const SLACK = 2;
 const PER_TURN = 1_024;
 
 export interface DeadLetterHost extends PublicationHost, Topology {
-  readonly permissions: Permissions;
+  readonly permissions: AmqpPermissions;
   readonly store: AmqpStore;
   readonly timers: Timers;
   readonly alarm: Alarm;
@@ -46,7 +46,7 @@ interface PendingDeadLetter {
  * transaction, so that after a crash a stored message is in the one place or in the other.
  */
 export class DeadLetters {
-  readonly #lines = new Map<AmqpQueue, Line>();
+  readonly #lines = new Map<AmqpQueue, DeadLetterBacklog>();
   #stopped = false;
 
   constructor(private readonly host: DeadLetterHost) {}
@@ -56,7 +56,10 @@ export class DeadLetters {
     if (this.#stopped) return;
     let line = this.#lines.get(queue);
     if (line === undefined) {
-      this.#lines.set(queue, line = new Line(queue, this.host, () => this.#lines.delete(queue)));
+      this.#lines.set(
+        queue,
+        line = new DeadLetterBacklog(queue, this.host, () => this.#lines.delete(queue)),
+      );
     }
     line.add({ entry, reason });
   }
@@ -80,7 +83,7 @@ export class DeadLetters {
 }
 
 /** The dead letters of one queue, in the order of their deaths, one batch at a time. */
-class Line {
+class DeadLetterBacklog {
   readonly #waiting = new Fifo<PendingDeadLetter>();
   /** Letters that could not go. They keep their rows, and hold nobody up. */
   #held: PendingDeadLetter[] = [];

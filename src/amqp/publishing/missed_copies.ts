@@ -4,7 +4,7 @@ import { type Binding, CROSSING_EXCHANGE } from "../exchanges/exchange.ts";
 import type { RouteGuard } from "../exchanges/route_guard.ts";
 import { route, type Topology } from "../exchanges/router.ts";
 import type { AmqpMessage } from "../message.ts";
-import type { Permissions } from "../permissions.ts";
+import type { AmqpPermissions } from "../permissions.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 
 /** The arguments with which a message was routed. */
@@ -51,7 +51,7 @@ export function behindSuspendedBindings(
 export function isReadersBoundedQueue(
   host: Topology & {
     readonly settings: { readonly crossing: boolean };
-    readonly permissions: Pick<Permissions, "mayPublishTo">;
+    readonly permissions: Pick<AmqpPermissions, "mayPublishTo">;
   },
   routing: Routing,
   queue: AmqpQueue,

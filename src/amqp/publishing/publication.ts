@@ -20,7 +20,7 @@ const ROW_BYTES = 64;
 const NO_ROWS: readonly AmqpCopyRow[] = [];
 
 /** What became of a publish: kept, not kept, or turned away by the rules of MQTT. */
-export type Outcome = "stored" | StorageFailure | MqttRefusal;
+export type PublishOutcome = "stored" | StorageFailure | MqttRefusal;
 
 /** A queue that had no room for a copy. */
 interface Full {
@@ -47,7 +47,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   rows = NO_ROWS;
   bytes = 0;
   /** Undefined until it is known. */
-  outcome: Outcome | undefined;
+  outcome: PublishOutcome | undefined;
   /** Runs once, in the turn in which the outcome is known. */
   decided: (() => void) | undefined;
   /** Where it is published into MQTT as well, which then decides the outcome. */
@@ -157,7 +157,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     this.#decide(failure ?? "stored");
   }
 
-  #decide(outcome: Outcome): void {
+  #decide(outcome: PublishOutcome): void {
     this.outcome = outcome;
     this.decided?.();
   }

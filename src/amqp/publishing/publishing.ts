@@ -1,7 +1,7 @@
 import type { AmqpDropRow } from "../../storage/amqp.ts";
 import type { StorageFailure } from "../../storage/contract.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
-import type { Withheld } from "../exchanges/route_guard.ts";
+import type { WithheldCopy } from "../exchanges/route_guard.ts";
 import { route } from "../exchanges/router.ts";
 import { type AmqpMessage, bodyOf } from "../message.ts";
 import { LONGEST_TTL_MS } from "../queues/arguments.ts";
@@ -15,7 +15,7 @@ import { behindSuspendedBindings, isReadersBoundedQueue } from "./missed_copies.
 import { Publication } from "./publication.ts";
 
 /** Who publishes. */
-export interface Sender {
+export interface AmqpPublisher {
   /** The login whose rights are asked; null for an operator, who is asked none. */
   readonly user: string | null;
   /** The name it gave, which is the login wherever the listener checks names. */
@@ -25,7 +25,7 @@ export interface Sender {
 }
 
 /** A publish that was found in order, as it is to be routed. */
-export interface Accepted {
+export interface AcceptedPublish {
   readonly message: AmqpMessage;
   readonly notes: PropertyNotes;
   readonly keys: readonly string[];
@@ -35,9 +35,9 @@ export interface Accepted {
 /** The rest of the broker, which takes some publishes too, or alone. */
 export interface Elsewhere {
   /** Why a publish to `amq.topic` or to the default exchange may not go there. */
-  objection(publish: Accepted): Refusal | undefined;
+  objection(publish: AcceptedPublish): Refusal | undefined;
   /** Whether the routing key of a publish to the default exchange leads out of AMQP, and to no queue. */
-  takes(publish: Accepted): boolean;
+  takes(publish: AcceptedPublish): boolean;
   /** Sets `handOver` of a publication that goes there. */
   claim(publication: Publication, user: string | null): void;
   /** Whether anything outside AMQP takes a publication that was claimed. */
@@ -52,7 +52,11 @@ export class Publishing {
   constructor(private readonly host: VirtualHost, private readonly elsewhere: Elsewhere) {}
 
   /** Checks a publish, and changes nothing. */
-  accept(message: AmqpMessage, notes: PropertyNotes, sender: Sender): Accepted | Refusal {
+  accept(
+    message: AmqpMessage,
+    notes: PropertyNotes,
+    sender: AmqpPublisher,
+  ): AcceptedPublish | Refusal {
     const refusal = propertyRefusal(notes, sender);
     if (refusal !== undefined) return refusal;
     const keys = notes.furtherKeys ? keysOf(message) : [message.routingKey];
@@ -66,12 +70,12 @@ export class Publishing {
   }
 
   /** Rights and owners may have changed while a publish waited for its commit. */
-  deniedSince(publish: Accepted): Refusal | undefined {
+  deniedSince(publish: AcceptedPublish): Refusal | undefined {
     const refusal = this.#addressRefusal(publish);
     return refusal?.code === Reply.AccessRefused ? refusal : undefined;
   }
 
-  #addressRefusal(publish: Accepted): Refusal | undefined {
+  #addressRefusal(publish: AcceptedPublish): Refusal | undefined {
     const { host, elsewhere } = this;
     const { message: { exchange: name }, user } = publish;
     if (name === CROSSING_EXCHANGE) return elsewhere.objection(publish);
@@ -88,12 +92,12 @@ export class Publishing {
   }
 
   /** The keys of a publish that are routed within AMQP. */
-  #queueKeys(publish: Accepted): readonly string[] {
+  #queueKeys(publish: AcceptedPublish): readonly string[] {
     return this.elsewhere.takes(publish) ? publish.keys.slice(1) : publish.keys;
   }
 
   /** Routes a publish and takes its places; `enqueue` or `withdraw` of the publication has to follow. */
-  place(publish: Accepted): Publication {
+  place(publish: AcceptedPublish): Publication {
     const { message, notes, user } = publish;
     const keys = this.#queueKeys(publish);
     const { host, elsewhere } = this;
@@ -155,14 +159,14 @@ export class Publishing {
   }
 }
 
-function withheldRefusal({ key, user }: Withheld): Refusal {
+function withheldRefusal({ key, user }: WithheldCopy): Refusal {
   return refuse(
     Reply.AccessRefused,
     `the message would reach ${CROSSING_EXCHANGE}, where user '${user}' may not write '${key}'`,
   );
 }
 
-function propertyRefusal(notes: PropertyNotes, sender: Sender): Refusal | undefined {
+function propertyRefusal(notes: PropertyNotes, sender: AmqpPublisher): Refusal | undefined {
   const { expiration, userId } = notes;
   let detail: string | undefined;
   if (expiration !== undefined && !(/^\d+$/.test(expiration) && +expiration <= LONGEST_TTL_MS)) {

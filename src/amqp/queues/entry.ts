@@ -1,5 +1,5 @@
 import type { AmqpMessage } from "../message.ts";
-import type { QueueItem, Source } from "./source.ts";
+import type { ConsumerSource, QueueItem } from "./source.ts";
 
 /**
  * ```
@@ -13,7 +13,7 @@ import type { QueueItem, Source } from "./source.ts";
 export type EntryState = "pending" | "ready" | "out" | "dying" | "gone";
 
 /** One message in one queue. */
-export class QueueEntry<Queue extends Source = Source> implements QueueItem {
+export class QueueEntry<Queue extends ConsumerSource = ConsumerSource> implements QueueItem {
   state: EntryState = "pending";
   redelivered = false;
   /** Undefined while the store alone has it. */

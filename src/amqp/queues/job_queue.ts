@@ -11,7 +11,7 @@ import type { ResponseTopics } from "../crossing/response_topics.ts";
 import { composeMessage, LONGEST_SHORT_STRING, PERSISTENT } from "../wire/properties.ts";
 import { integerField, textField } from "../wire/table.ts";
 import { encodeText } from "../wire/text.ts";
-import type { QueueItem, Source, Taker } from "./source.ts";
+import type { ConsumerSource, QueueItem, Taker } from "./source.ts";
 
 /** One job with an AMQP consumer, from its delivery on. */
 class JobItem implements QueueItem {
@@ -30,7 +30,7 @@ class JobItem implements QueueItem {
  * A place for one job of one consumer in the worker pool of the channel: a consumer with a prefetch of
  * ten has up to ten of them at work and one that is free.
  */
-class Slot implements Worker {
+class WorkerSlot implements Worker {
   readonly acknowledges = false;
   state: WorkerState = "away";
   subscribed = true;
@@ -100,8 +100,8 @@ function visitor(holder: string): Worker {
 /** The slots of one consumer. */
 interface Slots {
   /** At most one, in the end: the next job needs no more. */
-  readonly free: Set<Slot>;
-  readonly busy: Set<Slot>;
+  readonly free: Set<WorkerSlot>;
+  readonly busy: Set<WorkerSlot>;
 }
 
 /**
@@ -109,7 +109,7 @@ interface Slots {
  * resolves it; nack and reject count the attempt, so that backoff and dead letters of the channel apply.
  * MQTT workers and AMQP consumers take turns in one pool, and a job has one holder.
  */
-export class JobQueue implements Source {
+export class JobQueue implements ConsumerSource {
   readonly heldExclusively = false;
   readonly deleted = false;
   readonly shared: Refusal;
@@ -182,7 +182,7 @@ export class JobQueue implements Source {
   }
 
   /** A slot was given a job, or is done with it. @internal */
-  slotChanged(slot: Slot): void {
+  slotChanged(slot: WorkerSlot): void {
     const slots = this.#slots.get(slot.taker);
     if (slots === undefined) return;
     if (slot.held !== undefined) {
@@ -205,7 +205,7 @@ export class JobQueue implements Source {
   #haveFreeSlot(taker: Taker): void {
     const slots = this.#slots.get(taker);
     if (slots === undefined || slots.free.size > 0 || !taker.hasCapacity) return;
-    const slot = new Slot(this, taker);
+    const slot = new WorkerSlot(this, taker);
     slots.free.add(slot);
     this.channel.enter(slot);
   }

@@ -14,7 +14,7 @@ import { Expiry } from "./expiry.ts";
 import { ReadyEntries } from "./ready_entries.ts";
 import type { Removals } from "./removals.ts";
 import { Ring } from "./ring.ts";
-import type { QueueItem, Source, Taker } from "./source.ts";
+import type { ConsumerSource, QueueItem, Taker } from "./source.ts";
 
 /** What memory alone may hold of one queue where `max_ready_bytes` sets no bound. */
 const UNSTORED_BYTES = 256 * 1024 * 1024;
@@ -57,7 +57,7 @@ export type Bound = "x-max-length" | "broker.amqp.max_ready" | "broker.amqp.max_
  * An AMQP queue: messages in order, consumers in turn. It knows neither exchanges nor sockets, and
  * writes nothing but removals; a publish and a dead letter write their copies themselves.
  */
-export class AmqpQueue implements Source, QueueOptions {
+export class AmqpQueue implements ConsumerSource, QueueOptions {
   readonly id: number;
   readonly durable: boolean;
   readonly autoDelete: boolean;

@@ -16,7 +16,7 @@ const FEW = 8;
  */
 export class ReadyEntries {
   /** By priority; the last is the highest that may hold something. */
-  #lanes: (Lane | undefined)[] = [];
+  #lanes: (PriorityLevel | undefined)[] = [];
   #struck = 0;
   count = 0;
   bytes = 0;
@@ -33,8 +33,8 @@ export class ReadyEntries {
     }
   }
 
-  #lane(priority: number): Lane {
-    return this.#lanes[priority] ??= new Lane();
+  #lane(priority: number): PriorityLevel {
+    return this.#lanes[priority] ??= new PriorityLevel();
   }
 
   #counted(entry: QueueEntry, sign: 1 | -1): void {
@@ -89,7 +89,7 @@ export class ReadyEntries {
 }
 
 /** The entries of one priority: what is new and what came back, read as one list. */
-class Lane {
+class PriorityLevel {
   readonly #fresh = new Fifo<QueueEntry>();
   /** Ascending; `#head` is the first that is still there. */
   #returned: QueueEntry[] = [];

@@ -6,7 +6,7 @@ import type { QueuePolicy } from "./arguments.ts";
  * Where consumers and basic.get take messages from: an AMQP queue, or a `queue` channel of the broker.
  * What was taken comes back by exactly one of `acknowledged`, `discarded` and `requeue`.
  */
-export interface Source {
+export interface ConsumerSource {
   readonly name: string;
   /** A `queue` channel has none. */
   readonly policy?: QueuePolicy;
@@ -40,7 +40,7 @@ export interface Source {
 
 /** One message in one queue, while it is out. */
 export interface QueueItem {
-  readonly source: Source;
+  readonly source: ConsumerSource;
   /** There when it is delivered, and no longer than that has to be. */
   readonly message: AmqpMessage | undefined;
   readonly redelivered: boolean;

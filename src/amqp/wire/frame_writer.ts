@@ -2,7 +2,7 @@ import { type AmqpMessage, bodyBytes } from "../message.ts";
 import { FRAME_END, FRAME_MIN_BYTES, FRAME_OVERHEAD_BYTES, FrameType } from "./frames.ts";
 import { PROTOCOL_HEADER } from "./frames.ts";
 import { type Arguments, formOf, type MethodForm, type MethodName } from "./methods.ts";
-import { Output } from "./output.ts";
+import { FrameOutput } from "./output.ts";
 import { encodeTable, type FieldTable } from "./table.ts";
 import { writeText } from "./text.ts";
 
@@ -24,7 +24,7 @@ function shortRoom(text: string): number {
 
 /** Writes frames for one peer, whole, in the order of the calls. */
 export class FrameWriter {
-  readonly output = new Output();
+  readonly output = new FrameOutput();
   /** Largest frame the peer takes; known after tuning. */
   frameMax = FRAME_MIN_BYTES;
 

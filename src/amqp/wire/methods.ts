@@ -1,6 +1,6 @@
 import { Reply } from "../reply.ts";
 import { WireFault } from "./fault.ts";
-import type { Reader } from "./reader.ts";
+import type { FieldReader } from "./reader.ts";
 import { type FieldTable, readTable } from "./table.ts";
 
 /** The argument domains of the standard (4.2.5) and what they are here. */
@@ -379,7 +379,7 @@ export function formOf(name: MethodName): MethodForm {
  * Decodes the method frame that `reader` stands at.
  * @throws WireFault 503 for a method that the standard does not know, 501 or 502 for its arguments
  */
-export function readMethod(reader: Reader): Method {
+export function readMethod(reader: FieldReader): Method {
   const classId = reader.short();
   const methodId = reader.short();
   const form = BY_ID.get(classId << 16 | methodId);

@@ -10,7 +10,7 @@ const POOLED_PAGES = 16;
 const pool: Uint8Array[] = [];
 
 /** A finished piece of output. */
-interface Segment {
+interface FrameSegment {
   readonly bytes: Uint8Array;
   /** The page it lies on; undefined for memory of somebody else. */
   readonly page: Uint8Array | undefined;
@@ -20,10 +20,10 @@ interface Segment {
  * Bytes on their way to one peer: primitive writes gather on a page, `take` hands over what is there.
  * The writes trust the caller to have called `reserve`.
  */
-export class Output {
+export class FrameOutput {
   #page: Uint8Array = NO_BYTES;
   at = 0;
-  #segments: Segment[] = [];
+  #segments: FrameSegment[] = [];
   #segmentBytes = 0;
   #lent: Uint8Array | undefined;
 

@@ -1,7 +1,7 @@
 /** The properties of a message. They are carried as bytes, and taken apart only where one changes. */
 import type { AmqpMessage } from "../message.ts";
 import { Reply } from "../reply.ts";
-import { type Reader, readerOf } from "./reader.ts";
+import { type FieldReader, readerOf } from "./reader.ts";
 import { walkTable } from "./table.ts";
 import { decodeText } from "./text.ts";
 
@@ -31,7 +31,7 @@ export type PropertyName = typeof PROPERTIES[number][0];
 export const PROPERTY_NAMES: readonly PropertyName[] = PROPERTIES.map(([name]) => name);
 
 /** Each value as on the wire: a short string without its length, `headers` with it. */
-export type Properties = { [Name in PropertyName]?: Uint8Array };
+export type BasicProperties = { [Name in PropertyName]?: Uint8Array };
 
 export const LONGEST_SHORT_STRING = 255;
 export const PERSISTENT = 2;
@@ -51,7 +51,7 @@ export class PropertyNotes {
 }
 
 /** Walks the flags word and the property list that `reader` stands at, to its end. @throws WireFault 502 */
-export function readProperties(reader: Reader): PropertyNotes {
+export function readProperties(reader: FieldReader): PropertyNotes {
   reader.code = Reply.SyntaxError;
   const flags = reader.short();
   if ((flags & 1) !== 0) reader.fail("the property flags have a second word");
@@ -75,11 +75,11 @@ export function readProperties(reader: Reader): PropertyNotes {
   return notes;
 }
 
-function textFrom({ bytes, at }: Reader, start: number): string {
+function textFrom({ bytes, at }: FieldReader, start: number): string {
   return decodeText(bytes, start, at) ?? "\ufffd";
 }
 
-function hasFurtherKeys(reader: Reader): boolean {
+function hasFurtherKeys(reader: FieldReader): boolean {
   let found = false;
   walkTable(reader, (start, value) => {
     if (reader.bytes[start] > "BCC".length) return;
@@ -99,10 +99,10 @@ export function hasProperty({ content }: AmqpMessage, name: PropertyName): boole
 }
 
 /** The values are views of the message. */
-export function propertiesOf({ content, propertyBytes }: AmqpMessage): Properties {
+export function propertiesOf({ content, propertyBytes }: AmqpMessage): BasicProperties {
   const reader = readerOf(content, 0, propertyBytes);
   const flags = reader.short();
-  const properties: Properties = {};
+  const properties: BasicProperties = {};
   PROPERTIES.forEach(([name, size], i) => {
     if ((flags >> 15 - i & 1) === 0) return;
     const start = size === SHORT_STRING ? reader.at + 1 : reader.at;
@@ -115,7 +115,7 @@ export function propertiesOf({ content, propertyBytes }: AmqpMessage): Propertie
 /** A message in memory of its own. The caller has seen that every short string fits. */
 export function composeMessage(
   { exchange, routingKey }: Pick<AmqpMessage, "exchange" | "routingKey">,
-  properties: Properties,
+  properties: BasicProperties,
   body: Uint8Array,
 ): AmqpMessage {
   let propertyBytes = 2;

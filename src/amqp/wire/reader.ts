@@ -8,7 +8,7 @@ export const NO_BYTES = new Uint8Array(0);
  * Reads the primitives of AMQP 0-9-1 (4.2.5) from `bytes[at, end)`. Whatever would pass `end` is a
  * fault of the code in force: 501 in arguments, 502 inside tables and properties.
  */
-export class Reader {
+export class FieldReader {
   bytes: Uint8Array = NO_BYTES;
   at = 0;
   end = 0;
@@ -80,8 +80,8 @@ export class Reader {
   }
 }
 
-export function readerOf(bytes: Uint8Array, start = 0, end = bytes.length): Reader {
-  const reader = new Reader();
+export function readerOf(bytes: Uint8Array, start = 0, end = bytes.length): FieldReader {
+  const reader = new FieldReader();
   reader.begin(bytes, start, end);
   return reader;
 }

@@ -1,5 +1,5 @@
 import { Reply } from "../reply.ts";
-import type { Reader } from "./reader.ts";
+import type { FieldReader } from "./reader.ts";
 import { bytesText, encodeText, wholeText } from "./text.ts";
 
 /**
@@ -47,7 +47,7 @@ const SIZES: Readonly<Record<string, number>> = {
 };
 
 /** Decodes a table, its length first. @throws WireFault 502 */
-export function readTable(reader: Reader): FieldTable {
+export function readTable(reader: FieldReader): FieldTable {
   const { code } = reader;
   reader.code = Reply.SyntaxError;
   const fields = table(reader, 1);
@@ -56,7 +56,7 @@ export function readTable(reader: Reader): FieldTable {
 }
 
 /** Decodes one value, its type first. @throws WireFault */
-export function readValue(reader: Reader): FieldValue {
+export function readValue(reader: FieldReader): FieldValue {
   return value(reader, 1);
 }
 
@@ -65,7 +65,7 @@ export function readValue(reader: Reader): FieldValue {
  * begins, where its value begins and where it ends. @throws WireFault
  */
 export function walkTable(
-  reader: Reader,
+  reader: FieldReader,
   visit: (start: number, value: number, end: number) => void,
 ): void {
   const outer = enter(reader, 1);
@@ -80,7 +80,7 @@ export function walkTable(
 }
 
 /** Narrows the reader to `length` bytes; answers where it ended before. */
-function enter(reader: Reader, depth: number): number {
+function enter(reader: FieldReader, depth: number): number {
   if (depth > DEEPEST_NESTING) {
     reader.fail(`tables are nested more than ${DEEPEST_NESTING} deep`);
   }
@@ -91,7 +91,7 @@ function enter(reader: Reader, depth: number): number {
   return end;
 }
 
-function table(reader: Reader, depth: number): FieldTable {
+function table(reader: FieldReader, depth: number): FieldTable {
   const outer = enter(reader, depth);
   if (reader.at === reader.end) {
     reader.end = outer;
@@ -103,7 +103,7 @@ function table(reader: Reader, depth: number): FieldTable {
   return fields;
 }
 
-function array(reader: Reader, depth: number): FieldValue[] {
+function array(reader: FieldReader, depth: number): FieldValue[] {
   const outer = enter(reader, depth);
   const values: FieldValue[] = [];
   while (reader.at < reader.end) values.push(value(reader, depth));
@@ -111,7 +111,7 @@ function array(reader: Reader, depth: number): FieldValue[] {
   return values;
 }
 
-function value(reader: Reader, depth: number): FieldValue {
+function value(reader: FieldReader, depth: number): FieldValue {
   const type = String.fromCharCode(reader.octet());
   switch (type) {
     case "t":
@@ -154,7 +154,7 @@ function value(reader: Reader, depth: number): FieldValue {
   }
 }
 
-function float(reader: Reader, type: "f" | "d"): number {
+function float(reader: FieldReader, type: "f" | "d"): number {
   const size = SIZES[type];
   const at = reader.skip(size);
   const { buffer, byteOffset } = reader.bytes;
@@ -162,11 +162,11 @@ function float(reader: Reader, type: "f" | "d"): number {
   return type === "f" ? view.getFloat32(0) : view.getFloat64(0);
 }
 
-function unknown(reader: Reader, type: string): never {
+function unknown(reader: FieldReader, type: string): never {
   reader.fail(`a field has the unknown type 0x${type.charCodeAt(0).toString(16)}`);
 }
 
-function skip(reader: Reader, type: string, depth: number): void {
+function skip(reader: FieldReader, type: string, depth: number): void {
   switch (type) {
     case "S":
     case "x":

@@ -1,9 +1,9 @@
 /** One ACL file at work: which entry is in force for a user, and what it comes to for a client. */
-import type { Channel } from "../../config/configuration.ts";
+import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { TopicHolders } from "../../topics/holder.ts";
 import type { PublishRates } from "../publish_rates.ts";
 import { AmqpRules } from "./amqp_rules.ts";
-import { type Channels, type ClientRules, GrantedRules } from "./client_rules.ts";
+import { type ChannelsByName, type ClientRules, GrantedRules } from "./client_rules.ts";
 import type { AclDocument, Role, UserEntry } from "./document.ts";
 import { Grants, RoleGrants } from "./grants.ts";
 import { Pattern, PatternIndex } from "./pattern.ts";
@@ -15,8 +15,8 @@ const FEW_RULES = 64;
 
 export class Acl {
   readonly amqp: AmqpRules;
-  readonly #channels: Channels;
-  readonly #holders: TopicHolders<Channel>;
+  readonly #channels: ChannelsByName;
+  readonly #holders: TopicHolders<ChannelConfiguration>;
   /** Figures of everybody whose entry has none of its own. */
   readonly broadRates: PublishRates;
   readonly #exact = new Map<string, UserEntry>();
@@ -136,7 +136,7 @@ function clientIdMatches(pattern: string, user: string, clientId: string): boole
   return new Pattern(pattern.replaceAll("%u", () => user)).matches(clientId);
 }
 
-export function channelsByName(channels: readonly Channel[]): Channels {
+export function channelsByName(channels: readonly ChannelConfiguration[]): ChannelsByName {
   return new Map(channels.map((channel) => [channel.name, channel]));
 }
 

@@ -1,11 +1,11 @@
 /** Finds the users of an ACL file who probably lack the `read` that a binding to `amq.topic` needs. */
-import type { Channel, Configuration } from "../../config/configuration.ts";
+import type { ChannelConfiguration, Configuration } from "../../config/configuration.ts";
 import { covers } from "../../topics/filter.ts";
 import { type AmqpRules, connects } from "./amqp_rules.ts";
 import type { AclDocument, ChannelRule, Rule, TopicRule } from "./document.ts";
 import { Pattern } from "./pattern.ts";
 
-type Grant = ChannelRule | TopicRule;
+type GrantingRule = ChannelRule | TopicRule;
 
 /**
  * One sentence for each role whose users may log in to AMQP and cannot bind what they are likely to, with
@@ -44,10 +44,10 @@ export function bindingWarnings(
 
 function missingRules(
   rules: readonly Rule[],
-  readable: readonly Channel[],
+  readable: readonly ChannelConfiguration[],
   silent: boolean,
 ): string[] {
-  const grants = rules.filter((rule): rule is Grant =>
+  const grants = rules.filter((rule): rule is GrantingRule =>
     rule.kind === "topic"
       ? !rule.deny
       : rule.kind === "channel" && readable.some(({ name }) => name === rule.channel)
@@ -70,7 +70,7 @@ function missingRules(
 }
 
 /** Whether `reads` grant reading all the topics of `rule`. */
-function isRead(rule: Grant, reads: readonly Grant[]): boolean {
+function isRead(rule: GrantingRule, reads: readonly GrantingRule[]): boolean {
   const alike = reads.filter((read) => channelOf(read) === channelOf(rule));
   if (alike.some(({ written }) => written === undefined)) return true;
   const filters = alike.flatMap(({ filters }) => filters);
@@ -78,11 +78,11 @@ function isRead(rule: Grant, reads: readonly Grant[]): boolean {
     rule.filters.every((filter) => filters.some((wider) => covers(wider, filter)));
 }
 
-function channelOf(rule: Grant): string | undefined {
+function channelOf(rule: GrantingRule): string | undefined {
   return rule.kind === "channel" ? rule.channel : undefined;
 }
 
-function subjectOf(rule: Grant): string {
+function subjectOf(rule: GrantingRule): string {
   const filter = JSON.stringify(rule.written);
   if (rule.kind === "topic") return `topic: ${filter}`;
   return `channel: "${rule.channel}"${rule.written === undefined ? "" : `, filter: ${filter}`}`;

@@ -1,5 +1,5 @@
 /** What the broker asks about one client. The ACL only narrows: structural refusals come before. */
-import type { Channel } from "../../config/configuration.ts";
+import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { compareExactness, covers } from "../../topics/filter.ts";
 import type { TopicHolders } from "../../topics/holder.ts";
 import type { PublishRates } from "../publish_rates.ts";
@@ -49,7 +49,7 @@ export interface ClientRules {
 }
 
 /** Every configured channel by name, derived dead-letter channels included. */
-export type Channels = ReadonlyMap<string, Channel>;
+export type ChannelsByName = ReadonlyMap<string, ChannelConfiguration>;
 
 /** The rules of every client where there is no ACL file. */
 export class EverythingAllowed implements ClientRules {
@@ -60,7 +60,7 @@ export class EverythingAllowed implements ClientRules {
   readonly withheld = [];
 
   constructor(
-    private readonly channels: Channels,
+    private readonly channels: ChannelsByName,
     readonly rates: PublishRates,
   ) {}
 
@@ -111,8 +111,8 @@ export class GrantedRules implements ClientRules {
   readonly withheld: readonly WithheldRule[];
 
   constructor(
-    private readonly channels: Channels,
-    private readonly holders: TopicHolders<Channel>,
+    private readonly channels: ChannelsByName,
+    private readonly holders: TopicHolders<ChannelConfiguration>,
     private readonly grants: Grants | undefined,
     readonly rates: PublishRates,
     readonly narrows: boolean,
@@ -129,7 +129,7 @@ export class GrantedRules implements ClientRules {
   mayPublishKey(topic: string, empty: boolean, whole: WholeLevels): boolean {
     const { grants, holders } = this;
     if (grants === undefined || grants.deniesKey(topic)) return false;
-    const grantedOn = (channel: Channel | undefined) =>
+    const grantedOn = (channel: ChannelConfiguration | undefined) =>
       grants.includesKey(
         empty && channel?.type === "latest" ? "delete" : "write",
         topic,

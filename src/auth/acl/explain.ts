@@ -8,8 +8,8 @@ import {
   type Subject,
   substitute,
   usesClientId,
-  type Withheld,
   withheld,
+  type WithheldValue,
 } from "./substitution.ts";
 
 /** One grant: a rule under one spelling of its filter. */
@@ -24,10 +24,10 @@ export interface GrantRow {
 
 /** A rule that grants nothing, as the file writes it. */
 export interface WithheldRow extends GrantRow {
-  readonly because: Withheld;
+  readonly because: WithheldValue;
 }
 
-export interface Explanation {
+export interface AclExplanation {
   readonly user: string;
   readonly clientId: string | undefined;
   /** Path of the ACL file. */
@@ -46,7 +46,7 @@ export interface Explanation {
   readonly usesClientId: boolean;
 }
 
-export function explain(acl: Acl, user: string, clientId: string | undefined): Explanation {
+export function explain(acl: Acl, user: string, clientId: string | undefined): AclExplanation {
   const [entry, ...shadowed] = acl.matching(user);
   const subject = { user, clientId };
   const grants: GrantRow[] = [];
@@ -79,7 +79,7 @@ function isDenial(rule: Rule): rule is TopicRule & { deny: true } {
   return rule.kind === "topic" && rule.deny;
 }
 
-function whyWithheld(rule: Rule, subject: Subject): Withheld | undefined {
+function whyWithheld(rule: Rule, subject: Subject): WithheldValue | undefined {
   if (rule.kind === "amqp") return amqpRuleWithheld(rule, subject.user) ? "wildcard" : undefined;
   return "filters" in rule ? withheld(rule.filters, subject) : undefined;
 }
@@ -124,7 +124,7 @@ function named(rule: Rule, filter: string): string {
 }
 
 /** The body of the operations route, and what `--acl --json` prints for one user. */
-export function explanationBody(explanation: Explanation) {
+export function explanationBody(explanation: AclExplanation) {
   const { user, file, entry, shadowed, patterns, grants, clientIdAllowed } = explanation;
   const matched = entry === undefined ? [] : [entry, ...shadowed];
   return {

@@ -4,7 +4,7 @@
  * denies. It has of its own only the filters with its names in them, since there may be as many clients
  * as the broker has connections.
  */
-import type { Channel } from "../../config/configuration.ts";
+import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { covers, matches } from "../../topics/filter.ts";
 import {
   BROKER_VERBS,
@@ -149,7 +149,7 @@ export class Grants {
   includesKey(
     verb: Verb,
     topic: string,
-    channel: Channel | undefined,
+    channel: ChannelConfiguration | undefined,
     whole: WholeLevels,
   ): boolean {
     const matching = (filter: string) => matchesKey(filter, topic, whole);
@@ -177,7 +177,7 @@ export class Grants {
   }
 
   /** In the order of the catalogue. */
-  verbs(channel: Channel): readonly Verb[] {
+  verbs(channel: ChannelConfiguration): readonly Verb[] {
     return CHANNEL_VERBS[channel.type].filter((verb) =>
       // A queue's job goes to whoever is free, so that half a queue cannot be consumed.
       verb === "consume"

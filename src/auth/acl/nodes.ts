@@ -1,11 +1,11 @@
 /** Takes the nodes of a document apart, with a finding for each that has another form than it should. */
-import type { Entry, Node, ScalarNode } from "../../config/document.ts";
+import type { DocumentNode, MapEntry, ScalarNode } from "../../config/document.ts";
 import type { Findings } from "../../config/finding.ts";
 import { list } from "../../config/reading.ts";
 import { nearestName } from "../../config/unknown.ts";
 
 /** What a node is, in a sentence about what it should have been. */
-function formOf(node: Node): string {
+function formOf(node: DocumentNode): string {
   switch (node.form) {
     case "empty":
       return "has no value";
@@ -18,18 +18,23 @@ function formOf(node: Node): string {
   }
 }
 
-export function refuseForm(node: Node, path: string, wanted: string, findings: Findings): void {
+export function refuseForm(
+  node: DocumentNode,
+  path: string,
+  wanted: string,
+  findings: Findings,
+): void {
   const key = path === "" ? undefined : path;
   findings.add(node.place, key, `${formOf(node)}; write ${wanted}`);
 }
 
 /** The entries of a mapping; undefined, with a finding, for anything else. */
 export function entriesOf(
-  node: Node,
+  node: DocumentNode,
   path: string,
   wanted: string,
   findings: Findings,
-): readonly Entry[] | undefined {
+): readonly MapEntry[] | undefined {
   if (node.form === "map") return node.entries;
   refuseForm(node, path, wanted, findings);
   return undefined;
@@ -37,12 +42,12 @@ export function entriesOf(
 
 /** The keys of a mapping that are `known`; each other one is a finding. */
 export function fieldsOf(
-  entries: readonly Entry[],
+  entries: readonly MapEntry[],
   path: string,
   known: readonly string[],
   findings: Findings,
-): ReadonlyMap<string, Entry> {
-  const fields = new Map<string, Entry>();
+): ReadonlyMap<string, MapEntry> {
+  const fields = new Map<string, MapEntry>();
   for (const entry of entries) {
     if (known.includes(entry.key)) {
       fields.set(entry.key, entry);
@@ -59,7 +64,7 @@ export function fieldsOf(
 
 /** A text; undefined, with a finding, for anything else. */
 export function textOf(
-  node: Node,
+  node: DocumentNode,
   path: string,
   wanted: string,
   findings: Findings,
@@ -71,7 +76,7 @@ export function textOf(
 
 /** The texts of a list, in order; what is no text is a finding, and so is a text that stands twice. */
 export function textsOf(
-  node: Node,
+  node: DocumentNode,
   path: string,
   wanted: string,
   findings: Findings,

@@ -1,6 +1,6 @@
 /** Reads an ACL file: roles, users, and everything that is wrong with either, at once. */
 import type { Configuration } from "../../config/configuration.ts";
-import type { Entry, Node } from "../../config/document.ts";
+import type { DocumentNode, MapEntry } from "../../config/document.ts";
 import { at, type Findings, quoted } from "../../config/finding.ts";
 import { read as readValue } from "../../config/kinds.ts";
 import type { Key } from "../../config/table/key.ts";
@@ -93,7 +93,7 @@ class AclReader {
     );
   }
 
-  *read(root: Node | undefined): Steps<AclDocument> {
+  *read(root: DocumentNode | undefined): Steps<AclDocument> {
     const { file, findings } = this;
     const written = root && entriesOf(root, "", "roles: and users:", findings);
     const top = written ?? [];
@@ -123,7 +123,7 @@ class AclReader {
     };
   }
 
-  *#readAssignments(fields: ReadonlyMap<string, Entry>, path: string): Steps<Assignments> {
+  *#readAssignments(fields: ReadonlyMap<string, MapEntry>, path: string): Steps<Assignments> {
     const users = fields.get("users");
     const anonymous = fields.get("anonymous");
     return {
@@ -132,7 +132,7 @@ class AclReader {
     };
   }
 
-  *#readListeners(listeners: Entry | undefined): Steps<Map<string, Assignments>> {
+  *#readListeners(listeners: MapEntry | undefined): Steps<Map<string, Assignments>> {
     const { findings } = this;
     const names = this.aclContext.mqtt.listeners.map(({ name }) => name);
     const wanted = "names of MQTT listeners, each with users: and anonymous:";
@@ -150,7 +150,7 @@ class AclReader {
     return read;
   }
 
-  #readWideFilters(entry: Entry | undefined): boolean {
+  #readWideFilters(entry: MapEntry | undefined): boolean {
     const word = entry && textOf(entry.value, entry.key, "refuse or narrow", this.findings);
     if (word !== undefined && word.text !== "refuse" && word.text !== "narrow") {
       const says = "is nothing that is done with a filter; write refuse or narrow";
@@ -159,7 +159,7 @@ class AclReader {
     return word?.text === "narrow";
   }
 
-  #readImplicitRights(entry: Entry | undefined): boolean {
+  #readImplicitRights(entry: MapEntry | undefined): boolean {
     const word = entry && textOf(entry.value, entry.key, "grant or refuse", this.findings);
     if (word !== undefined && word.text !== "grant" && word.text !== "refuse") {
       const says = "is not one of its two values; write grant or refuse";
@@ -168,7 +168,7 @@ class AclReader {
     return word?.text !== "refuse";
   }
 
-  #readSharedIds(entry: Entry | undefined): readonly Pattern[] {
+  #readSharedIds(entry: MapEntry | undefined): readonly Pattern[] {
     if (entry === undefined) return [];
     const wanted = 'a list of patterns of client ids, such as ["panel-*"]';
     return (textsOf(entry.value, entry.key, wanted, this.findings) ?? []).map(({ text, place }) => {
@@ -182,7 +182,7 @@ class AclReader {
 
   // ---------------------------------------------------------------------------------------- roles
 
-  *#readRoles(roles: Entry): Steps<void> {
+  *#readRoles(roles: MapEntry): Steps<void> {
     const entries = entriesOf(roles.value, "roles", "role names and their rules", this.findings);
     for (const { key: name, place, value } of entries ?? []) {
       const path = `roles.${name}`;
@@ -194,7 +194,7 @@ class AclReader {
     }
   }
 
-  *#readRules(node: Node, path: string): Steps<readonly Rule[]> {
+  *#readRules(node: DocumentNode, path: string): Steps<readonly Rule[]> {
     if (node.form !== "list") {
       refuseForm(node, path, "a list of rules, or [] for none", this.findings);
       return [];
@@ -210,7 +210,7 @@ class AclReader {
 
   // ---------------------------------------------------------------------------------------- users
 
-  *#readUsers(users: Entry, path: string): Steps<readonly UserEntry[]> {
+  *#readUsers(users: MapEntry, path: string): Steps<readonly UserEntry[]> {
     const wanted = "user names or patterns and their roles";
     const entries = entriesOf(users.value, path, wanted, this.findings) ?? [];
     const read: UserEntry[] = [];
@@ -230,7 +230,7 @@ class AclReader {
     return read;
   }
 
-  #readUser({ key, place, value }: Entry, above: string): UserEntry {
+  #readUser({ key, place, value }: MapEntry, above: string): UserEntry {
     const path = below(above, key);
     const pattern = new Pattern(key);
     const nothing = { pattern, place, roles: [], clientIds: undefined, limits: undefined };
@@ -258,7 +258,7 @@ class AclReader {
     };
   }
 
-  #readUserRoles(node: Node, path: string): readonly Role[] {
+  #readUserRoles(node: DocumentNode, path: string): readonly Role[] {
     const roles: Role[] = [];
     for (const { text, place } of textsOf(node, path, "a list of roles", this.findings) ?? []) {
       const role = this.#roles.get(text);
@@ -272,9 +272,9 @@ class AclReader {
     return roles;
   }
 
-  #readClientIds(node: Node, path: string): readonly string[] | undefined {
+  #readClientIds(node: DocumentNode, path: string): readonly string[] | undefined {
     const { findings } = this;
-    const items: Node = node.form === "scalar"
+    const items: DocumentNode = node.form === "scalar"
       ? { form: "list", place: node.place, items: [node] }
       : node;
     if (items.form === "list" && items.items.length === 0) {
@@ -297,7 +297,7 @@ class AclReader {
   }
 
   /** A figure that is left out is unbounded: the block stands in place of both broker-wide ones. */
-  #readLimits(node: Node, path: string): PublishRates | undefined {
+  #readLimits(node: DocumentNode, path: string): PublishRates | undefined {
     const wanted = "publish_rate: and publish_bytes:";
     const entries = entriesOf(node, path, wanted, this.findings);
     if (entries === undefined) return undefined;
@@ -308,7 +308,7 @@ class AclReader {
     };
   }
 
-  #limit(entry: Entry | undefined, key: Key, path: string): number | undefined {
+  #limit(entry: MapEntry | undefined, key: Key, path: string): number | undefined {
     if (entry === undefined) return undefined;
     const { value } = entry;
     if (value.form !== "scalar" || value.include) {

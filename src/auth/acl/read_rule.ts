@@ -1,6 +1,6 @@
 /** One rule of a role: its subject, its verbs, its filter, and whether it can mean anything. */
-import type { Channel, Place } from "../../config/configuration.ts";
-import type { Entry, Node } from "../../config/document.ts";
+import type { ChannelConfiguration, Place } from "../../config/configuration.ts";
+import type { DocumentNode, MapEntry } from "../../config/document.ts";
 import { type Findings, quoted } from "../../config/finding.ts";
 import { list } from "../../config/reading.ts";
 import { expandBraces } from "../../topics/braces.ts";
@@ -34,15 +34,15 @@ const RESERVED = ["$saguin", "$SYS", "$share"];
 /** What the rules are about. */
 export interface RuleContext {
   /** As configured, derived dead-letter channels included. */
-  readonly channels: readonly Channel[];
+  readonly channels: readonly ChannelConfiguration[];
   readonly maxTopicLevels: number;
   /** The broker publishes under `$SYS`, so that there is something to grant. */
   readonly systemTopics: boolean;
 }
 
 export class RuleReader {
-  readonly #channels: ReadonlyMap<string, Channel>;
-  readonly #holders: TopicHolders<Channel>;
+  readonly #channels: ReadonlyMap<string, ChannelConfiguration>;
+  readonly #holders: TopicHolders<ChannelConfiguration>;
   readonly #maxTopicLevels: number;
   readonly #systemTopics: boolean;
 
@@ -52,13 +52,13 @@ export class RuleReader {
     this.#channels = new Map(aclContext.channels.map((channel) => [channel.name, channel]));
     this.#holders = new TopicHolders(
       aclContext.channels.flatMap((channel) =>
-        channel.filters.map((filter): [string, Channel] => [filter, channel])
+        channel.filters.map((filter): [string, ChannelConfiguration] => [filter, channel])
       ),
     );
   }
 
   /** Undefined, with findings, for a rule that cannot be one. */
-  read(node: Node, path: string): Rule | undefined {
+  read(node: DocumentNode, path: string): Rule | undefined {
     const entries = entriesOf(node, path, "channel:, topic: or broker: with allow:", this.findings);
     if (entries === undefined) return undefined;
     const fields = fieldsOf(entries, path, KEYS, this.findings);
@@ -83,7 +83,11 @@ export class RuleReader {
     }
   }
 
-  #amqpRule(fields: ReadonlyMap<string, Entry>, place: Place, path: string): AmqpRule | undefined {
+  #amqpRule(
+    fields: ReadonlyMap<string, MapEntry>,
+    place: Place,
+    path: string,
+  ): AmqpRule | undefined {
     this.#refuseDeny(fields, path);
     this.#refuseFilter(fields, path);
     const subject = fields.get("amqp")!;
@@ -106,8 +110,8 @@ export class RuleReader {
   // ------------------------------------------------------------------------------------- channels
 
   #channelRule(
-    subject: Entry,
-    fields: ReadonlyMap<string, Entry>,
+    subject: MapEntry,
+    fields: ReadonlyMap<string, MapEntry>,
     place: Place,
     path: string,
   ): ChannelRule | undefined {
@@ -148,8 +152,8 @@ export class RuleReader {
   // --------------------------------------------------------------------------------------- topics
 
   #topicRule(
-    subject: Entry,
-    fields: ReadonlyMap<string, Entry>,
+    subject: MapEntry,
+    fields: ReadonlyMap<string, MapEntry>,
     place: Place,
     path: string,
   ): TopicRule | undefined {
@@ -188,8 +192,8 @@ export class RuleReader {
   // --------------------------------------------------------------------------------------- broker
 
   #brokerRule(
-    subject: Entry,
-    fields: ReadonlyMap<string, Entry>,
+    subject: MapEntry,
+    fields: ReadonlyMap<string, MapEntry>,
     place: Place,
     path: string,
   ): BrokerRule | FeatureRule | undefined {
@@ -217,7 +221,7 @@ export class RuleReader {
     return { kind: "broker", place, subject: of, verbs: verbs?.map(({ text }) => text) ?? [] };
   }
 
-  #denies(fields: ReadonlyMap<string, Entry>, place: Place, path: string): readonly Feature[] {
+  #denies(fields: ReadonlyMap<string, MapEntry>, place: Place, path: string): readonly Feature[] {
     const key = below(path, "deny");
     const entry = fields.get("deny");
     if (entry === undefined) {
@@ -244,7 +248,7 @@ export class RuleReader {
 
   // ---------------------------------------------------------------------------------- what is shared
 
-  #text(entry: Entry, path: string, wanted: string): string | undefined {
+  #text(entry: MapEntry, path: string, wanted: string): string | undefined {
     const key = below(path, entry.key);
     const text = textOf(entry.value, key, wanted, this.findings)?.text;
     if (text !== "") return text;
@@ -253,7 +257,7 @@ export class RuleReader {
   }
 
   /** The plain filters of a written one; `%u` and `%c` count as ordinary characters in them. */
-  #filters(written: string, entry: Entry, path: string): readonly string[] | undefined {
+  #filters(written: string, entry: MapEntry, path: string): readonly string[] | undefined {
     const refuse = (says: string): undefined => {
       this.findings.add(entry.value.place, below(path, entry.key), says, written);
       return undefined;
@@ -284,10 +288,10 @@ export class RuleReader {
   }
 
   #verbs(
-    fields: ReadonlyMap<string, Entry>,
+    fields: ReadonlyMap<string, MapEntry>,
     path: string,
     valid: readonly Verb[],
-    channel: Channel | undefined,
+    channel: ChannelConfiguration | undefined,
     key = "allow",
   ): readonly Verb[] {
     const noun = channel === undefined ? "a broadcast topic" : `a channel of type ${channel.type}`;
@@ -307,7 +311,7 @@ export class RuleReader {
 
   /** The words of a list of which `valid` are meant; `special` has its own word on some others. */
   #words(
-    fields: ReadonlyMap<string, Entry>,
+    fields: ReadonlyMap<string, MapEntry>,
     path: string,
     name: string,
     valid: readonly string[],
@@ -338,14 +342,14 @@ export class RuleReader {
     return texts?.filter(({ text }) => valid.includes(text));
   }
 
-  #refuseDeny(fields: ReadonlyMap<string, Entry>, path: string): void {
+  #refuseDeny(fields: ReadonlyMap<string, MapEntry>, path: string): void {
     const entry = fields.get("deny");
     if (entry === undefined) return;
     const says = "goes with broker: features, or with topic: in a rule without allow:";
     this.findings.add(entry.place, below(path, "deny"), `${says}; remove it`);
   }
 
-  #refuseFilter(fields: ReadonlyMap<string, Entry>, path: string): void {
+  #refuseFilter(fields: ReadonlyMap<string, MapEntry>, path: string): void {
     const entry = fields.get("filter");
     if (entry === undefined) return;
     const says = "goes with channel: only, where it narrows the grant; remove it";

@@ -7,7 +7,7 @@ export interface Subject {
 }
 
 /** Why a rule grants nothing to a client. */
-export type Withheld =
+export type WithheldValue =
   /** The value holds `+`, `#` or `/`, and would reach beyond its level. */
   | "wildcard"
   /** The rule is about the client id, and none was given. */
@@ -24,7 +24,7 @@ export function usesClientId(filter: string): boolean {
 }
 
 /** Why a rule with these filters grants nothing to `subject`; undefined when it grants what it says. */
-export function withheld(filters: readonly string[], subject: Subject): Withheld | undefined {
+export function withheld(filters: readonly string[], subject: Subject): WithheldValue | undefined {
   const { user, clientId } = subject;
   if (filters.some(usesClientId)) {
     if (clientId === undefined) return "no client id";

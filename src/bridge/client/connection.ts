@@ -14,7 +14,12 @@ import type { Headers, Message, QoS } from "../../storage/record.ts";
 import { connectPacket, PINGREQ } from "./client_packets.ts";
 import { dial } from "./dial.ts";
 import { ownCertificateFault, readSecrets } from "./secrets.ts";
-import { type Answer, type Incoming, refusalText, ServerPackets } from "./server_packets.ts";
+import {
+  type Incoming,
+  type PeerAcknowledgement,
+  refusalText,
+  ServerPackets,
+} from "./server_packets.ts";
 
 /** What the peer's CONNACK allows. */
 export interface Terms {
@@ -37,7 +42,7 @@ export interface ConnectionEvents {
   isOwn(greeting: Headers): boolean;
   opened(terms: Terms): void;
   published(packet: Incoming): void;
-  answered(packet: Answer): void;
+  answered(packet: PeerAcknowledgement): void;
   /** All that was read is handed over. Nothing more is read until a promise resolves. */
   read(): Promise<void> | undefined;
   /** The system has taken all that was written. */
@@ -64,7 +69,7 @@ const RETURN_CODES = new Map<number, number>([
 ]);
 
 /** One connection to a peer, from the attempt to its end. It keeps no message and retries nothing. */
-export class Connection {
+export class PeerConnection {
   /** Whoever writes here calls `flush`. */
   readonly packets = new PacketWriter();
   readonly #abort = new AbortController();
@@ -159,7 +164,7 @@ export class Connection {
     }
   }
 
-  #take(packet: Answer | Incoming): void {
+  #take(packet: PeerAcknowledgement | Incoming): void {
     if ("payload" in packet) {
       if (packet.payload.length > this.context.limits.maxMessageSize) this.#oversize();
       else this.events.published(packet);
@@ -169,7 +174,7 @@ export class Connection {
     } else if (packet.packetId !== 0) this.events.answered(packet);
   }
 
-  #connack({ code: said, sessionPresent, properties }: Answer): void {
+  #connack({ code: said, sessionPresent, properties }: PeerAcknowledgement): void {
     const { bridge } = this;
     this.#suspicion = undefined;
     const code = RETURN_CODES.get(said) ?? said;

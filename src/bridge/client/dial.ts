@@ -1,6 +1,6 @@
 /** From the address of a peer to a stream of bytes. */
 import { randomBytes } from "node:crypto";
-import type { Peer } from "../../config/peer.ts";
+import type { PeerAddress } from "../../config/peer.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import { ConnLink } from "../../listeners/conn_link.ts";
 import { headEnd } from "../../listeners/request_head.ts";
@@ -13,7 +13,7 @@ const LONGEST_HEAD_BYTES = 16 * 1024;
 
 /** `signal` ends the attempt, and later the link. `failed` hears what TLS says of its end. */
 export async function dial(
-  peer: Peer,
+  peer: PeerAddress,
   secrets: Secrets,
   signal: AbortSignal,
   failed: (error: Error) => void,
@@ -27,13 +27,13 @@ export async function dial(
   return peer.path === undefined ? link : await upgrade(link, peer);
 }
 
-async function connectTcp({ host, port }: Peer, signal: AbortSignal): Promise<ByteLink> {
+async function connectTcp({ host, port }: PeerAddress, signal: AbortSignal): Promise<ByteLink> {
   const conn = await Deno.connect({ hostname: host, port, signal });
   conn.setNoDelay(true);
   return new ConnLink(conn);
 }
 
-async function upgrade(link: ByteLink, { text, path }: Peer): Promise<ByteLink> {
+async function upgrade(link: ByteLink, { text, path }: PeerAddress): Promise<ByteLink> {
   const key = randomBytes(16).toString("base64");
   const request = `GET ${path} HTTP/1.1\r\nHost: ${new URL(text).host}\r\n` +
     `Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${key}\r\n` +

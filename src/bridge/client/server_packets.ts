@@ -1,19 +1,19 @@
 /** What a server sends, from bytes. */
 import { Reason, type ReasonCode, refusalName } from "../../broker/refusals/reason.ts";
 import { MalformedPacket } from "../../mqtt/codec/fault.ts";
-import { Reader } from "../../mqtt/codec/primitives.ts";
-import { type Properties, readProperties, Section } from "../../mqtt/codec/properties.ts";
+import { PacketReader } from "../../mqtt/codec/primitives.ts";
+import { type PacketProperties, readProperties, Section } from "../../mqtt/codec/properties.ts";
 import { PacketType, type PublishPacket } from "../../mqtt/packet.ts";
 import { NO_PROPERTIES, type QoS } from "../../storage/record.ts";
 
 /** Every packet of a server but PUBLISH; what its type lacks is 0 or empty. */
-export interface Answer {
+export interface PeerAcknowledgement {
   readonly type: number;
   readonly packetId: number;
   /** Of a SUBACK the first: filters are asked for one by one. */
   readonly code: number;
   readonly sessionPresent: boolean;
-  readonly properties: Readonly<Properties>;
+  readonly properties: Readonly<PacketProperties>;
 }
 
 export interface Incoming extends PublishPacket {
@@ -40,7 +40,7 @@ const SECTIONS = new Map<number, number>([
 
 /** Takes bytes into `room` and gives packets, which own their memory. */
 export class ServerPackets {
-  readonly #reader: Reader = new Reader();
+  readonly #reader: PacketReader = new PacketReader();
   #bytes = new Uint8Array(READ_BYTES);
   #start = 0;
   #end = 0;
@@ -66,7 +66,7 @@ export class ServerPackets {
   }
 
   /** @throws MalformedPacket */
-  next(): Answer | Incoming | undefined {
+  next(): PeerAcknowledgement | Incoming | undefined {
     if (!this.#hasHeader()) return undefined;
     const reader = this.#reader;
     reader.bytes = this.#bytes;
@@ -99,7 +99,7 @@ export class ServerPackets {
     if (qos > 2) reader.fail(Reason.MalformedPacket, "a PUBLISH has QoS 3");
     const topic = reader.textOrUndefined() ?? "";
     const packetId = qos === 0 ? 0 : reader.twoByteInteger();
-    let properties: Readonly<Properties> = NO_PROPERTIES;
+    let properties: Readonly<PacketProperties> = NO_PROPERTIES;
     let fault: string | undefined;
     try {
       properties = this.#properties(Section.Publish);
@@ -122,7 +122,7 @@ export class ServerPackets {
     };
   }
 
-  #answer(type: number): Answer {
+  #answer(type: number): PeerAcknowledgement {
     const reader = this.#reader;
     const section = SECTIONS.get(type) ??
       reader.fail(Reason.ProtocolError, `it sent a packet of type ${type}`);
@@ -135,7 +135,7 @@ export class ServerPackets {
     return { type, packetId, code, sessionPresent, properties: ahead ?? this.#properties(section) };
   }
 
-  #properties(section: number): Readonly<Properties> {
+  #properties(section: number): Readonly<PacketProperties> {
     const reader = this.#reader;
     if (this.level === 4 || reader.at === reader.end) return NO_PROPERTIES;
     return readProperties(reader, section, true);
@@ -143,7 +143,9 @@ export class ServerPackets {
 }
 
 /** A refusal in words: `not authorized (0x87): what the server adds`. */
-export function refusalText({ code, properties }: Pick<Answer, "code" | "properties">): string {
+export function refusalText(
+  { code, properties }: Pick<PeerAcknowledgement, "code" | "properties">,
+): string {
   const name = `${refusalName({ code: code as ReasonCode })} (0x${code.toString(16)})`;
   const added = properties.reasonString?.slice(0, LONGEST_REASON);
   return added ? `${name}: ${added}` : name;

@@ -1,6 +1,6 @@
 /** A bridge's TLS connection as a link of bytes. */
 import type { TLSSocket } from "node:tls";
-import type { Peer } from "../../config/peer.ts";
+import type { PeerAddress } from "../../config/peer.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import type { Log } from "../../platform/log.ts";
 import { connectTls } from "../../platform/tls/client.ts";
@@ -8,7 +8,7 @@ import type { Secrets } from "./secrets.ts";
 
 /** `failed` hears of errors after the handshake: TLS 1.3 refuses a client's certificate only then. */
 export async function openTlsLink(
-  { host, port }: Peer,
+  { host, port }: PeerAddress,
   { ca, cert, key }: Secrets,
   signal: AbortSignal,
   failed: (error: Error) => void,

@@ -7,7 +7,7 @@ import { Fifo } from "../../platform/fifo.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { Message } from "../../storage/record.ts";
 import { TopicMapping } from "../../topics/template.ts";
-import type { Connection } from "../client/connection.ts";
+import type { PeerConnection } from "../client/connection.ts";
 import type { Incoming } from "../client/server_packets.ts";
 import { type BridgeContext, NO_TOPIC } from "../context.ts";
 import { Retry } from "../retry.ts";
@@ -24,10 +24,10 @@ const STORE_RETRY = { retryMinMs: 100, retryMaxMs: 5_000 };
 const RECALLED_RECORDS = 4_096;
 const RECALLED_BYTES = 8 * 1024 * 1024;
 
-interface Entry {
+interface InboxEntry {
   readonly packet: Incoming;
   /** The connection on which it is owed an answer. */
-  readonly connection: Connection;
+  readonly connection: PeerConnection;
   /** Undefined once there is nothing left to store. */
   request: PublishRequest | undefined;
 }
@@ -45,14 +45,14 @@ export class Inbox {
   readonly #access: ClientAccess | undefined;
   readonly #redeliveries = new Redeliveries();
   readonly #echoes: Echoes;
-  #connection: Connection | undefined;
+  #connection: PeerConnection | undefined;
   /** All that is not acknowledged, and those of them that no store has seen. */
-  readonly #entries = new Fifo<Entry>();
-  readonly #fresh = new Fifo<Entry>();
-  readonly #refused = new Set<Entry>();
+  readonly #entries = new Fifo<InboxEntry>();
+  readonly #fresh = new Fifo<InboxEntry>();
+  readonly #refused = new Set<InboxEntry>();
   /** Records at a store, or refused by it, by topic. */
   readonly #busy = new Map<string, number>();
-  #due: Entry[] = [];
+  #due: InboxEntry[] = [];
   #bytes = 0;
   /** The last refusal came from a full disk or a failed provider. */
   #storageAway = false;
@@ -93,7 +93,7 @@ export class Inbox {
     return this.#entries.length;
   }
 
-  opened(connection: Connection, sessionPresent: boolean): void {
+  opened(connection: PeerConnection, sessionPresent: boolean): void {
     this.#connection = connection;
     if (!sessionPresent) this.#redeliveries.clear();
   }
@@ -223,7 +223,7 @@ export class Inbox {
     this.#acknowledge();
   }
 
-  #store(entry: Entry): void {
+  #store(entry: InboxEntry): void {
     const answered = (_token: number, refusal: Refusal | undefined) =>
       refusal === undefined || refusal.passedOn ? this.#stored(entry) : this.#hold(entry, refusal);
     const { publisher } = this.broker;
@@ -232,7 +232,7 @@ export class Inbox {
     publisher.saturated = undefined;
   }
 
-  #stored(entry: Entry): void {
+  #stored(entry: InboxEntry): void {
     const { topic } = entry.request!;
     const busy = this.#busy.get(topic)! - 1;
     if (busy === 0) this.#busy.delete(topic);
@@ -247,7 +247,7 @@ export class Inbox {
     if (!this.#pumping) queueMicrotask(() => this.#pump());
   }
 
-  #hold(entry: Entry, { reason, storageAway }: Refusal): void {
+  #hold(entry: InboxEntry, { reason, storageAway }: Refusal): void {
     this.#storageAway = storageAway === true;
     const { topic } = entry.request!;
     if (this.reason === undefined) {

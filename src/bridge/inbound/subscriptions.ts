@@ -3,8 +3,8 @@ import { errorText } from "../../platform/log.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { covers } from "../../topics/filter.ts";
 import { subscribePacket, unsubscribePacket } from "../client/client_packets.ts";
-import type { Connection, Terms } from "../client/connection.ts";
-import { type Answer, refusalText } from "../client/server_packets.ts";
+import type { PeerConnection, Terms } from "../client/connection.ts";
+import { type PeerAcknowledgement, refusalText } from "../client/server_packets.ts";
 import { Note } from "../notes.ts";
 import { LAST_PUBLISH_ID } from "../outbound/outbox.ts";
 import type { BridgeContext } from "../context.ts";
@@ -15,7 +15,7 @@ import { Retry } from "../retry.ts";
  * else. What the session holds is stored: a rule that was removed is unsubscribed, and a peer of
  * MQTT 3.1.1 is not made to send its retained values again.
  */
-export class Subscriptions {
+export class PeerSubscriptions {
   readonly retry: Retry;
   /** Reasons by filter. */
   readonly refused = new Map<string, string>();
@@ -27,7 +27,7 @@ export class Subscriptions {
   #settled = new Set<string>();
   /** Filters by packet identifier. */
   readonly #asked = new Map<number, string>();
-  #link: { readonly connection: Connection; readonly qos: number } | undefined;
+  #link: { readonly connection: PeerConnection; readonly qos: number } | undefined;
 
   constructor(private readonly deps: BridgeContext, home: Provider) {
     const { name, peer, clientId, rules } = deps.settings;
@@ -51,7 +51,7 @@ export class Subscriptions {
     return this.#asked.size > 0;
   }
 
-  opened(connection: Connection, { sessionPresent, maxQos, relays }: Terms): void {
+  opened(connection: PeerConnection, { sessionPresent, maxQos, relays }: Terms): void {
     if (!sessionPresent && this.#held.size > 0) {
       this.deps.warn("the peer of a bridge has lost its session, and what waited in it");
       this.#held.clear();
@@ -67,7 +67,7 @@ export class Subscriptions {
     this.#asked.clear();
   }
 
-  answered(answer: Answer): void {
+  answered(answer: PeerAcknowledgement): void {
     const filter = this.#asked.get(answer.packetId);
     if (filter === undefined) return;
     this.#asked.delete(answer.packetId);

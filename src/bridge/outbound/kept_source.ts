@@ -3,9 +3,9 @@ import type { Copies } from "../../broker/publishing/copies.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
-import type { Lane } from "./lane.ts";
+import type { BridgeLane } from "./lane.ts";
 import { LogSource } from "./log_source.ts";
-import type { OutboundRule, Source } from "./rule.ts";
+import type { BridgeSource, OutboundRule } from "./rule.ts";
 
 /** Records that one removal names. */
 const REMOVED_AT_ONCE = 10_000;
@@ -14,7 +14,7 @@ const REMOVED_AT_ONCE = 10_000;
  * Broadcasts of a rule with `keep`: each is written to a log of the rule before its publisher is
  * answered, and removed once the peer has it.
  */
-export class KeptSource implements Source {
+export class KeptSource implements BridgeSource {
   #removing = false;
 
   private constructor(
@@ -23,11 +23,11 @@ export class KeptSource implements Source {
     private readonly store: AppendStore,
     private readonly tail: Tail,
     private readonly reader: LogSource,
-    readonly lane: Lane,
+    readonly lane: BridgeLane,
   ) {}
 
   /** @throws StorageFailure */
-  static async open(rule: OutboundRule, provider: Provider, lane: Lane): Promise<KeptSource> {
+  static async open(rule: OutboundRule, provider: Provider, lane: BridgeLane): Promise<KeptSource> {
     const store = provider.append(rule.settings.keep!.store);
     const tail = new Tail();
     const reader = await LogSource.open(rule, {

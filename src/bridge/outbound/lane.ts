@@ -26,7 +26,7 @@ export function aheadOf(parcel: Parcel): Parcel | undefined {
 }
 
 /** Parcels of one topic. */
-interface Line {
+interface TopicWindow {
   /** Those that are ready, in flight or refused, and their QoS. */
   out: number;
   qos: number;
@@ -41,13 +41,13 @@ interface Line {
  * The parcels of one source in the order in which they may leave: serial for each topic, parallel
  * across topics. One that is refused holds its topic until it is taken. The source bounds their number.
  */
-export class Lane {
+export class BridgeLane {
   /** What the outbox may send now. */
   readonly ready = new Fifo<Parcel>();
   readonly retry: Retry;
   /** Why the peer does not take something; undefined while it takes everything. */
   reason: string | undefined;
-  readonly #lines = new TurnoverMap<string, Line>();
+  readonly #lines = new TurnoverMap<string, TopicWindow>();
   readonly #refused = new Set<Parcel>();
   #due: Parcel[] = [];
 
@@ -56,7 +56,7 @@ export class Lane {
     private readonly deps: BridgeContext,
     private readonly filter: string,
     readonly stored: boolean,
-    private readonly wake: (lane: Lane) => void,
+    private readonly wake: (lane: BridgeLane) => void,
   ) {
     this.retry = new Retry(deps.settings, deps.context.timers, () => {
       for (const parcel of this.#due.splice(0)) this.ready.push(parcel);
@@ -124,7 +124,7 @@ export class Lane {
     this.retry.failed();
   }
 
-  #advance(line: Line): void {
+  #advance(line: TopicWindow): void {
     // What is never tried again cannot be overtaken, so it need not wait for an answer.
     const most = this.stored && !this.chained ? this.deps.settings.inflightPerTopic : Infinity;
     for (let next; line.out < most && !line.bounced && (next = line.waiting?.peek());) {
@@ -134,7 +134,7 @@ export class Lane {
     }
   }
 
-  #letOut(line: Line, parcel: Parcel): void {
+  #letOut(line: TopicWindow, parcel: Parcel): void {
     line.out++;
     line.qos = parcel.message.qos;
     if (this.chained) parcel.ahead = line.last;

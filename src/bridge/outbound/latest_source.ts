@@ -3,15 +3,15 @@ import { StoredPosition } from "../../broker/channels/stored_position.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { type Message, type Offset, ownedMessage } from "../../storage/record.ts";
 import { Note } from "../notes.ts";
-import type { Lane } from "./lane.ts";
-import { BYTES_IN_HAND, type OutboundRule, type Source } from "./rule.ts";
+import type { BridgeLane } from "./lane.ts";
+import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 
 const SCAN_PAGE = 256;
 /** Topics whose waiting value stays in memory, and how large it may be. Others are read again. */
 const VALUES_IN_HAND = 1_024;
 const SMALL_BYTES = 4_096;
 
-interface Change {
+interface ValueChange {
   readonly offset: Offset;
   readonly timestamp: Nanoseconds;
   readonly message: Message | undefined;
@@ -21,12 +21,12 @@ interface Change {
  * Sends the newest change of each topic of a latest channel. The lowest offset that waits is stored,
  * so that a restart finds the changes again that had not left.
  */
-export class LatestSource implements Source {
+export class LatestSource implements BridgeSource {
   /** By topic, in the order of their offsets. */
-  readonly #waiting = new Map<string, Change>();
+  readonly #waiting = new Map<string, ValueChange>();
   /** Goes on where it stopped: a fresh one would step over all that was deleted. */
   #turn = this.#waiting.entries();
-  readonly #sending = new Map<string, Change>();
+  readonly #sending = new Map<string, ValueChange>();
   readonly #position: StoredPosition;
   #next: Offset;
   #bytes = 0;
@@ -35,7 +35,7 @@ export class LatestSource implements Source {
   private constructor(
     private readonly rule: OutboundRule,
     private readonly channel: LatestChannel,
-    readonly lane: Lane,
+    readonly lane: BridgeLane,
     note: Note<Offset>,
     stored: Offset,
   ) {
@@ -49,7 +49,11 @@ export class LatestSource implements Source {
   }
 
   /** Before anything is published. @throws StorageFailure */
-  static async open(rule: OutboundRule, channel: LatestChannel, lane: Lane): Promise<LatestSource> {
+  static async open(
+    rule: OutboundRule,
+    channel: LatestChannel,
+    lane: BridgeLane,
+  ): Promise<LatestSource> {
     const note = new Note<Offset>(channel.provider, rule.reader, channel.name);
     const stored = await note.read();
     const source = new LatestSource(rule, channel, lane, note, stored ?? 0);
@@ -59,7 +63,7 @@ export class LatestSource implements Source {
   }
 
   async #recover(from: Offset): Promise<void> {
-    const found: [string, Change][] = [];
+    const found: [string, ValueChange][] = [];
     const scan = this.channel.store.scan(this.rule.filter, from, true);
     for (let page; (page = await scan.next(SCAN_PAGE)).length > 0;) {
       for (const { offset, message, message: { topic, timestamp } } of page) {
@@ -80,7 +84,7 @@ export class LatestSource implements Source {
     return this.#oldest?.timestamp;
   }
 
-  get #oldest(): Change | undefined {
+  get #oldest(): ValueChange | undefined {
     let oldest = this.#waiting.values().next().value;
     for (const change of this.#sending.values()) {
       if (oldest === undefined || change.offset < oldest.offset) oldest = change;
@@ -133,7 +137,7 @@ export class LatestSource implements Source {
       this.#bytes < BYTES_IN_HAND;
   }
 
-  async #fetch(topic: string, change: Change): Promise<void> {
+  async #fetch(topic: string, change: ValueChange): Promise<void> {
     this.#reading = true;
     const good = await this.rule.guarded(this.channel.name, async () => {
       const record = await this.channel.store.get(topic);
@@ -148,7 +152,7 @@ export class LatestSource implements Source {
     if (good) this.tick();
   }
 
-  #send(topic: string, change: Change, value: Message | undefined): void {
+  #send(topic: string, change: ValueChange, value: Message | undefined): void {
     this.#waiting.delete(topic);
     this.#position.touch();
     if (value === undefined || this.channel.isPast(value)) {

@@ -3,14 +3,14 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { type Message, ownedMessage, recordSize } from "../../storage/record.ts";
-import type { Lane } from "./lane.ts";
-import type { OutboundRule, Source } from "./rule.ts";
+import type { BridgeLane } from "./lane.ts";
+import type { BridgeSource, OutboundRule } from "./rule.ts";
 
 /** What waits for a link that is up and slower than the publishers, and what a message costs besides. */
 const QUEUE_BYTES = 32 * 1024 * 1024;
 const OVERHEAD_BYTES = 400;
 
-interface Offered {
+interface QueuedBroadcast {
   readonly message: Message;
   readonly bytes: number;
   /** Undefined until its publish is accepted or refused. */
@@ -18,16 +18,16 @@ interface Offered {
 }
 
 /** Sends broadcasts from memory, while the link is up. */
-export class LiveSource implements Source {
+export class LiveSource implements BridgeSource {
   /** A publish that has to be stored is accepted after a later one that has not. */
-  readonly #undecided = new Fifo<Offered>();
-  readonly #waiting = new Set<Offered>();
+  readonly #undecided = new Fifo<QueuedBroadcast>();
+  readonly #waiting = new Set<QueuedBroadcast>();
   #bytes = 0;
 
   constructor(
     private readonly rule: OutboundRule,
     private readonly provider: Provider,
-    readonly lane: Lane,
+    readonly lane: BridgeLane,
   ) {}
 
   get lag(): number {
@@ -52,7 +52,7 @@ export class LiveSource implements Source {
     const message = this.rule.addressed(ownedMessage(published));
     if (message === undefined) return undefined;
     const bytes = recordSize(message) + OVERHEAD_BYTES;
-    const offered: Offered = { message, bytes, accepted: undefined };
+    const offered: QueuedBroadcast = { message, bytes, accepted: undefined };
     this.#bytes += bytes;
     this.#undecided.push(offered);
     const decide = (accepted: boolean) => () => {

@@ -3,8 +3,8 @@ import { saveTo, StoredPosition } from "../../broker/channels/stored_position.ts
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
-import type { Lane } from "./lane.ts";
-import { BYTES_IN_HAND, type OutboundRule, type Source } from "./rule.ts";
+import type { BridgeLane } from "./lane.ts";
+import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 import { ReadSize } from "./read_size.ts";
 
 /** Records beyond the window that are in hand, so that the next read runs while they are sent. */
@@ -22,7 +22,7 @@ export interface Readable {
   readonly passed: (position: Offset, floor: Offset) => void;
 }
 
-interface Taken {
+interface TakenRecord {
   readonly offset: Offset;
   readonly timestamp: Nanoseconds;
   done: boolean;
@@ -36,11 +36,11 @@ interface Taken {
  * stored | #unstored | position, #open | #read | #cursor ... end of the log
  * ```
  */
-export class LogSource implements Source {
+export class LogSource implements BridgeSource {
   /** Acknowledged without a gap. */
   readonly #unstored = new Fifo<Offset>();
   /** In the lane, or acknowledged behind one that is. */
-  readonly #open = new Fifo<Taken>();
+  readonly #open = new Fifo<TakenRecord>();
   readonly #read = new Fifo<StoredRecord>();
   readonly #position: StoredPosition;
   readonly #cursor: AppendCursor;
@@ -53,7 +53,7 @@ export class LogSource implements Source {
   private constructor(
     private readonly rule: OutboundRule,
     private readonly log: Readable,
-    readonly lane: Lane,
+    readonly lane: BridgeLane,
     stored: Offset | undefined,
   ) {
     const { reader, deps: { context: { clock, drain } } } = rule;
@@ -76,7 +76,7 @@ export class LogSource implements Source {
   }
 
   /** @throws StorageFailure */
-  static async open(rule: OutboundRule, log: Readable, lane: Lane): Promise<LogSource> {
+  static async open(rule: OutboundRule, log: Readable, lane: BridgeLane): Promise<LogSource> {
     const source = new LogSource(
       rule,
       log,

@@ -1,14 +1,14 @@
 import type { Relays } from "../../broker/publishing/relays.ts";
-import type { Turn } from "../../broker/publishing/succession.ts";
+import type { SequenceNumbers } from "../../broker/publishing/succession.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
 import { channelExpiry, isExpired } from "../../broker/session/delivery.ts";
 import { PacketType } from "../../mqtt/packet.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import { type Message, NO_HEADERS, type QoS } from "../../storage/record.ts";
-import type { Connection, Terms } from "../client/connection.ts";
-import { type Answer, refusalText } from "../client/server_packets.ts";
+import type { PeerConnection, Terms } from "../client/connection.ts";
+import { type PeerAcknowledgement, refusalText } from "../client/server_packets.ts";
 import type { BridgeContext } from "../context.ts";
-import { aheadOf, Lane, type Parcel } from "./lane.ts";
+import { aheadOf, BridgeLane, type Parcel } from "./lane.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** Packet identifiers: the first few are for QoS 2, the last ones are left to subscriptions. */
@@ -33,7 +33,7 @@ const FOR_GOOD: readonly number[] = [
 interface Flight {
   readonly packetId: number;
   readonly parcel: Parcel;
-  readonly lane: Lane;
+  readonly lane: BridgeLane;
   readonly qos: QoS;
   /** PUBREC has come. */
   received: boolean;
@@ -45,9 +45,9 @@ interface Flight {
  * The window of one bridge: its lanes take turns in it. What is in flight outlives a connection,
  * and is sent first on the next one.
  */
-export class Outbox {
-  #link: { readonly connection: Connection; readonly terms: Terms } | undefined;
-  readonly #turns = new Set<Lane>();
+export class BridgeOutbox {
+  #link: { readonly connection: PeerConnection; readonly terms: Terms } | undefined;
+  readonly #turns = new Set<BridgeLane>();
   /** Oldest first. */
   readonly #flights = new TurnoverMap<number, Flight>();
   /** Flights that this connection has not carried yet. */
@@ -69,8 +69,8 @@ export class Outbox {
     private readonly left: (message: Message) => void,
   ) {}
 
-  lane(filter: string, stored: boolean): Lane {
-    return new Lane(this.deps, filter, stored, (lane) => {
+  lane(filter: string, stored: boolean): BridgeLane {
+    return new BridgeLane(this.deps, filter, stored, (lane) => {
       this.#turns.add(lane);
       if (this.#planned) return;
       this.#planned = true;
@@ -90,7 +90,7 @@ export class Outbox {
     return this.#flights.values().next().value?.parcel.message;
   }
 
-  opened(connection: Connection, terms: Terms): void {
+  opened(connection: PeerConnection, terms: Terms): void {
     this.#link = { connection, terms };
     this.deps.chained = terms.relays && this.deps.settings.inflightPerTopic === 1;
     this.#saidNoRetain = this.#releasing = false;
@@ -130,7 +130,7 @@ export class Outbox {
     return true;
   }
 
-  answered(answer: Answer): void {
+  answered(answer: PeerAcknowledgement): void {
     const { type, packetId, code } = answer;
     const flight = this.#flights.get(packetId);
     if (flight === undefined) return void this.#doubtful.delete(packetId);
@@ -187,7 +187,7 @@ export class Outbox {
   }
 
   /** False: the lane waits for a packet identifier. */
-  #sendNext(lane: Lane): boolean {
+  #sendNext(lane: BridgeLane): boolean {
     const parcel = lane.ready.peek()!;
     const { maxQos, relays } = this.#link!.terms;
     // A position moves by answers only. A peer that knows repeats by their id needs no QoS 2.
@@ -260,7 +260,7 @@ export class Outbox {
     lane.finish(parcel);
   }
 
-  #turnOf(flight: Flight): Turn | undefined {
+  #turnOf(flight: Flight): SequenceNumbers | undefined {
     if (!flight.lane.chained) return undefined;
     const ahead = aheadOf(flight.parcel);
     const own = flight.parcel.turn = ++this.#lastTurn;

@@ -7,14 +7,14 @@ import { type Message, utf8Length } from "../../storage/record.ts";
 import { intersects } from "../../topics/filter.ts";
 import { TopicMapping } from "../../topics/template.ts";
 import { type BridgeContext, NO_TOPIC } from "../context.ts";
-import type { Lane } from "./lane.ts";
+import type { BridgeLane } from "./lane.ts";
 
 /** What one source holds in memory at most, unless a single message is larger. */
 export const BYTES_IN_HAND = 8 * 1024 * 1024;
 
 /** One place that a rule takes messages from. */
-export interface Source {
-  readonly lane: Lane;
+export interface BridgeSource {
+  readonly lane: BridgeLane;
   /** Messages that wait, at most. */
   readonly lag: number;
   /** When the oldest of them was published. */
@@ -25,7 +25,7 @@ export interface Source {
 
 /** One outbound rule: which messages are its own, and what they are called at the peer. */
 export class OutboundRule {
-  readonly sources: Source[] = [];
+  readonly sources: BridgeSource[] = [];
   /** By channel, while its store fails. */
   readonly failures = new Map<string, string>();
   readonly filter: string;

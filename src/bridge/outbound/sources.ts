@@ -7,7 +7,7 @@ import { KeptSource } from "./kept_source.ts";
 import { LatestSource } from "./latest_source.ts";
 import { LiveSource } from "./live_source.ts";
 import { LogSource, type Readable } from "./log_source.ts";
-import type { Outbox } from "./outbox.ts";
+import type { BridgeOutbox } from "./outbox.ts";
 import type { OutboundRule } from "./rule.ts";
 
 /** `home`: the provider of the sessions. A queue is never read. @throws StorageFailure */
@@ -15,7 +15,7 @@ export async function openSources(
   rule: OutboundRule,
   { routes, publisher }: Broker,
   home: Provider,
-  outbox: Outbox,
+  outbox: BridgeOutbox,
 ): Promise<void> {
   const { filter, keep } = rule.settings;
   for (const channel of routes.touched(filter)) {

@@ -1,7 +1,7 @@
 import { type Message, ownedMessage } from "../../storage/record.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { Debt } from "./log.ts";
-import type { Grant, Session } from "../session/session.ts";
+import type { Session, SubscriptionGrant } from "../session/session.ts";
 import { logReaders } from "./log_reader.ts";
 import { liveQueues } from "./live_queue.ts";
 import { PublishOrder } from "./publish_order.ts";
@@ -34,7 +34,7 @@ interface RememberedAudience extends Audience {
 /** `granted`: what a subscriber's filters grant it of the message. */
 function divide(
   subscribers: readonly Session[],
-  granted: (session: Session) => Grant | undefined,
+  granted: (session: Session) => SubscriptionGrant | undefined,
 ): RememberedAudience {
   let debts: Debt[] | undefined;
   let live: Session[] | undefined;

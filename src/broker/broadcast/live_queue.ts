@@ -1,19 +1,19 @@
 import { type Message, NO_HEADERS, type Offset, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
-import type { Grant, Session } from "../session/session.ts";
+import type { Session, SubscriptionGrant } from "../session/session.ts";
 import { shedAtOnce, shedForRoom } from "../session/shed.ts";
 import { ENTRY_BYTES, type WindowEntry } from "../session/window.ts";
 import { SessionSlot } from "../session/slot.ts";
-import { QUANTUM, type Source } from "../session/outbox.ts";
+import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import { type Borrower, Loan } from "../bursts.ts";
 import { logReaders } from "./log_reader.ts";
 
 /** A broadcast that waits in memory for room. */
-interface Waiting {
+interface QueuedDelivery {
   readonly message: Message;
-  readonly grant: Grant;
+  readonly grant: SubscriptionGrant;
   readonly qos: 0 | 1 | 2;
   /** The session's filters when `grant` was asked. */
   readonly filterVersion: number;
@@ -38,8 +38,8 @@ export const liveQueues = new SessionSlot<LiveQueue>();
  * reads. Nothing of the log overtakes them, and a retained publish overtakes nothing of the log: the last
  * value of a topic arrives last, whatever its QoS.
  */
-export class LiveQueue implements Source, Borrower {
-  readonly #waiting = new Fifo<Waiting>();
+export class LiveQueue implements DeliverySource, Borrower {
+  readonly #waiting = new Fifo<QueuedDelivery>();
   /** Deliveries that have left `#waiting`. */
   #taken = 0;
   #bytes = 0;
@@ -101,7 +101,7 @@ export class LiveQueue implements Source, Borrower {
   }
 
   /** Delivers now, or keeps for later, or drops and counts. */
-  offer(message: Message, grant: Grant, qos: 0 | 1 | 2): void {
+  offer(message: Message, grant: SubscriptionGrant, qos: 0 | 1 | 2): void {
     const { session, context } = this;
     if (session.link === undefined || !session.mayRead(message.topic, undefined)) return;
     const bytes = recordSize(message);
@@ -133,7 +133,7 @@ export class LiveQueue implements Source, Borrower {
     this.session.outbox.charge(bytes);
   }
 
-  #take(): Waiting {
+  #take(): QueuedDelivery {
     const waiting = this.#waiting.shift()!;
     this.#taken++;
     this.#charge(-(waiting.bytes + ENTRY_BYTES));
@@ -142,7 +142,7 @@ export class LiveQueue implements Source, Borrower {
     return waiting;
   }
 
-  #send(message: Message, grant: Grant, qos: 0 | 1 | 2, bytes: number): void {
+  #send(message: Message, grant: SubscriptionGrant, qos: 0 | 1 | 2, bytes: number): void {
     const { session, context } = this;
     const hasExpiry = message.properties.messageExpiry !== undefined;
     const now = hasExpiry ? context.clock.wall() : 0n;
@@ -176,7 +176,7 @@ export class LiveQueue implements Source, Borrower {
   }
 
   /** Nothing is delivered that was unsubscribed from, or withdrawn, meanwhile. */
-  #sendWaiting({ message, grant, qos, filterVersion, bytes }: Waiting): void {
+  #sendWaiting({ message, grant, qos, filterVersion, bytes }: QueuedDelivery): void {
     if (filterVersion === this.session.filterVersion) return this.#send(message, grant, qos, bytes);
     const now = this.session.grant(message);
     if (now === undefined || !this.session.mayRead(message.topic, undefined)) return;

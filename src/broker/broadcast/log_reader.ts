@@ -12,20 +12,20 @@ import type { Session } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { SessionSlot } from "../session/slot.ts";
-import { QUANTUM, type Source } from "../session/outbox.ts";
+import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { type Borrower, Loan } from "../bursts.ts";
 
 /** Only a session that may outlive its connection has a reader, from before its first filter. */
 export const logReaders = new SessionSlot<LogReader>();
 
 /** What the sources of a session that read the log wait for. */
-type Outcome = "handed" | "blocked" | "later";
+type SendOutcome = "handed" | "blocked" | "later";
 
 /**
  * What a durable session is owed of the broadcast log beyond its window, in order. Lives with
  * the session, connected or away. What shared groups hand to the session goes through its `window` too.
  */
-export class LogReader implements Source, Debt, Borrower {
+export class LogReader implements DeliverySource, Debt, Borrower {
   readonly window: LogWindow;
   readonly #owed = new OwedList();
   /** Copies of retained values, which go first; undefined when there are none. */
@@ -35,7 +35,7 @@ export class LogReader implements Source, Debt, Borrower {
   #loan: Loan | undefined;
   readonly #pages: LogPages;
   /** Other sources that send through `window` and wait for it. */
-  readonly #others = new Set<Source>();
+  readonly #others = new Set<DeliverySource>();
   #closed = false;
 
   constructor(
@@ -164,7 +164,7 @@ export class LogReader implements Source, Debt, Borrower {
   }
 
   /** `later`: something else will wake the reader. */
-  #step(owed: Owed): Outcome {
+  #step(owed: Owed): SendOutcome {
     if (this.window.full) {
       this.window.makeRoom();
       return "later";
@@ -179,7 +179,7 @@ export class LogReader implements Source, Debt, Borrower {
     return this.#hand(owed, message);
   }
 
-  #hand(owed: Owed, message: Message): Outcome {
+  #hand(owed: Owed, message: Message): SendOutcome {
     const { session } = this;
     const grant = session.mayRead(message.topic, undefined) ? session.grant(message) : undefined;
     const now = message.properties.messageExpiry === undefined ? 0n : this.#context.clock.wall();
@@ -213,7 +213,7 @@ export class LogReader implements Source, Debt, Borrower {
   #handUnacknowledged(
     owed: Owed,
     delivery: Delivery,
-  ): Outcome {
+  ): SendOutcome {
     // Nothing overtakes what waits for its identifier to be stored.
     if (this.window.storing) return "later";
     const sent = this.session.outbox.sendUnacknowledged(delivery);
@@ -224,11 +224,11 @@ export class LogReader implements Source, Debt, Borrower {
   }
 
   /** `source` sends through `window` too, and is woken with the reader. */
-  addSource(source: Source): void {
+  addSource(source: DeliverySource): void {
     this.#others.add(source);
   }
 
-  removeSource(source: Source): void {
+  removeSource(source: DeliverySource): void {
     this.#others.delete(source);
   }
 

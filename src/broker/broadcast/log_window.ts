@@ -23,7 +23,7 @@ import { retryDelay } from "../../platform/retry.ts";
 /** Charged for a log message on the wire beside `ENTRY_BYTES` and its size. */
 export const LOG_ENTRY_BYTES = OWED_BYTES + 192;
 
-interface Out {
+interface SentEntry {
   readonly entry: WindowEntry;
   readonly group: HandingGroup | undefined;
 }
@@ -37,7 +37,7 @@ interface Out {
  * first; what follows it then waits too, so that the order stays.
  */
 export class LogWindow implements WindowSource, Flushable, RowWriter {
-  readonly #out = new TurnoverMap<number, Out>();
+  readonly #out = new TurnoverMap<number, SentEntry>();
   /** On the wire, or acknowledged and not yet written: what a crash would send again. */
   #unwritten = 0;
   /** Somebody waits for the window not to be full. */

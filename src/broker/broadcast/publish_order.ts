@@ -1,5 +1,5 @@
 import { Fifo } from "../../platform/fifo.ts";
-import { InOrder, type Place } from "../../platform/in_order.ts";
+import { InOrder, type OrderSlot } from "../../platform/in_order.ts";
 import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 import type { Session } from "../session/session.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -85,7 +85,7 @@ export class PublishOrder {
   }
 
   /** Undefined when `message` may be delivered at once. `stores`: something of it is written first. */
-  publish({ clientId, retain }: Message, stores: boolean): Place | undefined {
+  publish({ clientId, retain }: Message, stores: boolean): OrderSlot | undefined {
     if (retain) return this.#order.enter(clientId, RETAINED);
     return stores || !this.#order.idle(clientId) ? this.#order.enter(clientId) : undefined;
   }

@@ -5,7 +5,7 @@ import { type Message, NO_HEADERS, type QoS, recordSize } from "../../storage/re
 import { LatestScan } from "./latest_scan.ts";
 import type { Context } from "../context.ts";
 import { isExpired, remainingExpiry } from "../session/delivery.ts";
-import { QUANTUM, type Source } from "../session/outbox.ts";
+import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import type { Session } from "../session/session.ts";
 import { SessionSlot } from "../session/slot.ts";
 import type { WindowEntry } from "../session/window.ts";
@@ -53,7 +53,7 @@ export function serveRetained(
  * takes them. They leave after the broadcasts that came before their SUBSCRIBE and before those that came
  * after it. What a durable session is owed at QoS 1 and 2 goes through the log, as copies for it alone.
  */
-class RetainedValues implements Source {
+class RetainedValues implements DeliverySource {
   readonly #requests = new Fifo<Request>();
   /** Gathered over pages and requests, since each write waits for a commit. */
   #copies: Message[] = [];

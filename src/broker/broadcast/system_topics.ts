@@ -12,7 +12,7 @@ const FRESH_MS = 1_000;
 
 const encoder = new TextEncoder();
 
-export interface Counted {
+export interface SystemTopicSources {
   sessions(): Iterable<Session>;
   retained(): number;
 }
@@ -33,7 +33,7 @@ export class SystemTopics {
     private readonly context: Context,
     private readonly intervalMs: number,
     private readonly broadcast: Broadcast,
-    private readonly counted: Counted,
+    private readonly counted: SystemTopicSources,
   ) {
     this.#startedAt = context.clock.monotonic();
   }

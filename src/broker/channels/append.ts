@@ -11,7 +11,7 @@ import type { Context } from "../context.ts";
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 import { FEW_READERS, SENT_AT_ONCE } from "../publishing/reach.ts";
-import type { Grant, Session } from "../session/session.ts";
+import type { Session, SubscriptionGrant } from "../session/session.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import { AppendConsumer } from "./append_consumer.ts";
 import { Tail, TAIL_RECORDS } from "../tail.ts";
@@ -137,7 +137,7 @@ export class AppendChannel {
   }
 
   /** The delivery of `record`; made once for all who are owed it alike in a row. */
-  delivery(record: StoredRecord, grant: Grant, qos: 0 | 1 | 2, level: 4 | 5): Delivery {
+  delivery(record: StoredRecord, grant: SubscriptionGrant, qos: 0 | 1 | 2, level: 4 | 5): Delivery {
     const { message } = record;
     const labels = level === 4 ? "none" : grant.several ? "with channel" : "plain";
     const retain = grant.retainAsPublished && message.retain;

@@ -3,9 +3,9 @@ import { type Offset, recordSize, type StoredRecord } from "../../storage/record
 import type { Context } from "../context.ts";
 import type { Delivery } from "../session/link.ts";
 import { Reason } from "../refusals/reason.ts";
-import type { Grant, Session } from "../session/session.ts";
+import type { Session, SubscriptionGrant } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
-import { QUANTUM, type Source } from "../session/outbox.ts";
+import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 
 import { MOST_FILTERS } from "../../storage/index/selector.ts";
 import { AppendCursor, type ReadChannel } from "./append_cursor.ts";
@@ -19,7 +19,7 @@ import { saveTo, StoredPosition } from "./stored_position.ts";
 /** What a consumer needs of its channel. */
 interface ConsumedChannel extends ReadChannel {
   readonly name: string;
-  delivery(record: StoredRecord, grant: Grant, qos: 0 | 1 | 2, level: 4 | 5): Delivery;
+  delivery(record: StoredRecord, grant: SubscriptionGrant, qos: 0 | 1 | 2, level: 4 | 5): Delivery;
   passed(session: Session, kind: "consumer", position: Offset, floor: Offset): void;
 }
 
@@ -32,7 +32,7 @@ interface ConsumedChannel extends ReadChannel {
  * when its connection ends, or in its turn (`PositionRounds`): one that was killed before reads
  * the same records again and steps over them again.
  */
-export class AppendConsumer implements Source {
+export class AppendConsumer implements DeliverySource {
   readonly neverSkips = true;
   /** Where it stands while it does not follow. */
   readonly #cursor: AppendCursor;

@@ -21,7 +21,7 @@ export type DeadLetterReason = "attempts_exhausted" | "expired";
 const SWEEP_JOBS = 32;
 
 /** Where a job comes from and how it ended, for the headers of its letter. */
-export interface Ended {
+export interface JobFailure {
   readonly queue: string;
   /** The queue's filter, one expansion of it. */
   readonly filter: string;
@@ -33,7 +33,7 @@ export interface Ended {
  * The dead letter of a job: same message, same receipt time, one topic level more, and
  * after the publisher's User Properties those of the broker.
  */
-export function deadLetter(job: Job, { queue, filter, reason, at }: Ended): Message {
+export function deadLetter(job: Job, { queue, filter, reason, at }: JobFailure): Message {
   const headers: [string, string][] = [
     ["saguin-dlq-channel", queue],
     ["saguin-dlq-offset", String(job.offset)],

@@ -9,7 +9,7 @@ import type { ChannelRows, RowOrigin } from "../session/channel_rows.ts";
 import type { Delivery } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
-import type { Lane, OpenRecord } from "./group_lanes.ts";
+import type { GroupLane, OpenRecord } from "./group_lanes.ts";
 import type { StoredPosition } from "./stored_position.ts";
 
 /** What the handovers ask of the group's reader. */
@@ -24,7 +24,7 @@ export interface HandoverOwner {
   /** The record was never sent, so it is the group's again. */
   returned(open: OpenRecord): void;
   /** The lane's member has one delivery less to finish. */
-  leaves(lane: Lane): void;
+  leaves(lane: GroupLane): void;
 }
 
 /** A record that a session got from a group before the start. The stored position may not say so. */
@@ -44,7 +44,7 @@ interface Handover {
   /** Set until the handover is stored. */
   open: OpenRecord | undefined;
   /** Set while the exchange keeps an ordered group's slice with this member. */
-  lane: Lane | undefined;
+  lane: GroupLane | undefined;
 }
 
 /**

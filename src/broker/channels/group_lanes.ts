@@ -7,11 +7,11 @@ export interface OpenRecord {
   readonly record: StoredRecord;
   /** Its `recordSize`. */
   readonly bytes: number;
-  readonly lane: Lane;
+  readonly lane: GroupLane;
 }
 
 /** The records of one slice, which leave in order. A group that is not ordered has one slice. */
-export class Lane {
+export class GroupLane {
   /** Who was sent the last of them, and how many are unacknowledged. */
   holder: Session | undefined;
   out = 0;
@@ -49,13 +49,13 @@ export class Lanes {
   /** Records that wait, and their bytes. */
   length = 0;
   bytes = 0;
-  readonly #lanes: (Lane | undefined)[] = [];
+  readonly #lanes: (GroupLane | undefined)[] = [];
   /** Every lane in which something waits is in one of these two. */
-  readonly #due = new Fifo<Lane>();
-  readonly #blocked: Lane[] = [];
+  readonly #due = new Fifo<GroupLane>();
+  readonly #blocked: GroupLane[] = [];
 
-  of(slice: number): Lane {
-    return this.#lanes[slice] ??= new Lane(slice);
+  of(slice: number): GroupLane {
+    return this.#lanes[slice] ??= new GroupLane(slice);
   }
 
   add(open: OpenRecord, returned: boolean): void {

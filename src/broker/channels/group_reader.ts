@@ -15,7 +15,7 @@ import type { AppendChannel } from "./append.ts";
 import { AppendCursor } from "./append_cursor.ts";
 import { GroupExpiry } from "./group_expiry.ts";
 import { GroupHandovers, type HandedByGroup } from "./group_handovers.ts";
-import { type Lane, Lanes, type OpenRecord } from "./group_lanes.ts";
+import { type GroupLane, Lanes, type OpenRecord } from "./group_lanes.ts";
 import { saveTo, StoredPosition } from "./stored_position.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { logAndWait } from "../../platform/retry.ts";
@@ -368,7 +368,7 @@ export class GroupReader implements Feed, WindowSource {
     return open;
   }
 
-  #leavesLane(lane: Lane): void {
+  #leavesLane(lane: GroupLane): void {
     if (--lane.out > 0) return;
     lane.holder = undefined;
     if (!lane.empty) this.group.pumpSoon();

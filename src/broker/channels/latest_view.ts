@@ -12,7 +12,7 @@ import type { Context } from "../context.ts";
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { ClientLink } from "../session/link.ts";
 import { Reason } from "../refusals/reason.ts";
-import type { Grant, Session } from "../session/session.ts";
+import type { Session, SubscriptionGrant } from "../session/session.ts";
 import { shedForRoom } from "../session/shed.ts";
 import type { WindowEntry } from "../session/window.ts";
 import type { Arrivals } from "./arrivals.ts";
@@ -26,7 +26,7 @@ import {
 import { TopicsOnWire } from "./topics_on_wire.ts";
 import { ValuesAhead } from "./values_ahead.ts";
 import { WaitingValues } from "./waiting_values.ts";
-import { QUANTUM, type Source } from "../session/outbox.ts";
+import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { ValueSender } from "./value_sender.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 
@@ -65,7 +65,7 @@ export interface ViewRequest {
  *
  * While the session is away only `#mark` moves: the lowest offset it is owed.
  */
-export class LatestView implements Source {
+export class LatestView implements DeliverySource {
   readonly neverSkips = true;
   /** Filters of the session that were joined here. The channel keeps them in step. */
   readonly filters = new Set<string>();
@@ -330,7 +330,7 @@ export class LatestView implements Source {
   #hand(
     record: StoredRecord,
     order: number,
-    granted: Grant | undefined,
+    granted: SubscriptionGrant | undefined,
     retained: boolean,
   ): "sent" | "let go" | "blocked" {
     const { session } = this;
@@ -376,7 +376,7 @@ export class LatestView implements Source {
     this.#refusedKept = NOTHING;
   }
 
-  #delivery(record: StoredRecord, grant: Grant, qos: 0 | 1 | 2, retained: boolean) {
+  #delivery(record: StoredRecord, grant: SubscriptionGrant, qos: 0 | 1 | 2, retained: boolean) {
     const { session, channel, context } = this;
     const { message } = record;
     const readsLabels = session.outbox.level === 5;

@@ -11,7 +11,7 @@ import {
   DELIVERY_ID_BYTES,
   deliveryIdOf,
   jobDelivery,
-  type Verdict,
+  type JobVerdict,
   verdictOf,
 } from "./queue_delivery.ts";
 import {
@@ -29,7 +29,7 @@ import { RETRY_MS } from "../../platform/retry.ts";
 /** How long new jobs and new workers wait, so that those who come together share. Fixed. */
 const TICK_MS = 200;
 
-export interface QueuePolicy {
+export interface JobPolicy {
   readonly visibilityTimeoutMs: number;
   /** Undefined: a job never expires. */
   readonly jobExpiresAfterMs: number | undefined;
@@ -68,7 +68,7 @@ export class QueueChannel implements WorkerEvents {
     readonly name: string,
     readonly store: QueueStore,
     readonly provider: Provider,
-    readonly policy: QueuePolicy,
+    readonly policy: JobPolicy,
     filter: string,
     readonly deadLetters: AppendChannel,
     private readonly context: Context,
@@ -184,7 +184,7 @@ export class QueueChannel implements WorkerEvents {
    * What became of a job: done, failed, or `untouched`, which counts no attempt. Nothing for one that
    * was taken from its worker meanwhile. Resolves when it is stored.
    */
-  settle(held: LeasedJob, verdict: Verdict | "untouched"): Promise<void> {
+  settle(held: LeasedJob, verdict: JobVerdict | "untouched"): Promise<void> {
     if (this.#held.get(held.deliveryId) !== held) return Promise.resolve();
     return this.#end(held, verdict);
   }
@@ -381,7 +381,7 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /** The worker is done with a job, and free for the next. */
-  #end(held: LeasedJob, verdict: Verdict | "untouched"): Promise<void> {
+  #end(held: LeasedJob, verdict: JobVerdict | "untouched"): Promise<void> {
     const { worker } = held;
     if (verdict === "ack" && held.uncounted) {
       held.uncounted = false;

@@ -7,7 +7,7 @@ import type { Session } from "../session/session.ts";
 /** Random bytes of a Delivery ID; as text twice as many, the most that is allowed. */
 export const DELIVERY_ID_BYTES = 16;
 
-export type Verdict = "ack" | "return";
+export type JobVerdict = "ack" | "return";
 
 const ENCODER = new TextEncoder();
 
@@ -47,7 +47,7 @@ function textOf(bytes: Uint8Array): string {
 }
 
 /** Undefined for a payload that is no answer. */
-export function verdictOf(payload: Uint8Array): Verdict | undefined {
+export function verdictOf(payload: Uint8Array): JobVerdict | undefined {
   if (payload.byteLength !== 3 && payload.byteLength !== 6) return undefined;
   const text = textOf(payload);
   return text === "ack" || text === "return" ? text : undefined;

@@ -16,7 +16,7 @@ export interface QueueStatistics {
 }
 
 /** How a worker came to lose a job it had not resolved. */
-type Loss = "return" | "timeout" | "connection";
+type LeaseEnd = "return" | "timeout" | "connection";
 
 /** Stores what became of jobs that workers have no more: done, available again, or a dead letter. */
 export class JobOutcomes {
@@ -49,7 +49,7 @@ export class JobOutcomes {
     }
   }
 
-  async giveBack(held: LeasedJob, loss: Loss): Promise<void> {
+  async giveBack(held: LeasedJob, loss: LeaseEnd): Promise<void> {
     const { offer } = held;
     const spend = loss !== "connection" || held.acknowledged;
     if (this.moves.isOverdue(offer.message)) {
@@ -68,7 +68,7 @@ export class JobOutcomes {
     }
   }
 
-  async #release(held: LeasedJob, loss: Loss, spend: boolean) {
+  async #release(held: LeasedJob, loss: LeaseEnd, spend: boolean) {
     const { offer, offeredAt } = held;
     const { clock } = this.context;
     // The gap runs from when the worker last had the job.
@@ -98,7 +98,7 @@ export class JobOutcomes {
     this.report("a job could not be settled", undefined, error);
 
   /** One line a step of a job, for who asks for as much. */
-  step(msg: string, { offer, worker }: LeasedJob, why?: Loss): void {
+  step(msg: string, { offer, worker }: LeasedJob, why?: LeaseEnd): void {
     const { log } = this.context;
     if (!log.enabled("debug")) return;
     const { offset, attempt } = offer;

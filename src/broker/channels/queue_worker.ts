@@ -4,7 +4,7 @@ import type { ClientLink, Delivery } from "../session/link.ts";
 import { Reason } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
-import type { Source } from "../session/outbox.ts";
+import type { DeliverySource } from "../session/outbox.ts";
 
 /** A job with a worker: from its offer until an answer, the timeout, or the connection's end. */
 export interface LeasedJob {
@@ -78,7 +78,7 @@ export interface WorkerEvents {
  * ```
  * `due` is served in the same turn, `idle` on the tick.
  */
-export class QueueWorker implements Source, Worker {
+export class QueueWorker implements DeliverySource, Worker {
   readonly acknowledges = true;
   state: WorkerState = "away";
   /** False once it unsubscribed; it stays known while it holds a job, which it may still answer. */

@@ -3,7 +3,7 @@ import { Pace } from "../../platform/pace.ts";
 import { Serial } from "../../platform/serial.ts";
 import { type QueueStore, StorageFailure } from "../../storage/contract.ts";
 import {
-  type MessageRow,
+  type MessageRecordRow,
   noted,
   noteRow,
   OPERATIONS_NOTES,
@@ -21,9 +21,9 @@ const BATCH_BYTES = 256 * 1024;
 /** The note is rewritten whole at each change. */
 const MOST_RANGES = 4_096;
 
-type Range = readonly [from: Offset, end: Offset];
+type OffsetRange = readonly [from: Offset, end: Offset];
 
-interface Queue {
+interface DeadLetterSource {
   readonly store: QueueStore;
   recorded(offset: Offset, message: Message): void;
 }
@@ -34,11 +34,11 @@ interface Queue {
  */
 export class UnresolvedDeadLetters {
   /** Ascending, and none touches the next. */
-  #closed: readonly Range[] = [];
+  #closed: readonly OffsetRange[] = [];
   readonly #changes = new Serial();
 
   constructor(
-    private readonly queue: Queue,
+    private readonly queue: DeadLetterSource,
     private readonly filter: string,
     private readonly log: AppendChannel,
     private readonly clock: Clock,
@@ -57,7 +57,8 @@ export class UnresolvedDeadLetters {
     const record = await this.#notes.get(this.#topic);
     if (record === undefined) return;
     const ranges = noted(record.message);
-    const fits = (range: Range) => range?.[0] < range?.[1] && range[1] <= this.log.store.next();
+    const fits = (range: OffsetRange) =>
+      range?.[0] < range?.[1] && range[1] <= this.log.store.next();
     if (Array.isArray(ranges) && ranges.every(fits)) this.#closed = ranges;
     else await this.#notes.removeMany([{ topic: this.#topic, offset: record.offset }]);
   }
@@ -66,10 +67,10 @@ export class UnresolvedDeadLetters {
     return this.#open(from, end).reduce((sum, [from, end]) => sum + end - from, 0);
   }
 
-  #open(from: Offset, end: Offset): Range[] {
+  #open(from: Offset, end: Offset): OffsetRange[] {
     from = Math.max(from, this.log.store.floor());
     end = Math.min(end, this.log.store.next());
-    const open: Range[] = [];
+    const open: OffsetRange[] = [];
     for (const closed of [...this.#closed, [end, end]]) {
       if (from < Math.min(closed[0], end)) open.push([from, Math.min(closed[0], end)]);
       from = Math.max(from, closed[1]);
@@ -120,7 +121,7 @@ export class UnresolvedDeadLetters {
     const { store } = this.queue;
     const timestamp = this.clock.wall();
     const whole = deadLetters.filter(({ message }) => message.topic !== ERASED_TOPIC);
-    const jobs = whole.map(({ message }): MessageRow => (
+    const jobs = whole.map(({ message }): MessageRecordRow => (
       { kind: "enqueue", store, message: { ...this.jobOf(message), timestamp }, offset: 0 }
     ));
     try {
@@ -142,7 +143,7 @@ export class UnresolvedDeadLetters {
   /** Closes one letter or all; answers how many. @throws StorageFailure */
   purge(only: Offset | undefined): Promise<number> {
     return this.#changes.run(async () => {
-      const range: Range = only === undefined ? [0, this.log.store.next()] : [only, only + 1];
+      const range: OffsetRange = only === undefined ? [0, this.log.store.next()] : [only, only + 1];
       const count = this.count(...range);
       if (count === 0) return 0;
       // Removal comes first, since a full provider has no room for the note.
@@ -152,7 +153,7 @@ export class UnresolvedDeadLetters {
     });
   }
 
-  #closing(range: Range): Range[] {
+  #closing(range: OffsetRange): OffsetRange[] {
     const merged: [Offset, Offset][] = [];
     for (const [from, end] of [...this.#closed, range].sort(([a], [b]) => a - b)) {
       const last = merged.at(-1);
@@ -165,7 +166,7 @@ export class UnresolvedDeadLetters {
     throw new StorageFailure("full", reason);
   }
 
-  async #store(closed: readonly Range[], jobs: readonly MessageRow[]): Promise<void> {
+  async #store(closed: readonly OffsetRange[], jobs: readonly MessageRecordRow[]): Promise<void> {
     const { provider } = this.log;
     const stored = storeRows(provider, [...jobs, noteRow(this.#notes, this.#topic, closed)]);
     provider.hurry?.();
@@ -173,7 +174,7 @@ export class UnresolvedDeadLetters {
     this.#closed = closed;
   }
 
-  async #trim(closed: readonly Range[]): Promise<void> {
+  async #trim(closed: readonly OffsetRange[]): Promise<void> {
     const { store, consumers } = this.log;
     for (const pace = new Pace(this.clock);; await pace.yieldIfDue()) {
       const floor = store.floor();

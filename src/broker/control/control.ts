@@ -1,4 +1,4 @@
-import type { Channel as ChannelConfiguration } from "../../config/configuration.ts";
+import type { ChannelConfiguration } from "../../config/configuration.ts";
 import type { Context } from "../context.ts";
 import { catalogue } from "./catalogue.ts";
 import { disconnect } from "./disconnect.ts";

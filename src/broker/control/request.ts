@@ -1,4 +1,4 @@
-import type { Channel as ChannelConfiguration } from "../../config/configuration.ts";
+import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { type Headers, type Message, NO_HEADERS, NO_PROPERTIES } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { ClientLink } from "../session/link.ts";
@@ -17,17 +17,17 @@ export interface ControlRequest {
   readonly publish: PublishRequest;
 }
 
-export type Verb = "write" | "read" | "seek" | "delete" | "consume";
+export type ControlVerb = "write" | "read" | "seek" | "delete" | "consume";
 
 /** Everything that can be done on a channel of each type, in the order the catalogue lists it. */
-export const VERBS: Readonly<Record<Channel["kind"], readonly Verb[]>> = {
+export const VERBS: Readonly<Record<Channel["kind"], readonly ControlVerb[]>> = {
   append: ["write", "read", "seek"],
   latest: ["write", "read", "delete"],
   queue: ["write", "consume"],
 };
 
 /** What a session may do on a channel now. */
-export type Verbs = (session: Session, channel: Channel) => readonly Verb[];
+export type Verbs = (session: Session, channel: Channel) => readonly ControlVerb[];
 
 /** What the verbs work with. */
 export interface ControlDependencies {

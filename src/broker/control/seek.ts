@@ -27,7 +27,7 @@ import type { GroupReader } from "../channels/group_reader.ts";
 import { soughtGroups } from "./seek_group.ts";
 
 /** Why a position is not moved: the words are the reply's payload. */
-interface Refused {
+interface SeekRefusal {
   readonly word:
     | "below-floor"
     | "beyond-end"
@@ -78,7 +78,7 @@ async function move(
   request: ControlRequest,
   channel: AppendChannel,
   say: (word: string) => void,
-): Promise<Refused | undefined> {
+): Promise<SeekRefusal | undefined> {
   const { session, link, publish } = request;
   const { context } = deps;
   const { clock } = context;
@@ -134,7 +134,7 @@ async function resolve(
   store: AppendStore,
   payload: Uint8Array,
   clock: Clock,
-): Promise<Offset | Refused> {
+): Promise<Offset | SeekRefusal> {
   const now = clock.wall();
   const target = parseSeekTarget(payload, now)!;
   switch (target.kind) {
@@ -156,7 +156,7 @@ async function atOrAfter(
   time: Nanoseconds,
   now: Nanoseconds,
   clock: Clock,
-): Promise<Offset | Refused> {
+): Promise<Offset | SeekRefusal> {
   const { offset, found } = await firstSince(store, clock, time);
   const floor = store.floor();
   if (floor === 1) return found ? offset : store.next();
@@ -169,7 +169,7 @@ async function atOrAfter(
   return toMilliseconds(time) < oldestMs ? belowFloor(store) : offset;
 }
 
-function belowFloor(store: AppendStore): Refused {
+function belowFloor(store: AppendStore): SeekRefusal {
   const floor = store.floor();
   return {
     word: "below-floor",
@@ -178,7 +178,7 @@ function belowFloor(store: AppendStore): Refused {
   };
 }
 
-function rangesEnd(store: AppendStore): Refused {
+function rangesEnd(store: AppendStore): SeekRefusal {
   const next = store.next();
   return {
     word: "beyond-end",
@@ -216,7 +216,7 @@ async function forget(
   deps: ControlDependencies,
   groups: readonly GroupReader[],
   say: (word: string) => void,
-): Promise<Refused | undefined> {
+): Promise<SeekRefusal | undefined> {
   for (const reader of groups) {
     if (await deps.groups.forget(reader)) continue;
     return { word: "has-members", reason: "a session still subscribes to the group" };

@@ -25,7 +25,7 @@ export interface ConnectRequest {
 }
 
 /** A CONNECT that may go on: CONNACK is written between the claim and its completion. */
-export interface Claim {
+export interface SessionClaim {
   readonly session: Session;
   readonly sessionPresent: boolean;
   /** Granted expiry in seconds. */

@@ -7,7 +7,10 @@ class Drop {
   #attempt: Promise<boolean> | undefined;
   done = false;
 
-  constructor(private readonly write: () => Promise<void>, private readonly refused: Refused) {}
+  constructor(
+    private readonly write: () => Promise<void>,
+    private readonly refused: ErrorCallback,
+  ) {}
 
   /** True when it is done. An attempt under way is joined. */
   attempt(): Promise<boolean> {
@@ -19,7 +22,7 @@ class Drop {
   }
 }
 
-type Refused = (error: unknown) => void;
+type ErrorCallback = (error: unknown) => void;
 
 /**
  * What ended sessions left behind in stores: dropped as they end, and again every second where a store

@@ -22,11 +22,11 @@ import type { Session } from "../session/session.ts";
 import { sessionRecord, storedWindow } from "../broadcast/session_record.ts";
 import { ANOTHER_USERS, rightTo } from "./ownership.ts";
 import {
-  type Claim,
   type ConnectRequest,
   logIn,
   noteConnection,
   type PassedOver,
+  type SessionClaim,
   storeRefusal,
 } from "./claim.ts";
 
@@ -103,7 +103,7 @@ export class Sessions {
   // ------------------------------------------------------------------------------------ beginning
 
   /** Serves CONNECTs of one client id in turn. The lock is held until the claim is settled. */
-  async claim(request: ConnectRequest): Promise<Claim | PassedOver | Refusal> {
+  async claim(request: ConnectRequest): Promise<SessionClaim | PassedOver | Refusal> {
     const { clientId } = request;
     const expiry = this.grantedExpiry(request.expiry);
     if (request.level === 5 && expiry < request.expiry) {
@@ -147,7 +147,7 @@ export class Sessions {
     expiry: number,
     turn: WaitingConnect,
     release: () => void,
-  ): Promise<Claim | Refusal> {
+  ): Promise<SessionClaim | Refusal> {
     const settle: Settle = (owned) => {
       if (owned !== undefined) this.context.counters.connections++;
       this.store.unmark(request.clientId);
@@ -167,7 +167,11 @@ export class Sessions {
     }
   }
 
-  async #claim(request: ConnectRequest, expiry: number, settle: Settle): Promise<Claim | Refusal> {
+  async #claim(
+    request: ConnectRequest,
+    expiry: number,
+    settle: Settle,
+  ): Promise<SessionClaim | Refusal> {
     const { clientId } = request;
     let held = this.registry.get(clientId);
     if (held !== undefined && this.disconnects.hasExpired(held)) {
@@ -202,7 +206,7 @@ export class Sessions {
     request: ConnectRequest,
     expiry: number,
     settle: Settle,
-  ): Promise<Claim | Refusal> {
+  ): Promise<SessionClaim | Refusal> {
     // What is on the wire is not written any more once the session ends with its connection.
     if (expiry === 0) await logReaders.of(session)?.window.flush("answering");
     const before = sessionRecord(session);
@@ -289,7 +293,7 @@ export class Sessions {
     old: Session | undefined,
     passed: ReadonlySet<AppendChannel> | undefined,
     settle: Settle,
-  ): Promise<Claim> {
+  ): Promise<SessionClaim> {
     const session = this.registry.make(request.clientId, request.user);
     logIn(session, request);
     session.outbox.window.receiveMaximum = request.receiveMaximum;

@@ -20,7 +20,7 @@ const SHORTEST_AGE_SWEEP_MS = 1_000;
  */
 const RETAINED_EXPIRY_SWEEP_MS = 60_000;
 
-interface Swept {
+interface SweptChannel {
   readonly name: string;
   retentionRemoved: number;
 }
@@ -40,7 +40,10 @@ export class Sweeps {
   readonly #retainedPeriodMs: number | undefined;
   readonly #startedAt: number;
   /** Stores that have values of earlier runs, with their retention; each is looked through once. */
-  readonly #inherited = new Map<LatestStore, { readonly periodMs: number; readonly of: Swept }>();
+  readonly #inherited = new Map<
+    LatestStore,
+    { readonly periodMs: number; readonly of: SweptChannel }
+  >();
   #timers: Timer[] = [];
   #stopped = false;
 
@@ -80,7 +83,7 @@ export class Sweeps {
     this.#ageSweepMs = Math.max(SHORTEST_AGE_SWEEP_MS, Math.floor(shortest / 10));
   }
 
-  #inherit(store: LatestStore, periodMs: number | undefined, of: Swept): void {
+  #inherit(store: LatestStore, periodMs: number | undefined, of: SweptChannel): void {
     if (periodMs !== undefined && store.size() > 0) this.#inherited.set(store, { periodMs, of });
   }
 
@@ -170,7 +173,7 @@ export class Sweeps {
   }
 
   async #sweep(
-    of: Swept,
+    of: SweptChannel,
     by: string,
     trim: () => Promise<Removed>,
   ): Promise<void> {

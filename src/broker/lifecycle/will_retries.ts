@@ -14,7 +14,7 @@ export interface RetriedWill {
   attempt(): Promise<boolean>;
 }
 
-interface Entry {
+interface RetryEntry {
   readonly will: RetriedWill;
   readonly done: PromiseWithResolvers<void>;
   attempt: Promise<boolean> | undefined;
@@ -24,7 +24,7 @@ interface Entry {
 
 /** Retries Wills every second until storage takes them. It holds at most one for each client id. */
 export class WillRetries {
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new Map<string, RetryEntry>();
   #bytes = 0;
   #timer: Timer | undefined;
   #stopped = false;
@@ -82,7 +82,7 @@ export class WillRetries {
     this.#schedule();
   }
 
-  #try(entry: Entry): Promise<boolean> {
+  #try(entry: RetryEntry): Promise<boolean> {
     const { will } = entry;
     if (this.#stopped) return Promise.resolve(false);
     // A finished attempt stays in the entry, so a round that still lists it does not publish it again.

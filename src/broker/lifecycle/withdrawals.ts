@@ -9,7 +9,7 @@ import type { LifecycleDependencies } from "./dependencies.ts";
 import { type Sessions, sharedFilters } from "./sessions.ts";
 
 /** What one review has ended, and the writes that it waits for. */
-class Ended {
+class WithdrawalCounts {
   readonly counts = { connections: 0, sessions: 0, shared_subscriptions: 0, wills: 0 };
   readonly writes: Promise<unknown>[] = [];
 }
@@ -27,23 +27,23 @@ export class Withdrawals {
 
   /** Looks at every session, after a reload and at the start. Resolves when the stores were told. */
   async review(): Promise<void> {
-    const ended = new Ended();
+    const ended = new WithdrawalCounts();
     await inSlices(this.#checkAll(ended));
     await this.#finish(ended);
   }
 
   /** A reload may have come while the CONNECT was stored, and a resumed session may be older than it. */
   connected(session: Session): void {
-    const ended = new Ended();
+    const ended = new WithdrawalCounts();
     this.#check(session, ended);
     void this.#finish(ended);
   }
 
-  *#checkAll(ended: Ended): Steps<void> {
+  *#checkAll(ended: WithdrawalCounts): Steps<void> {
     for (const session of [...this.sessions.values()]) yield this.#check(session, ended);
   }
 
-  #check(session: Session, { counts, writes }: Ended): void {
+  #check(session: Session, { counts, writes }: WithdrawalCounts): void {
     if (session.ended) return;
     const { sessions, deps: { access, wills, subscriptions } } = this;
     const rules = session.access?.rules;
@@ -73,7 +73,7 @@ export class Withdrawals {
     }
   }
 
-  async #finish({ counts, writes }: Ended): Promise<void> {
+  async #finish({ counts, writes }: WithdrawalCounts): Promise<void> {
     if (Object.values(counts).every((count) => count === 0)) return;
     const { log } = this.context;
     for (const outcome of await Promise.allSettled(writes)) {

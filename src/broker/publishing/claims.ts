@@ -21,7 +21,7 @@ const PAGE = 4_096;
 const MOVED_AT_ONCE = 256;
 
 /** What became of the retained values that one channel took over. */
-interface Taken {
+interface ClaimCounts {
   moved: number;
   dropped: number;
 }
@@ -38,7 +38,7 @@ export async function settleClaims(
   routes: Routes,
   retained: LatestStore,
 ): Promise<void> {
-  const taken = new Map<Destination, Taken>();
+  const taken = new Map<Destination, ClaimCounts>();
   if (retained.size() > 0) await takeOver(context, routes, retained, taken);
   for (const [channel, { moved, dropped }] of taken) {
     const fields = { channel: channel.name, moved, dropped };
@@ -63,7 +63,7 @@ async function takeOver(
   context: Context,
   routes: Routes,
   retained: LatestStore,
-  taken: Map<Destination, Taken>,
+  taken: Map<Destination, ClaimCounts>,
 ): Promise<void> {
   const scan = retained.topics([]);
   for (;;) {
@@ -92,7 +92,7 @@ async function take(
   retained: LatestStore,
   channel: Destination,
   topics: readonly string[],
-  taken: Taken,
+  taken: ClaimCounts,
 ): Promise<void> {
   const gone: { topic: string; offset: number }[] = [];
   const moving: Message[] = [];

@@ -32,10 +32,10 @@ export interface Release {
 export const NO_COPIES: readonly Copies[] = Object.freeze([]);
 
 /** Where a publish came in. */
-export type Origin = "mqtt" | "amqp";
+export type Protocol = "mqtt" | "amqp";
 
 /** A publish that is not accepted yet. */
-export interface Offered extends Pick<Message, "topic" | "payload" | "retain"> {
+export interface OfferedMessage extends Pick<Message, "topic" | "payload" | "retain"> {
   readonly properties: Message["properties"] & { readonly userProperties?: Message["headers"] };
 }
 
@@ -48,9 +48,9 @@ export interface Rights {
 /** Whoever takes copies of what clients publish. */
 export interface Copying {
   /** Why a publish of MQTT is not to be acknowledged: a copy that it is owed has no room. */
-  noRoom?(publish: Offered, rights: Rights | undefined): Refusal | undefined;
+  noRoom?(publish: OfferedMessage, rights: Rights | undefined): Refusal | undefined;
   /** Whether it is owed what is published to `topic` through that protocol. */
-  takes?(topic: string, origin: Origin): boolean;
+  takes?(topic: string, origin: Protocol): boolean;
   /** Of a publish that was admitted and is no job; undefined when it is not for them. */
-  copies(message: Message, origin: Origin, rights: Rights | undefined): Copies | undefined;
+  copies(message: Message, origin: Protocol, rights: Rights | undefined): Copies | undefined;
 }

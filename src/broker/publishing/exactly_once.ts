@@ -30,7 +30,7 @@ export interface HoldPlace {
  *                       +--session ends, expires_after--> abandoned
  * ```
  */
-class Exchange {
+class Qos2Exchange {
   expiry: Timer | undefined;
   /** Monotonic ms at which it is abandoned; set once it is held. */
   expiresAt = Infinity;
@@ -57,7 +57,7 @@ const EXCHANGE_BYTES = 512;
 /** What one session has begun at QoS 2 and not ended. */
 class InboundExchanges {
   /** Publishes not yet released, by packet identifier. */
-  readonly held = new Map<number, Exchange>();
+  readonly held = new Map<number, Qos2Exchange>();
   bytes = 0;
   /** Holds that expired and are not out of their stores yet, by packet identifier. */
   readonly leaving = new Map<number, Promise<void>>();
@@ -174,7 +174,7 @@ export class ExactlyOnce {
       : { store: channel.store, provider: channel.provider, channel };
     this.#store(
       session,
-      new Exchange(packetId, place, recordSize(message) + EXCHANGE_BYTES),
+      new Qos2Exchange(packetId, place, recordSize(message) + EXCHANGE_BYTES),
       message,
       answer,
     );
@@ -182,7 +182,7 @@ export class ExactlyOnce {
 
   #store(
     session: Session,
-    exchange: Exchange,
+    exchange: Qos2Exchange,
     message: Message,
     answer: (failure: StorageFailure | undefined) => void,
   ): void {
@@ -214,7 +214,7 @@ export class ExactlyOnce {
     else void leaving.then(submit);
   }
 
-  #forget(session: Session, exchange: Exchange): void {
+  #forget(session: Session, exchange: Qos2Exchange): void {
     exchange.expiry?.cancel();
     this.#takeMessage(exchange);
     const exchanges = inbound.of(session);
@@ -223,14 +223,14 @@ export class ExactlyOnce {
     exchanges.bytes -= exchange.bytes;
   }
 
-  #takeMessage(exchange: Exchange): Message | undefined {
+  #takeMessage(exchange: Qos2Exchange): Message | undefined {
     const { message } = exchange;
     if (message !== undefined) this.#rememberedBytes -= exchange.bytes;
     exchange.message = undefined;
     return message;
   }
 
-  #expireIn(session: Session, exchange: Exchange, delayMs: number): void {
+  #expireIn(session: Session, exchange: Qos2Exchange, delayMs: number): void {
     const { clock, timers } = this.context;
     exchange.expiresAt = clock.monotonic() + delayMs;
     exchange.expiry = timers.after(delayMs, () => {
@@ -251,7 +251,7 @@ export class ExactlyOnce {
 
   /** A hold found at the start, with the session it belongs to. */
   restore(session: Session, packetId: number, place: HoldPlace, heldAt: Nanoseconds): void {
-    const exchange = new Exchange(packetId, place, 0);
+    const exchange = new Qos2Exchange(packetId, place, 0);
     exchangesOf(session).held.set(packetId, exchange);
     const waitedMs = Number((this.context.clock.wall() - heldAt) / NANOSECONDS_PER_MS);
     this.#expireIn(session, exchange, this.policy.expiresAfterMs - Math.max(0, waitedMs));
@@ -279,7 +279,7 @@ export class ExactlyOnce {
   }
 
   /** Releases of a session reach their stores in the order of its PUBRELs, whatever each has to read first. */
-  async #release(session: Session, exchange: Exchange): Promise<Released> {
+  async #release(session: Session, exchange: Qos2Exchange): Promise<Released> {
     exchange.expiry?.cancel();
     const exchanges = exchangesOf(session);
     const before = exchanges.releases;
@@ -305,7 +305,7 @@ export class ExactlyOnce {
 
   async #publish(
     session: Session,
-    exchange: Exchange,
+    exchange: Qos2Exchange,
     submitted: () => void,
   ): Promise<Released> {
     const { clientId, user } = session;
@@ -343,7 +343,7 @@ export class ExactlyOnce {
     });
   }
 
-  async #abandon({ clientId }: Session, { packetId, place }: Exchange): Promise<void> {
+  async #abandon({ clientId }: Session, { packetId, place }: Qos2Exchange): Promise<void> {
     if (await place.store.abandonHold(clientId, packetId, "departed")) {
       this.context.counters.qos2Abandoned++;
     }

@@ -17,14 +17,14 @@ import { SENT_AT_ONCE } from "./reach.ts";
 import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
 import type { Destination } from "../destination.ts";
-import type { Place } from "../../platform/in_order.ts";
-import type { ValueWrite, Verdict } from "./value_writes.ts";
+import type { OrderSlot } from "../../platform/in_order.ts";
+import type { ValueWrite, ValueWriteResult } from "./value_writes.ts";
 
-type Row = Extract<PublishRow, { kind: "append" | "set" | "retain" | "enqueue" }>;
+type ChannelRow = Extract<PublishRow, { kind: "append" | "set" | "retain" | "enqueue" }>;
 type LogRow = Extract<PublishRow, { kind: "append" }>;
 
 /** The row that puts `message` into `channel`. */
-function channelRow(channel: Destination, message: Message): Row {
+function channelRow(channel: Destination, message: Message): ChannelRow {
   switch (channel.kind) {
     case "append":
       return { kind: "append", store: channel.store, message, offset: 0 };
@@ -57,7 +57,7 @@ function channelReach(channel: Destination, { topic }: Message): number {
 
 /** One publish into one channel, from its submission to its delivery. */
 export class ChannelPublication implements PublishEntry {
-  readonly rows: readonly [Row];
+  readonly rows: readonly [ChannelRow];
   readonly bytes: number;
 
   constructor(
@@ -93,7 +93,7 @@ export class ChannelPublication implements PublishEntry {
 }
 
 /** Rows of one publish that one provider keeps. */
-interface Part {
+interface ProviderRows {
   readonly home: Provider;
   readonly rows: readonly PublishRow[];
   readonly bytes: number;
@@ -125,7 +125,7 @@ abstract class LoggedPublication {
   /** Undefined for a broadcast. */
   protected abstract readonly destination: Destination | undefined;
   /** The row whose failure refuses the publish; undefined when only the log keeps it. */
-  protected abstract readonly required: Row | undefined;
+  protected abstract readonly required: ChannelRow | undefined;
   /** Undefined when nobody is owed it. */
   protected abstract readonly logRow: LogRow | undefined;
   /** What follows the answer costs (`PublishEntry.reach`). */
@@ -173,9 +173,9 @@ abstract class LoggedPublication {
   }
 
   /** What the publish cannot do without, by provider. */
-  #requiredDependencies(release: Release | undefined): readonly Part[] {
+  #requiredDependencies(release: Release | undefined): readonly ProviderRows[] {
     const { required, copies, publisher } = this;
-    const parts: Part[] = release === undefined
+    const parts: ProviderRows[] = release === undefined
       ? []
       : [{ home: release.provider, rows: [release.row], bytes: 0 }];
     if (required !== undefined) {
@@ -188,7 +188,7 @@ abstract class LoggedPublication {
     return parts;
   }
 
-  #write(part: Part, logRow: LogRow | undefined): void {
+  #write(part: ProviderRows, logRow: LogRow | undefined): void {
     const { required, publisher: { values }, message: { topic } } = this;
     const followed = (logRow !== undefined || values.follows(topic)) &&
       required !== undefined && part.rows.includes(required);
@@ -200,7 +200,7 @@ abstract class LoggedPublication {
     this.#alone(part, write);
   }
 
-  #together(part: Part, logRow: LogRow, write: ValueWrite | undefined): void {
+  #together(part: ProviderRows, logRow: LogRow, write: ValueWrite | undefined): void {
     const { home, rows, bytes } = part;
     this.#enter(home, [...rows, logRow], bytes + recordSize(this.message), (failure) => {
       if (!isAtBound(failure)) return this.#settled(part, write, failure);
@@ -211,7 +211,7 @@ abstract class LoggedPublication {
     });
   }
 
-  #retry(part: Part, write: ValueWrite | undefined, verdict: Verdict): void {
+  #retry(part: ProviderRows, write: ValueWrite | undefined, verdict: ValueWriteResult): void {
     if (verdict === "again") this.#alone(part, write);
     else if (verdict === "replaced") {
       const rows = part.rows.filter((row) => row !== this.required);
@@ -220,17 +220,21 @@ abstract class LoggedPublication {
     this.#done(undefined);
   }
 
-  #alone(part: Part, write: ValueWrite | undefined): void {
+  #alone(part: ProviderRows, write: ValueWrite | undefined): void {
     this.#enter(part.home, part.rows, part.bytes, (failure) => this.#settled(part, write, failure));
   }
 
-  #settled(part: Part, write: ValueWrite | undefined, failure: StorageFailure | undefined): void {
+  #settled(
+    part: ProviderRows,
+    write: ValueWrite | undefined,
+    failure: StorageFailure | undefined,
+  ): void {
     if (write !== undefined) this.publisher.values.settled(write, failure);
     if (failure === undefined) this.#partStored(part);
     this.#done(failure);
   }
 
-  #partStored({ rows, home }: Part): void {
+  #partStored({ rows, home }: ProviderRows): void {
     if (this.required !== undefined && rows.includes(this.required)) this.requiredStored();
     this.#written.push(home);
   }
@@ -294,7 +298,7 @@ abstract class LoggedPublication {
  */
 export class BroadcastPublication extends LoggedPublication {
   protected readonly destination = undefined;
-  protected readonly required: Row | undefined;
+  protected readonly required: ChannelRow | undefined;
   protected readonly logRow: LogRow | undefined;
   protected readonly reach: number;
   readonly #audience: Audience;
@@ -302,7 +306,7 @@ export class BroadcastPublication extends LoggedPublication {
   readonly #liveGroups: readonly ShareGroup[];
   readonly #unmatched: boolean;
   /** Its place in the order of delivery; undefined when nothing has to be waited for. */
-  #place: Place | undefined;
+  #place: OrderSlot | undefined;
   /** It does not wait for its write. */
   #ahead = false;
   #valueWritten: ((offset: Offset) => void) | undefined;
@@ -402,7 +406,7 @@ export class BroadcastPublication extends LoggedPublication {
  */
 export class GroupedPublication extends LoggedPublication {
   protected readonly destination: Destination;
-  protected readonly required: Row;
+  protected readonly required: ChannelRow;
   protected readonly logRow: LogRow | undefined;
   protected readonly reach: number;
   readonly #keeping: readonly ShareGroup[];
@@ -445,11 +449,11 @@ export class GroupedPublication extends LoggedPublication {
   }
 }
 
-function retainRow(retained: LatestStore, message: Message): Row {
+function retainRow(retained: LatestStore, message: Message): ChannelRow {
   return { kind: "retain", store: retained, message, offset: 0 };
 }
 
-function addPart(parts: Part[], part: Part): void {
+function addPart(parts: ProviderRows[], part: ProviderRows): void {
   const at = parts.findIndex(({ home }) => home === part.home);
   if (at < 0) return void parts.push(part);
   const { home, rows, bytes } = parts[at];

@@ -5,7 +5,7 @@
  * of those it has passed. In a store its arrival mark (`Message.bridge`) is `<bridge>@<trail>`, with
  * no name where the peer's own bridge pushed it here. The seal is a digest of topic and payload: an
  * application that copies User Properties into its answer has made a new message. Towards a peer that
- * has greeted back, `;<own>;<after>` may follow, which is the record's `Turn`.
+ * has greeted back, `;<own>;<after>` may follow, which is the record's `SequenceNumbers`.
  */
 import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
@@ -14,7 +14,7 @@ import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import { ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
-import { Succession, type Turn } from "./succession.ts";
+import { type SequenceNumbers, Succession } from "./succession.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** The User Property of CONNECT and CONNACK by which a bridge and a broker know each other. */
@@ -34,8 +34,8 @@ const REMEMBERED = 32_768;
 /** A longer id is carried like any User Property, and not remembered. */
 const LONGEST_ID = 128;
 
-type Content = Pick<Message, "topic" | "payload">;
-type Published = Content & { readonly properties: { readonly userProperties?: Headers } };
+type TopicAndPayload = Pick<Message, "topic" | "payload">;
+type Published = TopicAndPayload & { readonly properties: { readonly userProperties?: Headers } };
 type Answer = (refusal: Refusal | undefined) => void;
 
 /** How a publish came from another broker. */
@@ -46,7 +46,7 @@ export interface Arrival {
   readonly headers: Headers;
   /** As it was first published, where its trail says so. */
   readonly qos: QoS | undefined;
-  readonly turn: Turn | undefined;
+  readonly turn: SequenceNumbers | undefined;
 }
 
 export class Relays {
@@ -81,7 +81,7 @@ export class Relays {
   }
 
   /** A delivery as it leaves for another broker, which has no use for labels but id and trail. */
-  labelled(delivery: Delivery, turn?: Turn): Delivery {
+  labelled(delivery: Delivery, turn?: SequenceNumbers): Delivery {
     const { message } = delivery;
     const trail = trailOf(message.bridge);
     const longer = trail === "" ? this.#name : `${trail},${this.#name}`.slice(-LONGEST_TRAIL);
@@ -107,7 +107,7 @@ export class Relays {
    */
   take(
     link: object,
-    content: Content,
+    content: TopicAndPayload,
     arrival: Arrival,
     answer: Answer,
     store: (answer: Answer) => void,
@@ -122,7 +122,12 @@ export class Relays {
     );
   }
 
-  #once(content: Content, { id, mark }: Arrival, answer: Answer, store: (answer: Answer) => void) {
+  #once(
+    content: TopicAndPayload,
+    { id, mark }: Arrival,
+    answer: Answer,
+    store: (answer: Answer) => void,
+  ) {
     if (this.returned(mark)) return answer(undefined);
     if (id === undefined) return store(answer);
     const key = keyOf(content, id);
@@ -150,7 +155,7 @@ export class Relays {
 }
 
 /** Joined into a string of its own: one made with + would keep alive what the id was cut from. */
-function keyOf(content: Content, id: string): string {
+function keyOf(content: TopicAndPayload, id: string): string {
   return [digest(content), id].join(" ");
 }
 
@@ -179,7 +184,7 @@ export function greets(userProperties: Headers = []): boolean {
 }
 
 /** Tells messages apart that share an id; not made to withstand anybody. */
-export function digest({ topic, payload }: Content): string {
+export function digest({ topic, payload }: TopicAndPayload): string {
   let hash = crc32c(payload);
   for (let at = 0; at < topic.length; at++) {
     hash = Math.imul(hash ^ topic.charCodeAt(at), 0x01000193);

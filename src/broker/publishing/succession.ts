@@ -2,13 +2,13 @@ import { Reason, type Refusal } from "../refusals/reason.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** A bridge's number for one sending of a record, and that of the record which has to be stored first. */
-export interface Turn {
+export interface SequenceNumbers {
   readonly own: number;
   /** 0 where all before it on its topic is answered. */
   readonly after: number;
 }
 
-type Answer = (refusal: Refusal | undefined) => void;
+type RefusalCallback = (refusal: Refusal | undefined) => void;
 
 /** Stored turns that are known. Whoever names an older one is refused, and sends its record again. */
 const KNOWN = 1_024;
@@ -27,9 +27,13 @@ export class Succession {
   /** Turns without an outcome, and what waits for each. The connection bounds its unanswered publishes. */
   readonly #open = new TurnoverMap<number, (() => void)[]>();
 
-  take({ own, after }: Turn, answer: Answer, store: (answer: Answer) => void): void {
+  take(
+    { own, after }: SequenceNumbers,
+    answer: RefusalCallback,
+    store: (answer: RefusalCallback) => void,
+  ): void {
     const followers: (() => void)[] = [];
-    const decided: Answer = (refusal) => {
+    const decided: RefusalCallback = (refusal) => {
       this.#open.delete(own);
       if (refusal === undefined) this.#stored[own % KNOWN] = own;
       answer(refusal);

@@ -2,20 +2,20 @@ import type { StorageFailure } from "../../storage/contract.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 /** What becomes of a value whose first write found no room. */
-export type Verdict = "again" | "replaced" | StorageFailure;
+export type ValueWriteResult = "again" | "replaced" | StorageFailure;
 
 /** The unfinished writes of one topic. */
-interface Line {
+interface TopicWrites {
   readonly topic: string;
   /** Those that are with the provider. */
   open: number;
   /** The turn of the newest that is stored. */
   stored: number;
-  waiting: { readonly turn: number; readonly decided: (verdict: Verdict) => void }[];
+  waiting: { readonly turn: number; readonly decided: (verdict: ValueWriteResult) => void }[];
 }
 
 export interface ValueWrite {
-  readonly line: Line;
+  readonly line: TopicWrites;
   readonly turn: number;
   /** Earlier ones wait for it, so it does not try the full log first. */
   readonly awaited: boolean;
@@ -27,7 +27,7 @@ export interface ValueWrite {
  * needs no write if one of them has replaced it.
  */
 export class ValueWrites {
-  readonly #lines = new TurnoverMap<string, Line>();
+  readonly #lines = new TurnoverMap<string, TopicWrites>();
   #turns = 0;
 
   /** A write of the topic may be tried again, so those after it have to be known here. */
@@ -45,7 +45,7 @@ export class ValueWrites {
   }
 
   /** The write with its log row failed. After the verdict `again`, `settled` is still to be called. */
-  noRoom({ line, turn }: ValueWrite, decided: (verdict: Verdict) => void): void {
+  noRoom({ line, turn }: ValueWrite, decided: (verdict: ValueWriteResult) => void): void {
     line.waiting.push({ turn, decided });
     if (--line.open === 0) this.#decide(line, undefined);
   }
@@ -56,7 +56,7 @@ export class ValueWrites {
     if (--line.open === 0 || failure === undefined || awaited) this.#decide(line, failure);
   }
 
-  #decide(line: Line, failure: StorageFailure | undefined): void {
+  #decide(line: TopicWrites, failure: StorageFailure | undefined): void {
     const { waiting, stored } = line;
     if (waiting.length > 0) {
       const otherwise = line.open === 0 ? "again" : failure;

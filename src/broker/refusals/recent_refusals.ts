@@ -17,11 +17,11 @@ export interface RefusalTrace {
   readonly lastSeen: Nanoseconds;
 }
 
-type Counted = RefusalTrace & { readonly count: number };
+type CountedRefusal = RefusalTrace & { readonly count: number };
 
 /** The last hundred refusals. One that is repeated is counted in one row, so that it hides no others. */
 export class RecentRefusals {
-  readonly #rows = new Map<string, Counted>();
+  readonly #rows = new Map<string, CountedRefusal>();
   /** Since the start. */
   total = 0;
 
@@ -36,7 +36,7 @@ export class RecentRefusals {
     this.#rows.delete(oldest);
   }
 
-  newestFirst(): Counted[] {
+  newestFirst(): CountedRefusal[] {
     return [...this.#rows.values()].reverse();
   }
 }

@@ -17,14 +17,14 @@ const NO_REFUSALS: ReadonlySet<ReasonCode> = new Set([
   Reason.AdministrativeAction,
 ]);
 
-interface Refused {
+interface RefusalSubject {
   readonly clientId: string;
   readonly user: string;
   readonly topic?: string;
 }
 
 /** A connection was refused at its CONNECT, or ended for a refusal. Its listener writes the log. */
-export function refusedConnection(context: Context, who: Refused, refusal: Refusal): void {
+export function refusedConnection(context: Context, who: RefusalSubject, refusal: Refusal): void {
   if (NO_REFUSALS.has(refusal.code)) return;
   const { counters, limits } = context;
   const { reason, lastSeen } = traceRefusal(context, "connection", who, refusal);
@@ -32,7 +32,7 @@ export function refusedConnection(context: Context, who: Refused, refusal: Refus
   counters.refusedClients.add(who.clientId, who.user, reason, lastSeen, limits.maxTopicLength);
 }
 
-export function refusedPublish(context: Context, who: Refused, refusal: Refusal): void {
+export function refusedPublish(context: Context, who: RefusalSubject, refusal: Refusal): void {
   const { counters, log } = context;
   const { clientId, user, reason, lastSeen } = traceRefusal(context, "publish", who, refusal);
   counters.publishRefused.add(reason);
@@ -51,7 +51,7 @@ export function refusedPublish(context: Context, who: Refused, refusal: Refusal)
 export function traceRefusal(
   context: Context,
   what: RefusalTrace["what"],
-  { clientId, user, topic = "" }: Refused,
+  { clientId, user, topic = "" }: RefusalSubject,
   refusal: Refusal,
 ): RefusalTrace {
   const detail = refusal.cause ?? refusal.reason;

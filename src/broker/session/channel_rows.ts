@@ -29,7 +29,7 @@ export interface RowWriter {
   sendWhenStored(entry: WindowEntry): void;
 }
 
-interface Row {
+interface InFlightRow {
   readonly entry: WindowEntry;
   readonly origin: RowOrigin;
   offset: Offset;
@@ -46,7 +46,7 @@ interface Row {
  * leaves a row, which costs one more PUBREL.
  */
 export class ChannelRows {
-  readonly #rows = new TurnoverMap<number, Row>();
+  readonly #rows = new TurnoverMap<number, InFlightRow>();
 
   constructor(private readonly outbox: Outbox, private readonly writer: RowWriter) {}
 
@@ -135,13 +135,13 @@ export class ChannelRows {
     return [...this.#rows.values()].map(inFlight);
   }
 
-  #rowOf(entry: WindowEntry): Row | undefined {
+  #rowOf(entry: WindowEntry): InFlightRow | undefined {
     const row = this.#rows.get(entry.packetId);
     return row?.entry === entry ? row : undefined;
   }
 }
 
-function inFlight({ entry, origin: { channel, group }, offset }: Row): InFlight {
+function inFlight({ entry, origin: { channel, group }, offset }: InFlightRow): InFlight {
   const { packetId, qos, state } = entry;
   const answered = state === "received" || state === "released";
   return { packetId, offset, qos, state: answered ? "received" : "sent", group, channel };

@@ -6,7 +6,7 @@ import { SubscriptionTree } from "../../topics/tree.ts";
 import type { SessionAccess } from "./access.ts";
 
 /** What a session's subscriptions say of one topic: one copy, whatever number of them match. */
-export interface Grant {
+export interface SubscriptionGrant {
   readonly qos: QoS;
   readonly retainAsPublished: boolean;
   readonly identifiers: readonly number[];
@@ -17,9 +17,9 @@ export interface Grant {
 /** What is granted of one topic. The same object twice unless a matching filter says No Local. */
 export interface TopicGrants {
   /** For messages of other clients. */
-  readonly others: Grant | undefined;
+  readonly others: SubscriptionGrant | undefined;
   /** The grant for the session's own messages, from its subscriptions without No Local. */
-  readonly own: Grant | undefined;
+  readonly own: SubscriptionGrant | undefined;
 }
 
 /** One for all, so that deliveries that are alike are seen to be. */
@@ -145,7 +145,7 @@ export class SessionFilters {
     return matching;
   }
 
-  #combine(matching: readonly StoredSubscription[], own: boolean): Grant | undefined {
+  #combine(matching: readonly StoredSubscription[], own: boolean): SubscriptionGrant | undefined {
     let qos: QoS | undefined;
     let retainAsPublished = false;
     let several = false;

@@ -6,7 +6,7 @@ import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./wind
 import type { Taker } from "../bursts.ts";
 
 /** A part of a session that delivers: an append consumer, a latest view, the log reader, ... */
-export interface Source extends WindowSource {
+export interface DeliverySource extends WindowSource {
   /**
    * Sends what fits, at most about a quantum, and calls `outbox.wait(this)` when something is left.
    * Runs within one turn.
@@ -38,15 +38,15 @@ export class Outbox implements Taker {
   #waitingBytes = 0;
   #sent = 0;
   #answers = 0;
-  readonly #sources = new Set<Source>();
+  readonly #sources = new Set<DeliverySource>();
   /** Made when it is needed, like `#askedPump`: most sessions of a fleet are idle. */
-  #waiting: Set<Source> | undefined;
+  #waiting: Set<DeliverySource> | undefined;
   #pumpScheduled = false;
   #askedPump: (() => void) | undefined;
   readonly #congestedBytes: number;
   /** What an earlier connection left unacknowledged and this one has no room for yet, last first. */
   #resends: WindowEntry[] = [];
-  #pumping: Source | undefined;
+  #pumping: DeliverySource | undefined;
   /** `#pumping` asked for room and there was none: it goes on when room is made, not before. */
   #roomRefused = false;
 
@@ -110,29 +110,29 @@ export class Outbox implements Taker {
 
   // ------------------------------------------------------------------------------------ sources
 
-  addSource(source: Source): void {
+  addSource(source: DeliverySource): void {
     this.#sources.add(source);
   }
 
-  removeSource(source: Source): void {
+  removeSource(source: DeliverySource): void {
     this.#sources.delete(source);
     this.#waiting?.delete(source);
   }
 
   /** `source` has something to send and no room, or used its quantum. */
-  wait(source: Source): void {
+  wait(source: DeliverySource): void {
     (this.#waiting ??= new Set()).add(source);
     if (source !== this.#pumping && this.canSend()) this.#schedulePump();
   }
 
   /** `source` waits for room to be made; nothing is asked of it before. */
-  park(source: Source): void {
+  park(source: DeliverySource): void {
     (this.#waiting ??= new Set()).add(source);
     if (source === this.#pumping) this.#roomRefused = true;
   }
 
   /** Lets `source` send in a turn of its own, with what else becomes sendable meanwhile. */
-  wake(source: Source): void {
+  wake(source: DeliverySource): void {
     if (this.#link === undefined) return;
     (this.#waiting ??= new Set()).add(source);
     this.#schedulePump();

@@ -1,14 +1,14 @@
 import type { StoredSubscription } from "../../storage/contract.ts";
 import type { Message } from "../../storage/record.ts";
 import type { SessionAccess } from "./access.ts";
-import { type Grant, SessionFilters, type TopicGrants } from "./filters.ts";
+import { SessionFilters, type SubscriptionGrant, type TopicGrants } from "./filters.ts";
 import { Lifetime } from "./lifetime.ts";
 import type { ClientLink } from "./link.ts";
 import { Outbox } from "./outbox.ts";
 import { SessionWill } from "./will.ts";
 import { emptySlots } from "./slot.ts";
 
-export type { Grant } from "./filters.ts";
+export type { SubscriptionGrant } from "./filters.ts";
 
 export interface SessionOptions {
   readonly clientId: string;
@@ -93,7 +93,7 @@ export class Session {
   }
 
   /** What the session's own filters grant it of `message`, No Local applied; undefined for nothing. */
-  grant(message: Message): Grant | undefined {
+  grant(message: Message): SubscriptionGrant | undefined {
     const own = message.clientId === this.clientId && this.clientId !== "";
     const grants = this.grants(message.topic);
     return own ? grants.own : grants.others;

@@ -28,7 +28,7 @@ export interface BacklogOwner extends Taker {
 }
 
 /** The first message that is due, with what is needed to hand it over. */
-export interface Due {
+export interface DueDelivery {
   readonly owed: Owed;
   readonly message: Message;
   /** It was returned, and the store has a row of it. */
@@ -136,7 +136,7 @@ export class Backlog implements Flushable, Borrower {
    * The first message that is due; undefined when there is none or it is being read, in which case the
    * owner is pumped once it is there.
    */
-  due(): Due | undefined {
+  due(): DueDelivery | undefined {
     for (;;) {
       const owed = this.#first;
       if (owed === undefined) return undefined;
@@ -194,7 +194,7 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /** The due message was handed to a member whose session stores that, the returned row included. */
-  handedTo(window: LogWindow, due: Due): void {
+  handedTo(window: LogWindow, due: DueDelivery): void {
     this.#shift();
     this.#rows.delete(due.owed.offset);
     if (!due.returned) this.#handed.set(due.owed.offset, window);
@@ -202,7 +202,7 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /** As `handedTo`, to a member that ends with its connection. `keeps`: QoS 1. */
-  lentTo(due: Due, keeps: boolean): void {
+  lentTo(due: DueDelivery, keeps: boolean): void {
     this.#shift();
     const { owed } = due;
     if (keeps) this.#lent.set(owed.offset, owed);

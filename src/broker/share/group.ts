@@ -15,11 +15,11 @@ import type { LogWindow } from "../broadcast/log_window.ts";
 import type { Owed } from "../broadcast/owed.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
-import { Backlog, type BacklogOwner, type Due } from "./backlog.ts";
+import { Backlog, type BacklogOwner, type DueDelivery } from "./backlog.ts";
 import { Member } from "./member.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import { pumpTurns } from "../session/pump_turns.ts";
-import { LiveBacklog, type Offered } from "./live_backlog.ts";
+import { LiveBacklog, type LiveEntry } from "./live_backlog.ts";
 import { Members } from "./members.ts";
 import { ageOf, type Clock, type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
 
@@ -200,7 +200,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 
   /** False: it has to wait for room. */
-  #place({ message, bytes, ofChannel }: Offered): boolean {
+  #place({ message, bytes, ofChannel }: LiveEntry): boolean {
     if (isExpired(message, this.context.clock.wall())) return true;
     const member = this.#choose(message, bytes, ofChannel);
     if (member !== undefined) this.#sendFromMemory(member, 0, message, bytes, ofChannel);
@@ -340,7 +340,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     };
   }
 
-  #hand(member: Member, due: Due): void {
+  #hand(member: Member, due: DueDelivery): void {
     const { owed: { offset, bytes }, message, returned } = due;
     const delivery = this.#delivery(member, message, message.groupCopy);
     if (delivery.qos === 0 || !member.kept) {
@@ -420,7 +420,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
    * `leave`, which may be long ago.
    */
   endedInMemory(entries: readonly WindowEntry[]): void {
-    const returned: Offered[] = [];
+    const returned: LiveEntry[] = [];
     for (const { qos, state, offset, epoch, delivery: { message } } of entries) {
       if (state === "received" || state === "released") this.finishedInMemory(offset);
       else if (qos === 2 && state === "sent") {

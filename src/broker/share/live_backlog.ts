@@ -4,7 +4,7 @@ import { type Borrower, Loan, type Taker } from "../bursts.ts";
 import type { Context } from "../context.ts";
 import { ENTRY_BYTES } from "../session/window.ts";
 
-export interface Offered {
+export interface LiveEntry {
   readonly message: Message;
   /** Its `recordSize`. */
   readonly bytes: number;
@@ -14,7 +14,7 @@ export interface Offered {
 
 /** What a shared group does not keep in the log, while it waits for a connected member to have room. */
 export class LiveBacklog implements Borrower {
-  readonly #waiting = new Fifo<Offered>();
+  readonly #waiting = new Fifo<LiveEntry>();
   #bytes = 0;
   readonly #loan: Loan;
 
@@ -33,22 +33,22 @@ export class LiveBacklog implements Borrower {
     return this.#bytes - this.context.limits.sessionQueueBytes;
   }
 
-  get first(): Offered | undefined {
+  get first(): LiveEntry | undefined {
     return this.#waiting.peek();
   }
 
-  add(offered: Offered): void {
+  add(offered: LiveEntry): void {
     this.#waiting.push(offered);
     this.#charge(offered);
   }
 
   /** What a member gave back is due before everything else. */
-  giveBack(returned: readonly Offered[]): void {
+  giveBack(returned: readonly LiveEntry[]): void {
     this.#waiting.unshift(returned);
     for (const offered of returned) this.#charge(offered);
   }
 
-  #charge({ message, bytes }: Offered): void {
+  #charge({ message, bytes }: LiveEntry): void {
     this.#bytes += bytes + ENTRY_BYTES;
     if (this.excess > 0) this.#loan.added(message, bytes);
   }

@@ -3,11 +3,11 @@ import type { Message, Offset, QoS } from "../../storage/record.ts";
 import type { Delivery } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
-import type { Source } from "../session/outbox.ts";
+import type { DeliverySource } from "../session/outbox.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 
 /** What a member tells its group. */
-interface Group {
+interface MemberGroup {
   readonly members: { changed(): void };
   pumpSoon(): void;
   pump(): void;
@@ -22,13 +22,13 @@ const NO_IDENTIFIERS: readonly number[] = [];
  * One session in one shared group: what its subscription asks, and the window source of what it is
  * handed from memory. What outlives the broker is handed through the session's log window instead.
  */
-export class Member implements Source {
+export class Member implements DeliverySource {
   subscription: StoredSubscription;
   /** The group knows that it is connected. */
   #present = false;
 
   constructor(
-    private readonly group: Group,
+    private readonly group: MemberGroup,
     readonly session: Session,
     subscription: StoredSubscription,
   ) {

@@ -1,4 +1,4 @@
-interface Declared {
+interface SliceDeclarations {
   /** Partition counts by client. */
   readonly counts: Map<string, number>;
   /** The disagreement has been told. */
@@ -10,7 +10,7 @@ interface Declared {
  * of each other, so two that count differently are only seen here.
  */
 export class DeclaredSlices {
-  readonly #filters = new Map<string, Declared>();
+  readonly #filters = new Map<string, SliceDeclarations>();
 
   /**
    * The client declares `count` on `filter`. Another client that counts differently, once for each

@@ -14,13 +14,13 @@ const LONGEST_NAME_BYTES = 128;
 const LONGEST_FILE_NAME_BYTES = 255;
 const SNAPSHOT_SUFFIX = ".snapshot";
 
-interface Claim {
+interface ChannelPlace {
   readonly channel: string;
   readonly place: Place;
 }
 
 export function checkChannels(settings: Settings, findings: Findings): void {
-  const claims = new Map<string, Claim>();
+  const claims = new Map<string, ChannelPlace>();
   const bounds = {
     levels: settings.at("broker.limits.max_topic_levels"),
     length: settings.at("broker.limits.max_topic_length"),
@@ -69,7 +69,7 @@ function checkFilter(
   channel: Block,
   filter: Setting,
   bounds: TopicBounds,
-  claims: Map<string, Claim>,
+  claims: Map<string, ChannelPlace>,
   findings: Findings,
 ): void {
   const { text: written, place, path } = filter;

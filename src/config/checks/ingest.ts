@@ -32,7 +32,7 @@ export function checkIngest(settings: Settings, findings: Findings): void {
   if (ingest === undefined) return;
   const providers = settings.blocks.get("broker")?.blocks.get("storage")?.list("providers") ?? [];
   checkStorage(ingest, providers, findings);
-  const tables = new Map<string, Table>();
+  const tables = new Map<string, DeclaredTable>();
   for (const route of ingest.list("routes")) {
     const filter = route.settings.get("filter");
     if (filter !== undefined) checkFilter(filter, settings, findings);
@@ -93,7 +93,7 @@ function whyNeverMatches(filter: string, settings: Settings): string | undefined
 }
 
 /** A route without a retention of its own has that of its table, where another route says it. */
-function fillRetention(route: Block, tables: ReadonlyMap<string, Table>): void {
+function fillRetention(route: Block, tables: ReadonlyMap<string, DeclaredTable>): void {
   const retention = tables.get(route.text("table")?.toLowerCase() ?? "")?.said.get(
     "retention_period",
   );
@@ -114,7 +114,7 @@ function tableFault(name: string): string | undefined {
 }
 
 /** Each key an identifier, or several with dots between; each column once. */
-function checkColumns({ said }: Table, findings: Findings): void {
+function checkColumns({ said }: DeclaredTable, findings: Findings): void {
   const taken = new Map(FIXED_COLUMNS.map((column) => [column, "every ingest table"]));
   for (const setting of [said.get("levels"), said.get("columns")]) {
     if (setting === undefined) continue;
@@ -135,7 +135,7 @@ function checkColumns({ said }: Table, findings: Findings): void {
 }
 
 /** A table as its routes describe it together. */
-interface Table {
+interface DeclaredTable {
   readonly name: string;
   readonly place: Place;
   readonly routes: Block[];
@@ -145,13 +145,13 @@ interface Table {
 
 /** Any route may say what its table is; two that do must say the same. */
 function addRoute(
-  tables: Map<string, Table>,
+  tables: Map<string, DeclaredTable>,
   { text: name, place, path }: Setting,
   route: Block,
   findings: Findings,
 ): void {
   const lower = name.toLowerCase();
-  const table: Table = tables.get(lower) ?? { name, place, routes: [], said: new Map() };
+  const table: DeclaredTable = tables.get(lower) ?? { name, place, routes: [], said: new Map() };
   tables.set(lower, table);
   if (table.name !== name) {
     const says = `is table ${quoted(table.name)} at ${at(table.place)} in other letters, and ` +
@@ -182,7 +182,7 @@ function agreed(
   return earlier;
 }
 
-function checkTable(described: Table, findings: Findings): void {
+function checkTable(described: DeclaredTable, findings: Findings): void {
   const { name, routes, said } = described;
   checkColumns(described, findings);
   if (routes.some((route) => route.refused("columns") || route.refused("levels"))) return;
@@ -199,7 +199,11 @@ function checkTable(described: Table, findings: Findings): void {
   }
 }
 
-function checkLevels({ routes, said }: Table, { sources }: IngestTable, findings: Findings): void {
+function checkLevels(
+  { routes, said }: DeclaredTable,
+  { sources }: IngestTable,
+  findings: Findings,
+): void {
   const filters = routes.map((route) => route.text("filter") ?? "#");
   if (filters.some((filter) => filter.endsWith("#"))) return;
   const most = Math.max(...filters.map((filter) => filter.split("/").length));
@@ -272,8 +276,8 @@ function namesOf(table: IngestTable): string[] {
 }
 
 /** Tables, views and indexes share one space of names. */
-function checkNames(tables: readonly Table[], findings: Findings): void {
-  const taken = new Map<string, Table>();
+function checkNames(tables: readonly DeclaredTable[], findings: Findings): void {
+  const taken = new Map<string, DeclaredTable>();
   for (const table of tables) {
     const names = namesOf(resolveTable(table.name, table.routes));
     for (const name of names.map((each) => each.toLowerCase())) {

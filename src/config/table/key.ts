@@ -7,7 +7,7 @@
 export const NONE = "none";
 
 /** What a scalar key holds after reading; durations in ms, sizes in bytes. */
-export type Value = string | number | boolean | readonly string[];
+export type SettingValue = string | number | boolean | readonly string[];
 
 /**
  * The forms a key can take. `none`, where present, says what the word `none` means for the key;
@@ -82,8 +82,8 @@ export interface Derived {
    * it the key stays absent.
    */
   readonly of?: (
-    near: (key: string) => Value | undefined,
-    root: (path: string) => Value | undefined,
+    near: (key: string) => SettingValue | undefined,
+    root: (path: string) => SettingValue | undefined,
     name: string,
     /** The text of a key, by full path, where the file has it. */
     written: (path: string) => string | undefined,

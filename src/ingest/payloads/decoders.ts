@@ -5,7 +5,7 @@ import { binaryDocument, textDocument } from "../../storage/tables/document.ts";
 import type { Sparkplug } from "./sparkplug.ts";
 
 /** Answers with JSON. @throws Error where the payload is not of its kind */
-export type Decoder = (payload: Uint8Array, topic: string) => string;
+export type PayloadDecoder = (payload: Uint8Array, topic: string) => string;
 
 /** The event loop reads no payload that is longer. */
 export const LONGEST_READ_BYTES = 1024 * 1024;
@@ -16,7 +16,7 @@ export class Decoders {
 
   constructor(private readonly store: IngestStore) {}
 
-  async of(kind: IngestRoute["payload"], table: number): Promise<Decoder | undefined> {
+  async of(kind: IngestRoute["payload"], table: number): Promise<PayloadDecoder | undefined> {
     switch (kind) {
       case undefined:
         return undefined;
@@ -37,7 +37,7 @@ export class Decoders {
   }
 }
 
-function bounded(decode: Decoder): Decoder {
+function bounded(decode: PayloadDecoder): PayloadDecoder {
   return (payload, topic) => {
     if (payload.length > LONGEST_READ_BYTES) throw new RangeError("it is larger than 1MiB");
     return decode(payload, topic);

@@ -1,7 +1,7 @@
 /** Sparkplug B as documents. Data messages leave out the names and types that their birth message gave. */
 import type { IngestStore } from "../../storage/ingest.ts";
 import { jsonText } from "./json_text.ts";
-import { decodePayload, type Metric, type Valued } from "./sparkplug_schema.ts";
+import { decodePayload, type SparkplugMetric, type Valued } from "./sparkplug_schema.ts";
 
 /** What is remembered of births, about; beyond it those that were heard of longest ago are forgotten. */
 const REMEMBERED_BYTES = 64 * 1024 * 1024;
@@ -25,7 +25,7 @@ const NUMBER_ARRAYS = [
 ];
 const [FIRST_ARRAY, BOOLEAN_ARRAY, STRING_ARRAY, TIME_ARRAY] = [22, 32, 33, 34];
 
-type Declared = Pick<Metric, "name" | "alias" | "datatype">;
+type DeclaredMetric = Pick<SparkplugMetric, "name" | "alias" | "datatype">;
 
 interface Birth {
   readonly names: Map<string | undefined, string>;
@@ -84,7 +84,7 @@ export class Sparkplug {
     });
   }
 
-  #remember(sender: string, metrics: readonly Declared[]): void {
+  #remember(sender: string, metrics: readonly DeclaredMetric[]): void {
     const birth: Birth = {
       names: new Map(),
       types: new Map(),
@@ -114,7 +114,7 @@ function partsOf(topic: string): { sender: string; isBirth: boolean } {
 }
 
 /** A metric as it was sent, with its value read. */
-function detailsOf(metric: Metric, birth: Birth | undefined) {
+function detailsOf(metric: SparkplugMetric, birth: Birth | undefined) {
   const { alias, timestamp, historical, properties } = metric;
   const name = metric.name || undefined;
   const datatype = metric.datatype || birth?.types.get(name ?? birth.names.get(alias));

@@ -39,10 +39,10 @@ export interface Valued {
   readonly text?: string;
   readonly bytes?: Uint8Array;
   readonly dataset?: { columns: string[]; types: number[]; rows: { elements: Valued[] }[] };
-  readonly template?: { metrics: Metric[] };
+  readonly template?: { metrics: SparkplugMetric[] };
 }
 
-export interface Metric extends Valued {
+export interface SparkplugMetric extends Valued {
   readonly name?: string;
   readonly alias?: string;
   readonly timestamp?: string;
@@ -52,7 +52,7 @@ export interface Metric extends Valued {
 
 export interface Payload {
   readonly timestamp?: string;
-  readonly metrics: Metric[];
+  readonly metrics: SparkplugMetric[];
   readonly seq?: string;
   readonly uuid?: string;
   readonly body?: Uint8Array;

@@ -16,7 +16,7 @@ import { PacketType } from "../packet.ts";
 import { NO_PROPERTIES, type QoS } from "../../storage/record.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
 import { MalformedPacket, ReturnCode } from "./fault.ts";
-import { NO_BYTES, type Reader } from "./primitives.ts";
+import { NO_BYTES, type PacketReader } from "./primitives.ts";
 import { readProperties, Section } from "./properties.ts";
 import type { TopicCache } from "./text.ts";
 
@@ -56,7 +56,11 @@ const TLS_HANDSHAKE = 0x16;
  * `level` is undefined until the CONNECT was read. MQTT 3.1 gives unused flags no meaning and its clients
  * leave them set, so at level 3 they are ignored.
  */
-export function checkFirstByte(reader: Reader, first: number, level: number | undefined): void {
+export function checkFirstByte(
+  reader: PacketReader,
+  first: number,
+  level: number | undefined,
+): void {
   const type = first >> 4;
   const flags = first & 0x0f;
   if (level === undefined && type !== PacketType.Connect) {
@@ -105,7 +109,7 @@ export function checkFirstByte(reader: Reader, first: number, level: number | un
   }
 }
 
-function reservedFlags(reader: Reader): never {
+function reservedFlags(reader: PacketReader): never {
   reader.fail(Reason.MalformedPacket, "reserved flags of the fixed header are not as they must be");
 }
 
@@ -113,7 +117,11 @@ function reservedFlags(reader: Reader): never {
  * Decodes one packet: `reader` stands at its variable header and ends with it; the first byte has
  * passed `checkFirstByte`. `topics` are those of the connection. Throws `MalformedPacket`.
  */
-export function decodePacket(reader: Reader, first: number, topics: TopicCache): InboundPacket {
+export function decodePacket(
+  reader: PacketReader,
+  first: number,
+  topics: TopicCache,
+): InboundPacket {
   const type = first >> 4;
   switch (type) {
     case PacketType.Publish:
@@ -150,7 +158,7 @@ const PROTOCOL_NAME_OF_3_1 = [0x00, 0x06, 0x4d, 0x51, 0x49, 0x73, 0x64, 0x70];
  * `[at, end)` stops short of it. Fails, without a level, on an unknown protocol name.
  */
 export function readDeclaredLevel(
-  reader: Reader,
+  reader: PacketReader,
   bytes: Uint8Array,
   at: number,
   end: number,
@@ -168,7 +176,11 @@ export function readDeclaredLevel(
 }
 
 /** Refuses flags in a CONNECT's first byte, unless `body`, as far as it came, is that of MQTT 3.1. */
-export function checkConnectHeaderFlags(reader: Reader, first: number, body: Uint8Array): void {
+export function checkConnectHeaderFlags(
+  reader: PacketReader,
+  first: number,
+  body: Uint8Array,
+): void {
   if ((first & 0x0f) === 0) return;
   if (PROTOCOL_NAME_OF_3_1.some((byte, i) => i < body.length && body[i] !== byte)) {
     reservedFlags(reader);
@@ -179,7 +191,7 @@ export function checkConnectHeaderFlags(reader: Reader, first: number, body: Uin
 const BRIDGE_MARK = 0x80;
 
 /** The level as declared. Sets `reader.level`, or fails in the vocabulary of that level. */
-function readLevel(reader: Reader): number {
+function readLevel(reader: PacketReader): number {
   const { bytes, at } = reader;
   const declared = readDeclaredLevel(reader, bytes, at, reader.end);
   if (declared === undefined) return reader.overrun();
@@ -198,7 +210,7 @@ function readLevel(reader: Reader): number {
   return declared;
 }
 
-function decodeConnect(reader: Reader): ConnectPacket {
+function decodeConnect(reader: PacketReader): ConnectPacket {
   const bridge = (readLevel(reader) & BRIDGE_MARK) !== 0;
   const level = reader.level as ProtocolLevel;
   const flags = level === 3 ? meantIn31(reader.byte()) : reader.byte();
@@ -247,7 +259,7 @@ function meantIn31(flags: number): number {
   return flags & ~(ConnectFlag.Reserved | ofWill);
 }
 
-function checkConnectFlags(reader: Reader, flags: number, level: ProtocolLevel): void {
+function checkConnectFlags(reader: PacketReader, flags: number, level: ProtocolLevel): void {
   if ((flags & ConnectFlag.Reserved) !== 0) {
     reader.fail(
       Reason.MalformedPacket,
@@ -280,7 +292,7 @@ function checkConnectFlags(reader: Reader, flags: number, level: ProtocolLevel):
   }
 }
 
-function decodeWill(reader: Reader, flags: number, level: ProtocolLevel): WillPacket {
+function decodeWill(reader: PacketReader, flags: number, level: ProtocolLevel): WillPacket {
   const { willDelay, ...properties } = level === 5
     ? readProperties(reader, Section.Will)
     : { willDelay: undefined };
@@ -304,7 +316,7 @@ function decodeWill(reader: Reader, flags: number, level: ProtocolLevel): WillPa
 
 // ------------------------------------------------------------------------------------ PUBLISH (3.3)
 
-function decodePublish(reader: Reader, first: number, topics: TopicCache): PublishPacket {
+function decodePublish(reader: PacketReader, first: number, topics: TopicCache): PublishPacket {
   const topic = reader.topicOrUndefined(topics);
   if (topic === undefined) {
     throw new MalformedPacket(
@@ -337,7 +349,7 @@ function decodePublish(reader: Reader, first: number, topics: TopicCache): Publi
 }
 
 /** 2.2.1: never 0. */
-function readPacketId(reader: Reader): number {
+function readPacketId(reader: PacketReader): number {
   const packetId = reader.twoByteInteger();
   if (packetId === 0) reader.fail(Reason.ProtocolError, "the packet identifier is 0");
   return packetId;
@@ -346,7 +358,7 @@ function readPacketId(reader: Reader): number {
 // ------------------------------------------- PUBACK, PUBREC, PUBREL, PUBCOMP (3.4, 3.5, 3.6, 3.7)
 
 function decodeAcknowledgement(
-  reader: Reader,
+  reader: PacketReader,
   type: AcknowledgementPacket["type"],
 ): AcknowledgementPacket {
   const packetId = readPacketId(reader);
@@ -366,7 +378,7 @@ function decodeAcknowledgement(
   return { type, packetId, reasonCode, reasonString, userProperties };
 }
 
-function undefinedReason(reader: Reader, reasonCode: number): never {
+function undefinedReason(reader: PacketReader, reasonCode: number): never {
   reader.fail(
     Reason.ProtocolError,
     `reason code 0x${reasonCode.toString(16).padStart(2, "0")} is not a client's to send here`,
@@ -375,7 +387,7 @@ function undefinedReason(reader: Reader, reasonCode: number): never {
 
 // --------------------------------------------------------------- SUBSCRIBE, UNSUBSCRIBE (3.8, 3.10)
 
-function decodeSubscribe(reader: Reader): SubscribePacket {
+function decodeSubscribe(reader: PacketReader): SubscribePacket {
   const packetId = readPacketId(reader);
   const properties = reader.level === 5 ? readProperties(reader, Section.Subscribe) : {};
   const subscriptions: SubscriptionRequest[] = [];
@@ -395,7 +407,7 @@ function decodeSubscribe(reader: Reader): SubscribePacket {
 }
 
 /** 3.8.3.1 */
-function readOptions(reader: Reader, filter: string): SubscriptionRequest {
+function readOptions(reader: PacketReader, filter: string): SubscriptionRequest {
   const options = reader.byte();
   if ((options & 0xc0) !== 0) {
     reader.fail(Reason.MalformedPacket, "reserved bits of the subscription options are set");
@@ -414,7 +426,7 @@ function readOptions(reader: Reader, filter: string): SubscriptionRequest {
 }
 
 /** 3.1.1 3.8.3: the upper six bits are reserved, and QoS 3 is malformed. */
-function readRequestedQoS(reader: Reader, filter: string): SubscriptionRequest {
+function readRequestedQoS(reader: PacketReader, filter: string): SubscriptionRequest {
   const qos = reader.byte();
   if (qos > 2) reader.fail(Reason.MalformedPacket, "the requested QoS is not 0, 1 or 2");
   return {
@@ -426,7 +438,7 @@ function readRequestedQoS(reader: Reader, filter: string): SubscriptionRequest {
   };
 }
 
-function decodeUnsubscribe(reader: Reader): UnsubscribePacket {
+function decodeUnsubscribe(reader: PacketReader): UnsubscribePacket {
   const packetId = readPacketId(reader);
   const properties = reader.level === 5 ? readProperties(reader, Section.Unsubscribe) : {};
   const filters: string[] = [];
@@ -442,7 +454,7 @@ function decodeUnsubscribe(reader: Reader): UnsubscribePacket {
 }
 
 /** A zero-length filter counts as none sent. */
-function readFilter(reader: Reader): string {
+function readFilter(reader: PacketReader): string {
   if (reader.at === reader.end) reader.fail(Reason.ProtocolError, "the packet has no topic filter");
   const filter = reader.text("topic filter");
   if (filter === "") reader.fail(Reason.ProtocolError, "a topic filter is empty");
@@ -451,7 +463,7 @@ function readFilter(reader: Reader): string {
 
 // --------------------------------------------------------------------- DISCONNECT, AUTH (3.14, 3.15)
 
-function decodeDisconnect(reader: Reader): DisconnectPacket {
+function decodeDisconnect(reader: PacketReader): DisconnectPacket {
   if (reader.at === reader.end) return { type: PacketType.Disconnect, reasonCode: Reason.Success };
   if (reader.level !== 5) reader.finish();
   const reasonCode = reader.byte();
@@ -469,7 +481,7 @@ function decodeDisconnect(reader: Reader): DisconnectPacket {
 }
 
 /** Read in full although every AUTH is refused, so that the refusal says what was wrong with it. */
-function decodeAuth(reader: Reader): AuthPacket {
+function decodeAuth(reader: PacketReader): AuthPacket {
   if (reader.at === reader.end) undefinedReason(reader, Reason.Success);
   const reasonCode = reader.byte();
   if (!AUTH_REASONS.has(reasonCode)) undefinedReason(reader, reasonCode);

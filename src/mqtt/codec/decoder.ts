@@ -7,7 +7,7 @@ import {
 } from "./decode.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
 import { MalformedPacket, OversizePacket } from "./fault.ts";
-import { NO_BYTES, Reader } from "./primitives.ts";
+import { NO_BYTES, PacketReader } from "./primitives.ts";
 import { TopicCache } from "./text.ts";
 
 export interface DecoderOptions {
@@ -35,7 +35,7 @@ const FIRST_CARRY_BYTES = 64;
 export class Decoder {
   readonly #maximumPacketSize: number;
   readonly #maximumConnectSize: number;
-  readonly #reader = new Reader();
+  readonly #reader = new PacketReader();
   readonly #topics = new TopicCache();
   /** The level that the CONNECT settled. */
   #level: ProtocolLevel | undefined = undefined;
@@ -252,7 +252,7 @@ export class Decoder {
 }
 
 /** What the opening of a connection says before its CONNECT is complete. */
-export type Opening =
+export type ConnectPrefix =
   | { readonly state: "incomplete" }
   | { readonly state: "level"; readonly level: number }
   | { readonly state: "fault"; readonly fault: MalformedPacket };
@@ -261,8 +261,8 @@ export type Opening =
  * Looks at the first bytes of a connection just far enough to answer a CONNECT that will not be read:
  * needs at most 14 bytes and decodes no more.
  */
-export function readOpening(bytes: Uint8Array): Opening {
-  const reader = new Reader();
+export function readOpening(bytes: Uint8Array): ConnectPrefix {
+  const reader = new PacketReader();
   try {
     if (bytes.length === 0) return { state: "incomplete" };
     checkFirstByte(reader, bytes[0], undefined);

@@ -17,12 +17,12 @@ import { utf8Length } from "../../storage/record.ts";
 export const LARGEST_PACKET_BYTES = 1 + 4 + LARGEST_VARIABLE_BYTE_INTEGER;
 
 /** What a server may add to most of its answers (MQTT 5). */
-export interface Explanation {
+export interface ReasonProperties {
   readonly reasonString?: string;
   readonly userProperties?: Headers;
 }
 
-const NOTHING: Explanation = Object.freeze({});
+const NOTHING: ReasonProperties = Object.freeze({});
 const NO_CODES: readonly number[] = Object.freeze([]);
 
 /**
@@ -117,19 +117,19 @@ export class PacketWriter {
     return true;
   }
 
-  puback(packetId: number, reasonCode = 0, explanation: Explanation = NOTHING): boolean {
+  puback(packetId: number, reasonCode = 0, explanation: ReasonProperties = NOTHING): boolean {
     return this.#acknowledge(PacketType.Puback << 4, packetId, reasonCode, explanation);
   }
 
-  pubrec(packetId: number, reasonCode = 0, explanation: Explanation = NOTHING): boolean {
+  pubrec(packetId: number, reasonCode = 0, explanation: ReasonProperties = NOTHING): boolean {
     return this.#acknowledge(PacketType.Pubrec << 4, packetId, reasonCode, explanation);
   }
 
-  pubrel(packetId: number, reasonCode = 0, explanation: Explanation = NOTHING): boolean {
+  pubrel(packetId: number, reasonCode = 0, explanation: ReasonProperties = NOTHING): boolean {
     return this.#acknowledge((PacketType.Pubrel << 4) | 0x02, packetId, reasonCode, explanation);
   }
 
-  pubcomp(packetId: number, reasonCode = 0, explanation: Explanation = NOTHING): boolean {
+  pubcomp(packetId: number, reasonCode = 0, explanation: ReasonProperties = NOTHING): boolean {
     return this.#acknowledge(PacketType.Pubcomp << 4, packetId, reasonCode, explanation);
   }
 
@@ -137,7 +137,7 @@ export class PacketWriter {
   suback(
     packetId: number,
     reasonCodes: readonly number[],
-    explanation: Explanation = NOTHING,
+    explanation: ReasonProperties = NOTHING,
   ): boolean {
     return this.#acknowledgeFilters(PacketType.Suback << 4, packetId, reasonCodes, explanation);
   }
@@ -146,7 +146,7 @@ export class PacketWriter {
   unsuback(
     packetId: number,
     reasonCodes: readonly number[],
-    explanation: Explanation = NOTHING,
+    explanation: ReasonProperties = NOTHING,
   ): boolean {
     const codes = this.level === 4 ? NO_CODES : reasonCodes;
     return this.#acknowledgeFilters(PacketType.Unsuback << 4, packetId, codes, explanation);
@@ -157,7 +157,7 @@ export class PacketWriter {
   }
 
   /** DISCONNECT (3.14). At level 4 a server has none: false. */
-  disconnect(reasonCode: number, explanation: Explanation = NOTHING): boolean {
+  disconnect(reasonCode: number, explanation: ReasonProperties = NOTHING): boolean {
     if (this.level === 4) return false;
     const size = this.#explained(1, 0, explanation);
     if (size === 0 && reasonCode === 0) return this.#begin(PacketType.Disconnect << 4, 0);
@@ -175,7 +175,7 @@ export class PacketWriter {
     first: number,
     packetId: number,
     reasonCode: number,
-    explanation: Explanation,
+    explanation: ReasonProperties,
   ): boolean {
     const out = this.#out;
     const size = this.level === 4 || explanation === NOTHING
@@ -200,7 +200,7 @@ export class PacketWriter {
     first: number,
     packetId: number,
     codes: readonly number[],
-    explanation: Explanation,
+    explanation: ReasonProperties,
   ): boolean {
     const out = this.#out;
     const five = this.level === 5;
@@ -236,7 +236,7 @@ export class PacketWriter {
    * `fixed` bytes of other properties, first the Reason String, then the User Properties (3.1.2.11.4).
    * Returns the length of all properties; `#explain` writes what was granted.
    */
-  #explained(body: number, fixed: number, explanation: Explanation): number {
+  #explained(body: number, fixed: number, explanation: ReasonProperties): number {
     this.#reasonString = undefined;
     this.#userProperties = NO_HEADERS;
     let size = fixed;

@@ -8,7 +8,7 @@ export const SHARED_PAYLOAD_BYTES = 32 * 1024;
 const encoder = new TextEncoder();
 
 /** A finished piece of output. `page` is set when it lies on a page that may be used again. */
-interface Segment {
+interface OutputSegment {
   readonly bytes: Uint8Array;
   readonly page: Uint8Array | undefined;
 }
@@ -22,7 +22,7 @@ export class Output {
   #bytes: Uint8Array = NO_BYTES;
   #at = 0;
   /** Output before the page at hand; empty unless large payloads were shared. */
-  #segments: Segment[] = [];
+  #segments: OutputSegment[] = [];
   #segmentBytes = 0;
   /** The page under the piece taken last. */
   #lent: Uint8Array | undefined = undefined;
@@ -55,7 +55,7 @@ export class Output {
     this.#lent = undefined;
   }
 
-  #closePage(): Segment | undefined {
+  #closePage(): OutputSegment | undefined {
     if (this.#at === 0) return undefined;
     const segment = { bytes: this.#bytes.subarray(0, this.#at), page: this.#bytes };
     this.#bytes = NO_BYTES;
@@ -144,7 +144,7 @@ export class Output {
     this.#push({ bytes: payload, page: undefined });
   }
 
-  #push(segment: Segment): void {
+  #push(segment: OutputSegment): void {
     this.#segments.push(segment);
     this.#segmentBytes += segment.bytes.length;
   }

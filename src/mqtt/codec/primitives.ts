@@ -13,7 +13,7 @@ const FEW_BYTES = 64;
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 /** Reads the fields of one packet (1.5) between `at` and `end`; throws `MalformedPacket`. */
-export class Reader {
+export class PacketReader {
   bytes: Uint8Array = NO_BYTES;
   at = 0;
   end = 0;

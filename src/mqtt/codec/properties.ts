@@ -1,6 +1,6 @@
 import { NO_PROPERTIES } from "../../storage/record.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
-import type { Reader } from "./primitives.ts";
+import type { PacketReader } from "./primitives.ts";
 import { hasWildcard } from "./text.ts";
 
 /** Where properties stand: a bit for each packet that has a property section, and one for the Will. */
@@ -53,7 +53,7 @@ export const PropertyId = {
 } as const;
 
 /** What a property section said. `subscriptionIdentifiers` and `userProperties` keep wire order. */
-export interface Properties {
+export interface PacketProperties {
   payloadFormat?: 0 | 1;
   messageExpiry?: number;
   contentType?: string;
@@ -99,7 +99,7 @@ type PropertyType =
 /** One row of the property table. */
 interface PropertyRow {
   readonly id: number;
-  readonly key: keyof Properties;
+  readonly key: keyof PacketProperties;
   /** The standard's name, for faults. */
   readonly title: string;
   readonly type: PropertyType;
@@ -120,7 +120,7 @@ const REASONED = ACKNOWLEDGEMENT | S.Disconnect | S.Auth;
 const REASONED_BY_SERVER = REASONED | S.Connack | S.Suback | S.Unsuback;
 
 /** MQTT 5 table 2-4: identifier, key, name, type, sent by a client in, sent by a server in. */
-const TABLE: readonly [number, keyof Properties, string, PropertyType, number, number][] = [
+const TABLE: readonly [number, keyof PacketProperties, string, PropertyType, number, number][] = [
   [P.PayloadFormat, "payloadFormat", "Payload Format Indicator", "flag", MESSAGE, S.Publish],
   [P.MessageExpiry, "messageExpiry", "Message Expiry Interval", "four", MESSAGE, S.Publish],
   [P.ContentType, "contentType", "Content Type", "text", MESSAGE, S.Publish],
@@ -245,10 +245,10 @@ function byIdentifier(): (PropertyRow | undefined)[] {
  * value, with 0x94 on Topic Alias 0.
  */
 export function readProperties(
-  reader: Reader,
+  reader: PacketReader,
   section: number,
   ofServer = false,
-): Readonly<Properties> {
+): Readonly<PacketProperties> {
   const length = reader.variableByteInteger();
   if (length === 0) return NO_PROPERTIES;
   const packetEnd = reader.end;
@@ -257,7 +257,7 @@ export function readProperties(
     reader.fail(Reason.MalformedPacket, "the properties run past the end of the packet");
   }
   reader.end = end;
-  const properties: Properties = {};
+  const properties: PacketProperties = {};
   let seen = 0;
   while (reader.at < end) {
     const id = reader.variableByteInteger();
@@ -274,7 +274,7 @@ export function readProperties(
   return properties;
 }
 
-function readValue(reader: Reader, row: PropertyRow, properties: Properties): void {
+function readValue(reader: PacketReader, row: PropertyRow, properties: PacketProperties): void {
   switch (row.type) {
     case "pair": {
       const name = reader.text("User Property name");
@@ -330,26 +330,26 @@ function readValue(reader: Reader, row: PropertyRow, properties: Properties): vo
 
 /** The key is the table's own, never a name from the wire. */
 function store(
-  properties: Properties,
+  properties: PacketProperties,
   row: PropertyRow,
   value: number | string | Uint8Array,
 ): void {
   (properties as Record<string, unknown>)[row.key] = value;
 }
 
-function illegal(reader: Reader, row: PropertyRow): never {
+function illegal(reader: PacketReader, row: PropertyRow): never {
   reader.fail(
     row.id === P.TopicAlias ? Reason.TopicAliasInvalid : Reason.ProtocolError,
     `${row.title} has a value that the standard forbids`,
   );
 }
 
-function unknownProperty(reader: Reader, id: number): never {
+function unknownProperty(reader: PacketReader, id: number): never {
   reader.fail(Reason.MalformedPacket, `property identifier ${id} is not defined`);
 }
 
 /** 2.2.2.2: not of this packet is malformed; of this packet, but the server's, a protocol error. */
-function misplaced(reader: Reader, row: PropertyRow, section: number): never {
+function misplaced(reader: PacketReader, row: PropertyRow, section: number): never {
   if ((row.server & section) !== 0) {
     reader.fail(Reason.ProtocolError, `${row.title} is only the server's to send here`);
   }

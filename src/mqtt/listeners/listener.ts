@@ -2,12 +2,12 @@ import type { Broker } from "../../broker/broker.ts";
 import type { MqttListenerConfiguration } from "../../config/configuration.ts";
 import { type Admission, ConnectRate } from "../../listeners/admission.ts";
 import { drain } from "../../listeners/drain.ts";
-import type { Accepted, Layer } from "../../listeners/layers.ts";
+import type { AcceptedSocket, Layer } from "../../listeners/layers.ts";
 import { Listener, type Renewal } from "../../listeners/listener.ts";
 import type { ConnectRules } from "../connect.ts";
 import type { MqttConnection } from "../connection.ts";
 import type { Identify } from "../handshake.ts";
-import { Opening, type OpeningContext } from "./opening.ts";
+import { OpeningConnection, type OpeningContext } from "./opening.ts";
 import type { OriginRules } from "./origin.ts";
 import { webSocketLayer } from "./web_socket_layer.ts";
 import type { ClientTrust } from "../../listeners/client_trust.ts";
@@ -18,7 +18,7 @@ export class MqttListener {
   readonly #layers: readonly Layer[];
   #origins: OriginRules | undefined;
   #admission: Admission | undefined;
-  readonly #openings = new Set<Opening>();
+  readonly #openings = new Set<OpeningConnection>();
   readonly #connections = new Set<MqttConnection>();
 
   /** @throws Error with one sentence naming the listener, the key and the file */
@@ -64,21 +64,21 @@ export class MqttListener {
       answersBusy: this.configuration.kind !== "ws",
       onOver: (opening) => this.#openings.delete(opening),
     };
-    const take = (accepted: Accepted) => {
+    const take = (accepted: AcceptedSocket) => {
       const place = admission.enter();
       if (place === undefined) {
         counters.connectionsRefused.add("server busy");
         accepted.link.close();
         return;
       }
-      const opening = new Opening(context, accepted, place);
+      const opening = new OpeningConnection(context, accepted, place);
       this.#openings.add(opening);
       void this.#run(opening);
     };
     this.#listener.accept(take, log, new ConnectRate(limits.maxConnectRate, clock));
   }
 
-  async #run(opening: Opening): Promise<void> {
+  async #run(opening: OpeningConnection): Promise<void> {
     const connection = await opening.run();
     connection?.serve(this.#connections);
   }

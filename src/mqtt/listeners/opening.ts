@@ -1,7 +1,7 @@
 import type { Broker } from "../../broker/broker.ts";
 import { Reason, type ReasonCode, refusalName } from "../../broker/refusals/reason.ts";
 import type { Place } from "../../listeners/admission.ts";
-import { type Accepted, carry, type Layer } from "../../listeners/layers.ts";
+import { type AcceptedSocket, carry, type Layer } from "../../listeners/layers.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { ConnectRules } from "../connect.ts";
 import { MqttConnection } from "../connection.ts";
@@ -23,21 +23,21 @@ export interface OpeningContext {
   /** Whether a client without a slot is told so in MQTT. */
   readonly answersBusy: boolean;
   /** The opening is over: its CONNECT was read, or there will be none. */
-  readonly onOver: (opening: Opening) => void;
+  readonly onOver: (opening: OpeningConnection) => void;
 }
 
 /**
  * A connection from its accept to its CONNECT: the wait for a slot, the layers of its listener, and one
  * clock, `limits.connect_timeout`, over all of it.
  */
-export class Opening {
+export class OpeningConnection {
   #timeout: Timer | undefined;
   #counted = false;
 
   /** The caller has taken `place` for it. */
   constructor(
     private readonly context: OpeningContext,
-    private readonly accepted: Accepted,
+    private readonly accepted: AcceptedSocket,
     private readonly place: Place,
   ) {
     const { timers, limits } = context.broker.context;
@@ -141,10 +141,10 @@ export class Opening {
 
 /** What a connection keeps of its opening: as little as it can, since it may idle for months. */
 class Arrived implements Arrival {
-  #opening: Opening | undefined;
+  #opening: OpeningConnection | undefined;
 
   constructor(
-    opening: Opening,
+    opening: OpeningConnection,
     private readonly place: Place,
     readonly address: string,
     readonly proved: string | undefined,

@@ -31,10 +31,10 @@ const REASONS: ReadonlyMap<number, string> = new Map([
 export type Upgrade =
   /** `response` opens the WebSocket; `rest` is what followed the head. */
   | { readonly response: Uint8Array; readonly rest: Uint8Array }
-  | Refused;
+  | UpgradeRefusal;
 
 /** `refusal` is the only answer; `reason` is the end of a sentence, `origin` that of a refused page. */
-interface Refused {
+interface UpgradeRefusal {
   readonly refusal: Uint8Array;
   /** HTTP's. */
   readonly status: number;
@@ -133,7 +133,7 @@ function isHost(host: string): boolean {
     URL.canParse(`http://${host}`);
 }
 
-function refused({ status, reason }: BadRequest): Refused {
+function refused({ status, reason }: BadRequest): UpgradeRefusal {
   const body = `${reason}\n`;
   const extra = status === 405
     ? "Allow: GET\r\n"

@@ -20,7 +20,7 @@ const MOST_PIECES = 400;
 const MOST_SERIES = 80;
 
 /** The figures of one moment. Counters become rates a second. */
-export interface Reading {
+export interface HistorySample {
   /** Monotonic ms. */
   readonly takenAt: number;
   readonly counters: Readonly<Record<string, number>>;
@@ -38,15 +38,15 @@ interface Columns {
   readonly series: Readonly<Record<string, readonly (number | null)[]>>;
 }
 
-interface Piece extends Columns {
+interface HistoryChunk extends Columns {
   readonly stamp: Nanoseconds;
   stored?: { readonly topic: string; readonly offset: number };
 }
 
 export class History {
-  #pieces: Piece[] = [];
+  #pieces: HistoryChunk[] = [];
   #unwritten: Sample[] = [];
-  #before: Reading | undefined;
+  #before: HistorySample | undefined;
   #timer: Timer | undefined;
   #stopped = false;
   #loaded: Promise<void> | undefined;
@@ -54,7 +54,7 @@ export class History {
   constructor(
     private readonly context: Pick<Context, "clock" | "timers" | "log" | "ids">,
     private readonly provider: Provider,
-    private readonly read: () => Promise<Reading>,
+    private readonly read: () => Promise<HistorySample>,
   ) {}
 
   get #store() {
@@ -98,7 +98,7 @@ export class History {
     });
   }
 
-  #sample({ takenAt, counters, gauges }: Reading): Sample {
+  #sample({ takenAt, counters, gauges }: HistorySample): Sample {
     const values = { ...gauges };
     const before = this.#before ?? { takenAt, counters };
     for (const [name, count] of Object.entries(counters)) {
@@ -109,7 +109,7 @@ export class History {
     return { takenAt, values };
   }
 
-  #piece(samples: readonly Sample[]): Piece {
+  #piece(samples: readonly Sample[]): HistoryChunk {
     const { clock } = this.context;
     const names = new Set(samples.flatMap(({ values }) => Object.keys(values)));
     return {
@@ -139,8 +139,8 @@ export class History {
     );
   }
 
-  async #readPieces(): Promise<Piece[]> {
-    const pieces: Required<Piece>[] = [];
+  async #readPieces(): Promise<HistoryChunk[]> {
+    const pieces: Required<HistoryChunk>[] = [];
     const scan = this.#store.scan("history/+", 0, false);
     for (let records; (records = await scan.next(32)).length > 0;) {
       for (const { offset, message } of records) {
@@ -192,6 +192,6 @@ export class History {
   }
 }
 
-function endOf({ stamp }: Piece): number {
+function endOf({ stamp }: HistoryChunk): number {
   return toMilliseconds(adjustForClockStep(stamp));
 }

@@ -56,7 +56,7 @@ export function objectIn(bytes: Uint8Array): Record<string, unknown> | undefined
 }
 
 /** Thrown by a route that will not do what was asked. */
-export class Refused extends Error {
+export class HttpError extends Error {
   constructor(readonly status: number, reason: string) {
     super(reason);
   }
@@ -64,8 +64,8 @@ export class Refused extends Error {
 
 /** The answer to a refusal or a failed store. @throws any other error */
 export function failureResponse(error: unknown, more: object = {}): HttpResponse {
-  if (!(error instanceof Refused || error instanceof StorageFailure)) throw error;
-  return jsonResponse(error instanceof Refused ? error.status : 503, {
+  if (!(error instanceof HttpError || error instanceof StorageFailure)) throw error;
+  return jsonResponse(error instanceof HttpError ? error.status : 503, {
     reason: error.message,
     ...more,
   });

@@ -1,7 +1,7 @@
 /** Filter, sort and pages over all rows of a list, in stretches that let publishers in. */
 import type { Clock } from "../../platform/clock.ts";
 import { Pace } from "../../platform/pace.ts";
-import { type HttpResponse, jsonResponse, Refused } from "../http/message.ts";
+import { HttpError, type HttpResponse, jsonResponse } from "../http/message.ts";
 
 const PAGE_ROWS = 100;
 const LARGEST_PAGE = 500;
@@ -13,7 +13,7 @@ const ROWS_A_STEP = 256;
 /** Up to this depth, rows behind the page are let go as others come. That takes a sort in one turn. */
 export const DEEPEST_SORT = 10_000;
 
-type Row = Readonly<Record<string, unknown>>;
+type ListRow = Readonly<Record<string, unknown>>;
 
 export interface Shape {
   /** Fields that `filter` looks in. They can be sorted by. */
@@ -33,7 +33,7 @@ export function wholeNumber(
   const text = query.get(name);
   if (text === null) return undefined;
   if (/^[1-9]\d*$/.test(text) && Number(text) <= most) return Number(text);
-  throw new Refused(400, `${name} is a whole number from 1 to ${most}`);
+  throw new HttpError(400, `${name} is a whole number from 1 to ${most}`);
 }
 
 /** Calls `visit` for each, and lets publishers in between. */
@@ -73,7 +73,7 @@ export class Listing<T extends object = object> {
     this.size = wholeNumber(query, "page_size", LARGEST_PAGE) ?? PAGE_ROWS;
     const filter = query.get("filter") ?? "";
     if (filter.length > LONGEST_FILTER) {
-      throw new Refused(400, `filter has at most ${LONGEST_FILTER} characters`);
+      throw new HttpError(400, `filter has at most ${LONGEST_FILTER} characters`);
     }
     this.#words = [...new Set(filter.match(/\S+/g))].map((word) =>
       new RegExp(RegExp.escape(word), "i")
@@ -81,7 +81,7 @@ export class Listing<T extends object = object> {
     const sort = query.get("sort");
     const fields = [...shape.texts, ...shape.figures];
     if (sort && !fields.includes(sort.replace(/^-/, ""))) {
-      throw new Refused(400, `sort is one of ${fields.join(", ")}; a - in front reverses it`);
+      throw new HttpError(400, `sort is one of ${fields.join(", ")}; a - in front reverses it`);
     }
     this.#order = [...sort ? [sort] : [], ...shape.order].map((each) => (
       { field: each.replace(/^-/, ""), sign: each.startsWith("-") ? -1 : 1 }
@@ -108,7 +108,7 @@ export class Listing<T extends object = object> {
   /** Whether each word of the filter stands in one of the row's texts, or in `more`. */
   matches(row: object, more = ""): boolean {
     return this.#words.every((word) =>
-      this.shape.texts.some((field) => word.test((row as Row)[field] as string ?? "")) ||
+      this.shape.texts.some((field) => word.test((row as ListRow)[field] as string ?? "")) ||
       word.test(more)
     );
   }
@@ -128,8 +128,8 @@ export class Listing<T extends object = object> {
   /** A row without the field comes last either way. */
   readonly #compare = (first: T, second: T): number => {
     for (const { field, sign } of this.#order) {
-      const a = (first as Row)[field] ?? null;
-      const b = (second as Row)[field] ?? null;
+      const a = (first as ListRow)[field] ?? null;
+      const b = (second as ListRow)[field] ?? null;
       if (a !== b) return a === null ? 1 : b === null ? -1 : a < b ? -sign : sign;
     }
     return 0;

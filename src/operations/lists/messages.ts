@@ -5,8 +5,8 @@ import { adjustForClockStep, type Clock, toMilliseconds } from "../../platform/c
 import { Pace } from "../../platform/pace.ts";
 import type { Job } from "../../storage/contract.ts";
 import type { Message } from "../../storage/record.ts";
-import { type HttpResponse, Refused } from "../http/message.ts";
-import type { Messages, Retriable, Waiting } from "../views.ts";
+import { HttpError, type HttpResponse } from "../http/message.ts";
+import type { Messages, Retriable, WaitingMessage } from "../views.ts";
 import { DEEPEST_SORT, Listing, wholeNumber } from "./listing.ts";
 import { payloadFields, PREVIEW_BYTES } from "./payload.ts";
 
@@ -36,7 +36,7 @@ export async function listMessages(
   const listing = new Listing<ReturnType<typeof rowOf>>(query, SHAPE, clock);
   // Deeper, every payload of the queue would be held.
   if (listing.sorts && listing.depth > DEEPEST_SORT) {
-    throw new Refused(
+    throw new HttpError(
       400,
       `sorted messages end at row ${DEEPEST_SORT}; filter them, or reverse the order`,
     );
@@ -66,7 +66,7 @@ export async function listMessages(
 }
 
 function rowOf(
-  { id, topic, state, by, attempts, atMs, payload, properties }: Waiting,
+  { id, topic, state, by, attempts, atMs, payload, properties }: WaitingMessage,
   whole: boolean,
 ) {
   const start = payload.slice(0, whole ? WHOLE_BYTES : PREVIEW_BYTES);

@@ -5,8 +5,8 @@ import type { Caller } from "../access.ts";
 import type { Actions } from "../actions.ts";
 import { problems } from "../attention.ts";
 import type { Dashboard } from "../dashboard.ts";
-import { type HttpRequest, jsonResponse, Refused } from "../http/message.ts";
-import type { Route } from "../router.ts";
+import { HttpError, type HttpRequest, jsonResponse } from "../http/message.ts";
+import type { HttpRoute } from "../router.ts";
 import { amqpQueueNamed, queueNamed } from "../v1/actions.ts";
 import { groupRows } from "../v1/groups.ts";
 import { lossRow } from "../v1/position_lost.ts";
@@ -15,7 +15,7 @@ import { readerRows, sessionRows } from "./clients.ts";
 import { list, type Shape, wholeNumber } from "./listing.ts";
 import { deadLettersOf, jobsOf, listMessages } from "./messages.ts";
 
-type Answers = Record<string, Route["answer"]>;
+type PageHandlers = Record<string, HttpRoute["answer"]>;
 
 /** By path below `/v1/operations/`. @param startedAt monotonic ms */
 export function pageAnswers(
@@ -23,7 +23,7 @@ export function pageAnswers(
   gate: Actions,
   version: string,
   startedAt: number,
-): Answers {
+): PageHandlers {
   const { broker, configuration, amqp, bridges } = dashboard.deps;
   const { clock } = broker.context;
   return {
@@ -63,7 +63,7 @@ export function pageAnswers(
     },
     "topics": (request, _rest, _operator, caller) => {
       if (gate.look(request, caller)) return dashboard.topics!.answer(request.query);
-      throw new Refused(
+      throw new HttpError(
         403,
         "topics and their values need broker.operations.actions: true and a password",
       );
@@ -87,16 +87,16 @@ export function queueList(
   const queue = queueNamed(deps, name);
   const which = request.query.get("list");
   if (which !== "jobs" && which !== "dead-letters") {
-    throw new Refused(400, "list is jobs or dead-letters");
+    throw new HttpError(400, "list is jobs or dead-letters");
   }
   const messages = which === "jobs" ? jobsOf(queue, clock) : deadLettersOf(queue);
   return listMessages(messages, request.query, gate.look(request, caller), clock);
 }
 
-function lists(dashboard: Dashboard): Answers {
+function lists(dashboard: Dashboard): PageHandlers {
   const { broker, amqp, bridges } = dashboard.deps;
   const { clock, counters } = broker.context;
-  const of = (rows: Parameters<typeof list>[3], shape: Shape): Route["answer"] => ({ query }) =>
+  const of = (rows: Parameters<typeof list>[3], shape: Shape): HttpRoute["answer"] => ({ query }) =>
     list(query, shape, clock, rows);
   return {
     "overview/channels": of(() => dashboard.channels(false), {

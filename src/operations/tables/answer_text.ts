@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ColumnType } from "../../config/ingest_table.ts";
-import type { Answer } from "../../ingest/query.ts";
+import type { QueryResult } from "../../ingest/query.ts";
 import { EARLIEST, LATEST, type Zone } from "../../platform/buckets.ts";
 import type { Cell } from "../../storage/ingest.ts";
 import type { HttpResponse } from "../http/message.ts";
@@ -18,7 +18,7 @@ export interface Presentation {
 }
 
 export async function answerResponse(
-  answer: Answer,
+  answer: QueryResult,
   { table, types, zone, csv }: Presentation,
 ): Promise<HttpResponse> {
   const columns = [answer.columns.includes("time") ? "_time" : "time", ...answer.columns];

@@ -16,7 +16,7 @@ import {
   jsonResponse,
   textResponse,
 } from "../http/message.ts";
-import type { Route } from "../router.ts";
+import type { HttpRoute } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
 import { BadParameter, readChoice, readFilter, readTableQuery, single } from "./parameters.ts";
 import { readQuery, rowsResponse } from "./rows.ts";
@@ -35,13 +35,13 @@ export class TableRoutes {
   ) {}
 
   /** `<table>`, `<table>/last` and `<table>/series`. */
-  readonly tables: Route = {
+  readonly tables: HttpRoute = {
     methods: ["GET", "DELETE"],
     nested: true,
     answer: (request, rest, operator) => answered(() => this.#table(request, rest, operator)),
   };
 
-  readonly data: Route = {
+  readonly data: HttpRoute = {
     methods: ["DELETE"],
     answer: (request, _rest, operator) =>
       this.actions.run(

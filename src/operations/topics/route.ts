@@ -4,7 +4,7 @@ import { ageOf, toMilliseconds } from "../../platform/clock.ts";
 import { Pace } from "../../platform/pace.ts";
 import type { StoredRecord } from "../../storage/record.ts";
 import { filterFault, levelEnd, matches } from "../../topics/filter.ts";
-import { type HttpResponse, Refused } from "../http/message.ts";
+import { HttpError, type HttpResponse } from "../http/message.ts";
 import { Listing, visitAll } from "../lists/listing.ts";
 import { payloadFields } from "../lists/payload.ts";
 import { type SeenTopic, SeenTopics } from "./seen.ts";
@@ -24,7 +24,7 @@ const BATCH_BYTES = 256 * 1024;
 const PATIENCE_MS = 50;
 
 /** A topic, summed with those below it. */
-class Branch {
+class TopicBranch {
   below = 0;
   per_minute = 0;
   messages = 0;
@@ -56,7 +56,7 @@ export class TopicsRoute {
     const { clock } = this.broker.context;
     await this.#beginReading();
     const loading = this.#stored !== "read";
-    const listing = new Listing<Branch>(query, SHAPE, clock);
+    const listing = new Listing<TopicBranch>(query, SHAPE, clock);
     const { topics, now, overflowed } = this.#seen;
     const prefix = query.has("below") ? `${query.get("below")}/` : "";
     listing.total = topics.size;
@@ -80,26 +80,26 @@ export class TopicsRoute {
     return this.#seen.drop(({ topic }) => matches(filter, topic));
   }
 
-  #search(listing: Listing<Branch>, prefix: string, filter: string): Promise<void> {
+  #search(listing: Listing<TopicBranch>, prefix: string, filter: string): Promise<void> {
     const wild = /[+#]/.test(filter);
     const fault = wild ? filterFault(filter) : undefined;
-    if (fault !== undefined) throw new Refused(400, fault);
+    if (fault !== undefined) throw new HttpError(400, fault);
     return visitAll(this.#seen.topics.values(), this.broker.context.clock, (seen) => {
       const found = wild ? matches(filter, seen.topic) : listing.matches(seen);
       if (found && seen.topic.startsWith(prefix)) {
-        listing.keep(new Branch(seen.topic).add(seen, this.#seen.now));
+        listing.keep(new TopicBranch(seen.topic).add(seen, this.#seen.now));
       }
     });
   }
 
-  async #level(listing: Listing<Branch>, prefix: string): Promise<void> {
+  async #level(listing: Listing<TopicBranch>, prefix: string): Promise<void> {
     const { clock } = this.broker.context;
-    const branches = new Map<string, Branch>();
+    const branches = new Map<string, TopicBranch>();
     await visitAll(this.#seen.topics.values(), clock, (seen) => {
       if (!seen.topic.startsWith(prefix)) return;
       const topic = seen.topic.slice(0, levelEnd(seen.topic, prefix.length));
       let branch = branches.get(topic);
-      if (branch === undefined) branches.set(topic, branch = new Branch(topic));
+      if (branch === undefined) branches.set(topic, branch = new TopicBranch(topic));
       branch.add(seen, this.#seen.now);
     });
     await visitAll(branches.values(), clock, (branch) => listing.keep(branch));

@@ -7,13 +7,13 @@ import type { Actions } from "../actions.ts";
 import type { Dashboard, DashboardDependencies } from "../dashboard.ts";
 import {
   failureResponse,
+  HttpError,
   type HttpRequest,
   jsonResponse,
   objectIn,
-  Refused,
 } from "../http/message.ts";
 import { deadLettersOf, jobsOf } from "../lists/messages.ts";
-import type { Route } from "../router.ts";
+import type { HttpRoute } from "../router.ts";
 import type { QueueAction } from "../views.ts";
 
 /** The listener would cut a longer request, and a browser then sends it again. */
@@ -27,9 +27,9 @@ interface Action {
   run(body: Body, done: (count: number) => void): Promise<void>;
 }
 
-export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Route][] {
+export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, HttpRoute][] {
   return Object.entries(actionsOf(dashboard.deps)).map(([name, action]) => {
-    const answer: Route["answer"] = (request, _rest, operator) => {
+    const answer: HttpRoute["answer"] = (request, _rest, operator) => {
       let done = 0;
       const work = gate.run(request, operator, async (logged) => {
         try {
@@ -59,22 +59,22 @@ export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Rout
 /** No form can send this type, and no script of another site may without asking first. */
 async function bodyOf(request: HttpRequest, keys: readonly string[]): Promise<Body> {
   if (!/^application\/json\s*(;|$)/i.test(single(request.head, "content-type") ?? "")) {
-    throw new Refused(415, "an action takes Content-Type: application/json");
+    throw new HttpError(415, "an action takes Content-Type: application/json");
   }
   const bytes = await request.body();
-  if ("status" in bytes) throw new Refused(bytes.status, bytes.reason);
+  if ("status" in bytes) throw new HttpError(bytes.status, bytes.reason);
   const body = objectIn(bytes);
   if (
     body &&
     Object.entries(body).every(([key, value]) => keys.includes(key) && typeof value !== "object")
   ) return body;
-  throw new Refused(400, `the body is a JSON object with plain values for ${keys.join(", ")}`);
+  throw new HttpError(400, `the body is a JSON object with plain values for ${keys.join(", ")}`);
 }
 
 function textIn(body: Body, key: string): string {
   const value = body[key];
   if (typeof value === "string") return value;
-  throw new Refused(400, `the body needs ${key} as a text`);
+  throw new HttpError(400, `the body needs ${key} as a text`);
 }
 
 /** An action on the one thing that `keys` name. `act` answers false when it is not there. */
@@ -87,7 +87,7 @@ function onOne(
     keys,
     async run(body, done) {
       if (!await act(...keys.map((key) => textIn(body, key)))) {
-        throw new Refused(404, `there is no such ${what}`);
+        throw new HttpError(404, `there is no such ${what}`);
       }
       done(1);
     },
@@ -103,15 +103,15 @@ function onMessages(queueActionOf: (queue: string) => QueueAction): Action {
       if (
         id === undefined ? body.all !== true : "all" in body || !Number.isSafeInteger(id) || id < 1
       ) {
-        throw new Refused(400, 'the body needs either id as a number, or "all": true');
+        throw new HttpError(400, 'the body needs either id as a number, or "all": true');
       }
       let found = id === undefined;
       const why = await queueActionOf(textIn(body, "queue"))(id, (count) => {
         found ||= count > 0;
         done(count);
       });
-      if (why) throw new Refused(409, why);
-      if (!found) throw new Refused(404, "there is no such message");
+      if (why) throw new HttpError(409, why);
+      if (!found) throw new HttpError(404, "there is no such message");
     },
   };
 }
@@ -119,13 +119,13 @@ function onMessages(queueActionOf: (queue: string) => QueueAction): Action {
 export function queueNamed({ broker }: DashboardDependencies, name: string) {
   const channel = broker.routes.channel(name);
   if (channel?.kind === "queue") return channel;
-  throw new Refused(404, "there is no such queue");
+  throw new HttpError(404, "there is no such queue");
 }
 
 export function amqpQueueNamed({ amqp }: DashboardDependencies, name: string) {
   const messages = amqp?.messages(name);
   if (messages !== undefined) return messages;
-  throw new Refused(404, "there is no such AMQP queue");
+  throw new HttpError(404, "there is no such AMQP queue");
 }
 
 function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
@@ -158,25 +158,25 @@ async function forgetReader(
   reader: string,
 ): Promise<boolean> {
   const channel = broker.routes.channel(name);
-  if (channel?.kind !== "append") throw new Refused(404, "there is no such append channel");
+  if (channel?.kind !== "append") throw new HttpError(404, "there is no such append channel");
   if (reader === GROUP_START) return false;
   const clientId = clientOfReader(reader);
   if (clientId !== undefined) {
     const outcome = await forgetPosition(broker.sessions, channel, clientId);
     if (outcome !== "connected") return outcome;
-    throw new Refused(409, "the client is connected; disconnect it first, or forget its session");
+    throw new HttpError(409, "the client is connected; disconnect it first, or forget its session");
   }
   for (const each of broker.groups.readers()) {
     if (each.channel !== channel || each.group.name !== groupOfReader(reader)) continue;
     if (await broker.groups.forget(each)) return true;
     const [member] = each.group.members.all;
-    throw new Refused(
+    throw new HttpError(
       409,
       `the group has members, such as ${member?.session.clientId}; forget their sessions first`,
     );
   }
   if (bridges?.().some(({ rules }) => rules.some((rule) => rule.reader === reader))) {
-    throw new Refused(409, "the bridge has this rule; remove it from the configuration first");
+    throw new HttpError(409, "the bridge has this rule; remove it from the configuration first");
   }
   return await channel.store.dropPosition(reader, "departed");
 }

@@ -1,11 +1,11 @@
-import type { Loss, PositionLosses } from "../../broker/losses.ts";
+import type { PositionLoss, PositionLosses } from "../../broker/losses.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
 /** `position-lost`: readers that retention passed, those that lost most first. */
 export function positionLost(losses: PositionLosses): HttpResponse {
-  const most = new FirstFew<Loss>(MOST_ROWS, (a, b) => b.recordsMissed - a.recordsMissed);
+  const most = new FirstFew<PositionLoss>(MOST_ROWS, (a, b) => b.recordsMissed - a.recordsMissed);
   for (const loss of losses.values()) most.add(loss);
   const rows = most.values().map(lossRow);
   return jsonResponse(200, {
@@ -16,7 +16,7 @@ export function positionLost(losses: PositionLosses): HttpResponse {
   });
 }
 
-export function lossRow(loss: Loss) {
+export function lossRow(loss: PositionLoss) {
   return {
     reader: loss.reader,
     channel: loss.channel,

@@ -1,7 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { partVersion } from "../sqlite/workers/upgrade.ts";
-import { type CheckReport, Findings } from "./report.ts";
+import { CheckFindings, type CheckReport } from "./report.ts";
 
 const MESSAGES = "SELECT 'queue ' || queue_id || ', position ' || seq AS place FROM amqp_msg WHERE";
 
@@ -40,7 +40,7 @@ const FAULTS: readonly (readonly [sinceVersion: number, kind: string, select: st
 /** The AMQP tables of a file, in whatever version it has them. */
 export function checkAmqpTables(database: DatabaseSync, report: CheckReport): void {
   const version = partVersion(database, AMQP_TABLES);
-  const findings = new Findings(report, "AMQP");
+  const findings = new CheckFindings(report, "AMQP");
   for (const [, kind, select] of FAULTS.filter(([since]) => since <= version)) {
     report.progress("AMQP");
     for (const { place } of database.prepare(select).iterate()) findings.add(kind, String(place));

@@ -12,7 +12,7 @@ import { partFault } from "../sqlite/workers/upgrade.ts";
 import { type CheckedChannel, movedMessageOf, OffsetCheck } from "./entries.ts";
 import { checkAmqpTables } from "./amqp_tables.ts";
 import { checkIngestTables } from "./ingest_tables.ts";
-import { type Checked, type CheckReport, Findings } from "./report.ts";
+import { type CheckedCounts, CheckFindings, type CheckReport } from "./report.ts";
 import { checkSegments } from "./segment_rows.ts";
 import { checkSessionRows } from "./session_rows.ts";
 import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
@@ -35,7 +35,7 @@ const TABLES: Record<StoreKind, string> = {
  *
  * @throws Error when there is no file that can be opened
  */
-export function checkDatabase(path: string, report: CheckReport): Checked {
+export function checkDatabase(path: string, report: CheckReport): CheckedCounts {
   const database = openToLook(path);
   try {
     return new DatabaseCheck(database, path, report).run();
@@ -61,7 +61,7 @@ class DatabaseCheck {
     private readonly report: CheckReport,
   ) {}
 
-  run(): Checked {
+  run(): CheckedCounts {
     const fault = schemaFault(this.database) ?? partFault(this.database, AMQP_TABLES);
     const none = { channels: 0, entries: 0, sessions: 0 };
     if (fault === "new") return none;
@@ -91,7 +91,7 @@ class DatabaseCheck {
 
   #checkPages(): void {
     this.report.progress("pages");
-    const findings = new Findings(this.report, "the file");
+    const findings = new CheckFindings(this.report, "the file");
     for (const row of this.#all(`PRAGMA integrity_check(${MOST_PAGE_FAULTS})`)) {
       const says = Object.values(row)[0] as string;
       if (says !== "ok") findings.add("is damaged", says);
@@ -116,7 +116,7 @@ class DatabaseCheck {
     for (const row of select.all()) {
       const name = row.name as string;
       const kind = row.kind as StoreKind;
-      const findings = new Findings(this.report, `channel ${name}`);
+      const findings = new CheckFindings(this.report, `channel ${name}`);
       if (!(kind in TABLES)) findings.add("is of no known type", kind);
       else if ((row.next as bigint) > Number.MAX_SAFE_INTEGER) {
         findings.add("has an offset out of range", `${row.next}`);
@@ -127,7 +127,7 @@ class DatabaseCheck {
 
   #checkChannel(channel: CheckedChannel): void {
     const { name, kind } = channel;
-    const findings = new Findings(this.report, `channel ${name}`);
+    const findings = new CheckFindings(this.report, `channel ${name}`);
     const offsets = new OffsetCheck(channel, findings);
     let bytes = 0;
     for (const row of this.#rows(channel)) {
@@ -178,7 +178,7 @@ class DatabaseCheck {
       .n as number;
   }
 
-  #checkPositions({ name, kind, next }: CheckedChannel, findings: Findings): void {
+  #checkPositions({ name, kind, next }: CheckedChannel, findings: CheckFindings): void {
     const rows = this.#all(
       `SELECT reader, offset, expiry, ${
         rangesColumn(this.database)
@@ -206,7 +206,7 @@ class DatabaseCheck {
 
   /** Rows of channels without counters: their offsets are lost. */
   #checkOwners(table: string): void {
-    const findings = new Findings(this.report, `table ${table}`);
+    const findings = new CheckFindings(this.report, `table ${table}`);
     const rows = this.#all(
       `SELECT channel, count(*) AS n FROM ${table} WHERE channel NOT IN (SELECT name FROM channels) ` +
         "GROUP BY channel",
@@ -222,7 +222,7 @@ class DatabaseCheck {
     const job = this.database.prepare("SELECT 1 FROM queue_items WHERE channel = ? AND offset = ?");
     for (const { name, kind, next } of channels) {
       if (kind !== "queue") continue;
-      const findings = new Findings(this.report, `channel ${name}${DEAD_LETTER_SUFFIX}`);
+      const findings = new CheckFindings(this.report, `channel ${name}${DEAD_LETTER_SUFFIX}`);
       const deadLetters = this.database.prepare(
         "SELECT offset, headers FROM records WHERE channel = ? AND headers LIKE '%saguin-dlq-offset%'",
       ).iterate(name + DEAD_LETTER_SUFFIX) as unknown as Iterable<DeadLetterRow>;
@@ -262,7 +262,7 @@ interface DeadLetterRow {
 }
 
 /** A job that was delivered says when, and one that was not does not. */
-function checkHistory({ offset, attempts, first, last }: EntryRow, findings: Findings): void {
+function checkHistory({ offset, attempts, first, last }: EntryRow, findings: CheckFindings): void {
   const delivered = attempts > 0 ? 1 : 0;
   if (attempts >= 0 && first === delivered && last === delivered) return;
   findings.add("has jobs with an impossible history", `offset ${offset}, attempts ${attempts}`);

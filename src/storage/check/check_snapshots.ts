@@ -1,7 +1,7 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { BROADCAST_LOG, RETAINED } from "../contract.ts";
-import type { ChannelState } from "../memory/state.ts";
+import type { ChannelSnapshot } from "../memory/state.ts";
 import { decodeChannels, decodeManifest, decodeSessions } from "../snapshot/decode.ts";
 import type { SnapshotDirectory } from "../snapshot/directory.ts";
 import { moment, openFile } from "../snapshot/file_header.ts";
@@ -16,13 +16,13 @@ import {
 import { FileKind, SnapshotFault } from "../snapshot/format.ts";
 import { contradictions, joinSessions } from "../snapshot/meaning.ts";
 import { checkWhole, movedMessageOf } from "./entries.ts";
-import { type Checked, type CheckReport, Findings } from "./report.ts";
+import { type CheckedCounts, CheckFindings, type CheckReport } from "./report.ts";
 
 /** Holds every file of a directory of snapshots against itself and the others. Reads only. */
 export async function checkSnapshots(
   directory: SnapshotDirectory,
   report: CheckReport,
-): Promise<Checked> {
+): Promise<CheckedCounts> {
   return await new SnapshotCheck(directory, report).run();
 }
 
@@ -31,7 +31,7 @@ class SnapshotCheck {
   #entries = 0;
   /** The files that the last stop was to write. */
   #listed = new Set<string>();
-  #log: ChannelState | undefined;
+  #log: ChannelSnapshot | undefined;
   #owners = new Map<string, string>();
 
   constructor(
@@ -39,7 +39,7 @@ class SnapshotCheck {
     private readonly report: CheckReport,
   ) {}
 
-  async run(): Promise<Checked> {
+  async run(): Promise<CheckedCounts> {
     const names = [...await this.directory.list()].sort();
     for (const name of names.filter(isTemporaryFile)) {
       this.report.note(`${this.#path(name)} was never finished; the next start removes it`);
@@ -127,7 +127,10 @@ class SnapshotCheck {
     for (const channel of channels) {
       this.#channels++;
       this.#entries += channel.records.length + channel.jobs.length;
-      const findings = new Findings(this.report, `${this.#path(file)}: channel ${channel.name}`);
+      const findings = new CheckFindings(
+        this.report,
+        `${this.#path(file)}: channel ${channel.name}`,
+      );
       const other = this.#owners.get(channel.name);
       if (other !== undefined) findings.add("is in another file too", other);
       this.#owners.set(channel.name, file);
@@ -146,12 +149,15 @@ class SnapshotCheck {
     this.#checkDeadLetters(file, channels);
   }
 
-  #checkDeadLetters(file: string, channels: readonly ChannelState[]): void {
+  #checkDeadLetters(file: string, channels: readonly ChannelSnapshot[]): void {
     const queue = channels.find(({ kind }) => kind === "queue");
     const deadLetters = channels.find(({ name }) => name === queue?.name + DEAD_LETTER_SUFFIX);
     if (queue === undefined || deadLetters === undefined) return;
     const jobs = new Set(queue.jobs.map(({ offset }) => offset));
-    const findings = new Findings(this.report, `${this.#path(file)}: channel ${deadLetters.name}`);
+    const findings = new CheckFindings(
+      this.report,
+      `${this.#path(file)}: channel ${deadLetters.name}`,
+    );
     for (const { offset, message } of deadLetters.records) {
       const of = movedMessageOf(message.headers);
       if (of === undefined) continue;
@@ -174,7 +180,7 @@ class SnapshotCheck {
         `${this.#path(SESSIONS_FILE)}: ${ended} sessions had ended when the log was written`,
       );
     }
-    const findings = new Findings(this.report, `${this.#path(SESSIONS_FILE)}: shared groups`);
+    const findings = new CheckFindings(this.report, `${this.#path(SESSIONS_FILE)}: shared groups`);
     for (const { name, cursor, returned } of groups) {
       if (cursor > log.next) {
         findings.add("have a cursor past the broadcast log", `${name} at ${cursor}`);

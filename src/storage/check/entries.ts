@@ -1,6 +1,6 @@
 import { BROADCAST_LOG, type StoreKind } from "../contract.ts";
 import type { Headers, Offset } from "../record.ts";
-import type { Findings } from "./report.ts";
+import type { CheckFindings } from "./report.ts";
 
 export interface CheckedChannel {
   readonly name: string;
@@ -15,7 +15,7 @@ export class OffsetCheck {
   #first = 0;
   #count = 0;
 
-  constructor(private readonly channel: CheckedChannel, private readonly findings: Findings) {
+  constructor(private readonly channel: CheckedChannel, private readonly findings: CheckFindings) {
     const { floor, next } = channel;
     if (floor < 1 || floor > next) {
       findings.add("has impossible counters", `floor ${floor}, next offset ${next}`);
@@ -47,7 +47,7 @@ export function checkWhole(
   { name, kind, next, floor }: CheckedChannel,
   count: number,
   first: Offset,
-  findings: Findings,
+  findings: CheckFindings,
 ): void {
   if (kind !== "append" || floor > next) return;
   if (name === BROADCAST_LOG) {

@@ -1,7 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { FIXED_COLUMNS, quoted } from "../../config/ingest_names.ts";
 import { arraysOf } from "../sqlite/workers/connection.ts";
-import { type CheckReport, Findings } from "./report.ts";
+import { CheckFindings, type CheckReport } from "./report.ts";
 import { type CountedBucket, RollupCheck, STORED_ROLLUPS } from "./rollups.ts";
 
 /**
@@ -18,7 +18,7 @@ export function checkIngestTables(database: DatabaseSync, report: CheckReport): 
   let rows = 0;
   for (const table of tables) {
     report.progress(`table ${table}`);
-    const findings = new Findings(report, `table ${table}`);
+    const findings = new CheckFindings(report, `table ${table}`);
     const { n } = database.prepare(`SELECT count(*) AS n FROM ${quoted(table)}`)
       .get() as { n: number };
     rows += n;

@@ -10,7 +10,7 @@ export interface CheckReport {
 }
 
 /** How much was looked at. */
-export interface Checked {
+export interface CheckedCounts {
   readonly channels: number;
   /** Records, values, jobs and rows of ingest tables. */
   readonly entries: number;
@@ -21,7 +21,7 @@ export interface Checked {
 const MOST_NAMED = 5;
 
 /** Findings about one thing; of many alike only the first are named. */
-export class Findings {
+export class CheckFindings {
   #counts = new Map<string, number>();
 
   constructor(private readonly report: CheckReport, private readonly about: string) {}

@@ -3,13 +3,13 @@ import { ERASED_TOPIC } from "../erased.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
 import type { CheckedChannel } from "./entries.ts";
-import type { Findings } from "./report.ts";
+import type { CheckFindings } from "./report.ts";
 
 /** Holds the stored index of a channel against its records. Segments that are missing at its end are no fault. */
 export function checkSegments(
   database: DatabaseSync,
   { name, floor, next }: CheckedChannel,
-  findings: Findings,
+  findings: CheckFindings,
 ): void {
   if (!hasTable(database, "saguin_segments")) return;
   const segments = database.prepare(

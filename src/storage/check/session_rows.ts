@@ -2,7 +2,7 @@ import type { DatabaseSync, SQLInputValue } from "node:sqlite";
 import { BROADCAST_LOG } from "../contract.ts";
 import type { Offset } from "../record.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
-import { type CheckReport, Findings } from "./report.ts";
+import { CheckFindings, type CheckReport } from "./report.ts";
 import { IN_BROADCAST_LOG, readOrigin } from "../in_flight.ts";
 import { parseLogin } from "../login_text.ts";
 import { schemaVersion } from "../sqlite/workers/schema.ts";
@@ -28,8 +28,8 @@ export function checkSessionRows(
   next: Offset | undefined,
   report: CheckReport,
 ): number {
-  const sessions = new Findings(report, "sessions");
-  const groups = new Findings(report, "shared groups");
+  const sessions = new CheckFindings(report, "sessions");
+  const groups = new CheckFindings(report, "shared groups");
   const each = (sql: string, found: (row: Record<string, unknown>) => void) => {
     const values: SQLInputValue[] = sql.includes("?1") ? [BROADCAST_LOG] : [];
     for (const row of database.prepare(sql).iterate(...values)) found(row);
@@ -128,7 +128,7 @@ interface InFlightRow {
   readonly held: 0 | 1;
 }
 
-function checkInFlight(row: InFlightRow, next: Offset | undefined, sessions: Findings): void {
+function checkInFlight(row: InFlightRow, next: Offset | undefined, sessions: CheckFindings): void {
   const { client, packet, offset, qos, state, cursor } = row;
   const which = `packet ${packet} of ${client}, offset ${offset}`;
   if (packet < 1 || packet > 65_535 || (qos !== 1 && qos !== 2)) {

@@ -1,6 +1,6 @@
 import type { StoreKind } from "../contract.ts";
 import type { Offset } from "../record.ts";
-import { COUNTERS, type Counters, type Eviction } from "./messages.ts";
+import { COUNTERS, type Eviction, type StoreCounters } from "./messages.ts";
 
 /**
  * What the event loop knows of one store: fields that neither wait nor fail, set from what is stored
@@ -32,7 +32,7 @@ export function reportEviction(states: readonly ChannelState[], { evicted }: Evi
 }
 
 /** Takes over the counters of an answer. */
-export function applyCounters(states: readonly ChannelState[], counters: Counters): void {
+export function applyCounters(states: readonly ChannelState[], counters: StoreCounters): void {
   for (let i = 0; i < counters.length; i += COUNTERS) {
     const state = states[counters[i]];
     state.next = counters[i + 1];

@@ -11,13 +11,13 @@ import type {
 } from "../contract.ts";
 import type { Wanted } from "../index/selector.ts";
 import type { TopicRange } from "../index/topic_ranges.ts";
-import type { Due } from "../index/value_summary.ts";
+import type { RemovalCutoffs } from "../index/value_summary.ts";
 import type { Offset } from "../record.ts";
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { AmqpRead, AmqpWrite } from "./amqp_messages.ts";
 import type { TableRead, TableWrite } from "./ingest_messages.ts";
 import type { Unclaimed } from "./unclaimed.ts";
-import type { Pack, PackedRecords } from "./packing.ts";
+import type { Pack, RecordPack } from "./packing.ts";
 
 /**
  * What the stores of a provider and the connections to its database say to each other. A connection
@@ -115,7 +115,7 @@ export type Write =
   | { readonly op: "loadSessions"; readonly now: Nanoseconds }
   | {
     readonly op: "dropPositions";
-    readonly rows: readonly StoredPosition[];
+    readonly rows: readonly ChannelPosition[];
   }
   | { readonly op: "dropHolds"; readonly rows: readonly StoredHold[] }
   | { readonly op: "amqp"; readonly write: AmqpWrite }
@@ -129,7 +129,7 @@ export type Write =
     readonly after?: number;
   };
 
-export interface StoredPosition extends Position {
+export interface ChannelPosition extends Position {
   readonly channel: string;
 }
 
@@ -179,7 +179,7 @@ export type Read =
     readonly after: string;
     readonly max: number;
   }
-  | { readonly op: "dueValues" } & ValueScanStep & Due
+  | { readonly op: "dueValues" } & ValueScanStep & RemovalCutoffs
   | {
     /** Asked of the writer alone. */
     readonly op: "valueRanges";
@@ -225,12 +225,12 @@ export interface ReadRequest {
   readonly read: Read;
 }
 
-export type WindowAnswer = { readonly floor: Offset; readonly records?: PackedRecords };
+export type WindowAnswer = { readonly floor: Offset; readonly records?: RecordPack };
 
 export interface MatchingAnswer {
   readonly floor: Offset;
   /** Of the first reads, one after the other. */
-  readonly records: PackedRecords;
+  readonly records: RecordPack;
   /** For each of those, how many of the records are its own, and where it goes on. */
   readonly counts: readonly number[];
   readonly nexts: readonly Offset[];
@@ -247,7 +247,7 @@ export interface ValueScanStep {
 }
 
 /** What a walk over values looks for. */
-export type Sought = { readonly filter: string; readonly from: Offset } | Due;
+export type Sought = { readonly filter: string; readonly from: Offset } | RemovalCutoffs;
 
 export interface RangesAnswer {
   readonly ranges: readonly TopicRange[];
@@ -255,7 +255,7 @@ export interface RangesAnswer {
 }
 
 export interface ValuesAnswer {
-  readonly records: PackedRecords;
+  readonly records: RecordPack;
   /** What the pass did not come to. */
   readonly left: readonly TopicRange[];
 }
@@ -271,7 +271,7 @@ export interface TopicsAnswer {
 }
 
 export interface JobsAnswer {
-  readonly records: PackedRecords;
+  readonly records: RecordPack;
   readonly attempts: readonly number[];
   readonly firstDelivered: readonly Nanoseconds[];
   readonly lastDelivered: readonly Nanoseconds[];
@@ -287,10 +287,10 @@ export type WriteRequest = PackedPublishes | WriteGroup | ResetLog;
 /** A connection to the database, in a worker thread or over a socket. */
 export interface Link<Request> {
   /** `answered` runs in the turn of the answer; with `death` set the answer never comes. */
-  ask<Answer>(
+  ask<WorkerReply>(
     request: Request,
     transfer: Transferable[],
-    answered: (answer: Answer, death: Error | undefined) => void,
+    answered: (answer: WorkerReply, death: Error | undefined) => void,
   ): void;
 }
 
@@ -310,13 +310,13 @@ export interface Failure {
  * Absolute counters of the stores a transaction changed, five numbers each:
  * store, next, floor, bytes, depth.
  */
-export type Counters = readonly number[];
+export type StoreCounters = readonly number[];
 export const COUNTERS = 5;
 
 /** What a provider finds when it opens. */
-export interface Found {
+export interface OpenedContents {
   /** One for each store of the request, in its order. */
-  readonly counters: Counters;
+  readonly counters: StoreCounters;
   /** Per append store, its positions. */
   readonly positions: readonly (readonly (readonly [reader: string, offset: Offset])[])[];
   readonly unclaimed: readonly Unclaimed[];
@@ -338,24 +338,24 @@ export interface Eviction {
 export interface PublishAnswer extends Eviction {
   /** Offset of each row, 0 where it took none. Absent after a failure. */
   readonly offsets?: Float64Array;
-  readonly counters: Counters;
+  readonly counters: StoreCounters;
   readonly failure?: Failure;
   /** Failures of single entries, by the place of their first row, when the group ran one by one. */
   readonly failures?: ReadonlyMap<number, Failure>;
   readonly sizes?: Sizes;
 }
 
-export type Outcome = { readonly value: unknown } | { readonly failure: Failure };
+export type OperationOutcome = { readonly value: unknown } | { readonly failure: Failure };
 
 export interface WriteAnswer extends Eviction {
   /** Of the first writes; the rest gave way and did not run. */
-  readonly outcomes: readonly Outcome[];
-  readonly counters: Counters;
+  readonly outcomes: readonly OperationOutcome[];
+  readonly counters: StoreCounters;
   readonly sizes?: Sizes;
 }
 
 /** The answer of everything else. */
-export type Answer = Outcome;
+export type WorkerReply = OperationOutcome;
 
 /** What `loadSessions` answers with; records and cursors as `SessionStore.load` gives them out. */
 export interface LoadedSessions {

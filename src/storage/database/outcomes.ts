@@ -10,14 +10,14 @@ import type { Failure } from "./messages.ts";
 const REACH_OF_TURN = 32 * 1024;
 
 /** How much of a turn is left. */
-export interface Turn {
+export interface SettleBudget {
   reach: number;
 }
 
 /** What follows the outcome of one request to the writer. */
 export interface Hearing {
   /** Tells whoever waits, one after another, until the turn is used up; false: some are left. */
-  tell(turn: Turn): boolean;
+  tell(turn: SettleBudget): boolean;
 }
 
 export function errorOf({ kind, text, unstorable, diskFull }: Failure): StorageFailure {
@@ -26,7 +26,7 @@ export function errorOf({ kind, text, unstorable, diskFull }: Failure): StorageF
 }
 
 /** Counts an entry that was told; false: the turn is used up. */
-export function goesOn(turn: Turn, { reach }: PublishEntry): boolean {
+export function goesOn(turn: SettleBudget, { reach }: PublishEntry): boolean {
   if (reach !== undefined) turn.reach -= reach;
   return turn.reach > 0;
 }
@@ -71,7 +71,7 @@ export class Outcomes {
     if (this.empty) this.done();
   }
 
-  #tell(turn: Turn): void {
+  #tell(turn: SettleBudget): void {
     for (let next = this.#waiting.peek(); next !== undefined; next = this.#waiting.peek()) {
       if (turn.reach <= 0 || !next.tell(turn)) return;
       this.#waiting.shift();

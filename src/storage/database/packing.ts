@@ -265,12 +265,12 @@ export const TOPIC_COLUMN = 1;
 export const PAYLOAD_COLUMN = 7;
 
 /** Records on their way from a worker to the event loop. */
-export interface PackedRecords extends Pack {
+export interface RecordPack extends Pack {
   readonly offsets: Float64Array;
 }
 
 /** Makes a pack of selected rows. */
-export function packRows(rows: readonly MessageRow[]): PackedRecords {
+export function packRows(rows: readonly MessageRow[]): RecordPack {
   const count = rows.length;
   let payloadBytes = 0;
   for (const row of rows) payloadBytes += row[7].byteLength;
@@ -319,7 +319,7 @@ export function packRows(rows: readonly MessageRow[]): PackedRecords {
 }
 
 /** @throws SyntaxError when a stored header or property text is damaged */
-export function unpackRecords(pack: PackedRecords): StoredRecord[] {
+export function unpackRecords(pack: RecordPack): StoredRecord[] {
   const records = new Array<StoredRecord>(pack.rows);
   const row = new Unpacker(pack);
   for (let i = 0; row.next(); i++) {

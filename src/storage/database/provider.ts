@@ -19,7 +19,7 @@ import {
 import type { IngestStore } from "../ingest.ts";
 import { QueueLeases } from "../queue_leases.ts";
 import type { ChannelState } from "./channel_state.ts";
-import type { Found, StoredHold } from "./messages.ts";
+import type { OpenedContents, StoredHold } from "./messages.ts";
 import { Restamping } from "./restamping.ts";
 import { pullBackPositions, recoverHolds, sweepPositions } from "./start_sweeps.ts";
 import { DatabaseAmqp } from "./stores/amqp_store.ts";
@@ -46,7 +46,7 @@ export type Measured = Pick<FileStatistics, "unflushedMs" | "flushFailing" | "wo
 export function makeStores(
   deps: StoreDependencies,
   states: readonly ChannelState[],
-  found: Found,
+  found: OpenedContents,
   ingest: IngestStore | undefined,
   options: { readonly clock: Clock; readonly timers: Timers; readonly amqp?: boolean },
 ): OpenDatabase {

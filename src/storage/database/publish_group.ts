@@ -10,7 +10,7 @@ import { type Message, recordSize } from "../record.ts";
 import type { ChannelState } from "./channel_state.ts";
 import { carrier, packExtensionRow } from "./extension_packing.ts";
 import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "./messages.ts";
-import { errorOf, goesOn, type Hearing, type Turn } from "./outcomes.ts";
+import { errorOf, goesOn, type Hearing, type SettleBudget } from "./outcomes.ts";
 import { type Pack, Packer } from "./packing.ts";
 
 /** A store of this provider as its publish rows name it. */
@@ -18,7 +18,7 @@ export interface StateHolder {
   readonly state: ChannelState;
 }
 
-interface Decision {
+interface GroupResult {
   readonly answer: PublishAnswer | undefined;
   readonly failure: StorageFailure | undefined;
   readonly heard: (entry: PublishEntry) => void;
@@ -35,7 +35,7 @@ export class PublishGroup implements Hearing {
   #refused: Map<number, StorageFailure> | undefined;
   /** Store and size of each record that counts against a bound until the answer. */
   #forming: { state: ChannelState; size: number }[] = [];
-  #decision: Decision | undefined;
+  #decision: GroupResult | undefined;
   /** Entries that heard of it, and the rows of those that were written. */
   #told = 0;
   #row = 0;
@@ -149,7 +149,7 @@ export class PublishGroup implements Hearing {
    * Hands the answer out: offsets into the rows, and `settled` in the order of submission. The counters were
    * applied before. A `settled` that throws is reported; the others are settled all the same.
    */
-  tell(turn: Turn): boolean {
+  tell(turn: SettleBudget): boolean {
     const { answer, failure, heard, thrown } = this.#decision!;
     const offsets = answer?.offsets;
     const failures = answer?.failures;

@@ -1,6 +1,6 @@
 import { StorageFailure } from "../contract.ts";
 import { Fifo } from "../../platform/fifo.ts";
-import type { Answer, Link, Read, ReadRequest } from "./messages.ts";
+import type { Link, Read, ReadRequest, WorkerReply } from "./messages.ts";
 
 interface QueuedRead {
   readonly read: Read;
@@ -123,7 +123,7 @@ export class ReadPool {
     freed: () => void,
   ): void {
     this.#running++;
-    worker.ask<Answer>({ ask: "read", read }, [], (answer, death) => {
+    worker.ask<WorkerReply>({ ask: "read", read }, [], (answer, death) => {
       this.#running--;
       if (death === undefined) freed();
       if (death !== undefined || !("value" in answer)) this.failures++;

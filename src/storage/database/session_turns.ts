@@ -1,6 +1,6 @@
 import type { Priority } from "../contract.ts";
 import { Fifo } from "../../platform/fifo.ts";
-import type { Outcome, Write } from "./messages.ts";
+import type { OperationOutcome, Write } from "./messages.ts";
 
 /** Writes of one session transaction. */
 const WRITES_PER_GROUP = 8;
@@ -12,7 +12,7 @@ export interface QueuedWrite {
   /** Whose write it is, where a session's packet may wait for it. */
   readonly clientId: string | undefined;
   /** Called once; undefined when the writer is gone. */
-  answered(outcome: Outcome | undefined): void;
+  answered(outcome: OperationOutcome | undefined): void;
   /** The class it waits in; undefined while it runs. */
   waitsAs?: Priority;
 }

@@ -3,7 +3,7 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 import { BROADCAST_LOG, type Hold } from "../contract.ts";
 import { readerEnded } from "../readers.ts";
 import { DatabaseAppend } from "./stores/append.ts";
-import type { StoredHold, StoredPosition } from "./messages.ts";
+import type { ChannelPosition, StoredHold } from "./messages.ts";
 import type { ReadPool } from "./read_pool.ts";
 import type { WriteQueue } from "./write_queue.ts";
 
@@ -11,7 +11,7 @@ import type { WriteQueue } from "./write_queue.ts";
 const ROWS_PER_DROP = 500;
 
 /** The parts of an open provider that a start looks through. */
-export interface Swept {
+export interface SweepDependencies {
   readonly reads: ReadPool;
   readonly writes: WriteQueue;
   readonly stores: ReadonlyMap<string, unknown>;
@@ -19,7 +19,7 @@ export interface Swept {
 
 /** Drops the positions of ended sessions, page by page. @return how many */
 export async function sweepPositions(
-  { reads, writes, stores }: Swept,
+  { reads, writes, stores }: SweepDependencies,
   held: (clientId: string) => boolean,
   now: Nanoseconds,
   maxExpiry: number,
@@ -27,7 +27,7 @@ export async function sweepPositions(
   let dropped = 0;
   let after: readonly [string, string] = ["", ""];
   for (;;) {
-    const page = await reads.read<StoredPosition[]>({ op: "sessionPositions", after });
+    const page = await reads.read<ChannelPosition[]>({ op: "sessionPositions", after });
     if (page.length === 0) return dropped;
     const last = page[page.length - 1];
     after = [last.channel, last.reader];
@@ -48,7 +48,7 @@ export async function sweepPositions(
 
 /** The holds there are; those of channels not kept here, and those `keep` refuses, go. */
 export async function recoverHolds(
-  { reads, writes, stores }: Swept,
+  { reads, writes, stores }: SweepDependencies,
   keep: (channel: string, hold: Omit<Hold, "message">) => boolean,
 ): Promise<{ readonly kept: readonly StoredHold[]; readonly abandoned: number }> {
   const kept: StoredHold[] = [];
@@ -72,7 +72,7 @@ export async function recoverHolds(
 }
 
 /** A file that was edited or put together may have such positions; their readers would skip what comes next. */
-export async function pullBackPositions({ stores }: Swept, log: Log): Promise<void> {
+export async function pullBackPositions({ stores }: SweepDependencies, log: Log): Promise<void> {
   for (const [channel, store] of stores) {
     if (!(store instanceof DatabaseAppend) || channel === BROADCAST_LOG) continue;
     const end = store.next();

@@ -5,12 +5,12 @@ import { applyCounters, type ChannelState, reportEviction } from "./channel_stat
 import { CommitInterval } from "./commit_interval.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import type {
-  Answer,
   Failure,
   Link,
-  Outcome,
+  OperationOutcome,
   PublishAnswer,
   Sizes,
+  WorkerReply,
   Write,
   WriteAnswer,
   WriteRequest,
@@ -81,7 +81,7 @@ export class WriteQueue {
   #publishesRanLast = false;
   /** Releases among the publishes that wait: they are due whatever the interval says. */
   #releases = 0;
-  #resets: ((answer: Answer | undefined) => void)[] = [];
+  #resets: ((answer: WorkerReply | undefined) => void)[] = [];
   #packer = new Packer();
   #closed: StorageFailure | undefined;
   /** Why nothing new is taken for the time being. */
@@ -154,7 +154,7 @@ export class WriteQueue {
     return new Promise((resolve, reject) => {
       const refusal = this.#closed ?? this.#refusing;
       if (refusal !== undefined) return reject(refusal);
-      const answered = (outcome: Outcome | undefined) => {
+      const answered = (outcome: OperationOutcome | undefined) => {
         if (outcome === undefined) reject(this.#closed);
         else if ("value" in outcome) {
           try {
@@ -174,7 +174,7 @@ export class WriteQueue {
   }
 
   /** Asks for the writer's next turn to start the log again from its beginning. */
-  resetLog(answered: (answer: Answer | undefined) => void): void {
+  resetLog(answered: (answer: WorkerReply | undefined) => void): void {
     if (this.#closed !== undefined) return answered(undefined);
     this.#resets.push(answered);
     this.#pumpSoon();
@@ -215,7 +215,7 @@ export class WriteQueue {
 
   /** Answers all that waits and was not handed to the writer. */
   #dismiss(failure: StorageFailure): void {
-    const refused: Outcome = { failure: { kind: failure.kind, text: failure.message } };
+    const refused: OperationOutcome = { failure: { kind: failure.kind, text: failure.message } };
     for (let entry = this.#publishes.shift(); entry; entry = this.#publishes.shift()) {
       this.waiting.settled(entry.bytes);
       this.#hear(() => entry!.settled(failure));
@@ -412,7 +412,7 @@ export class WriteQueue {
 
   #runReset(): void {
     const asked = this.#resets.splice(0);
-    this.#ask<Answer>({ ask: "resetLog" }, [], (answer) => {
+    this.#ask<WorkerReply>({ ask: "resetLog" }, [], (answer) => {
       for (const answered of asked) answered(answer);
       this.#pump();
     });

@@ -14,7 +14,7 @@ export interface JobSummary {
   readonly mostAttempts: number;
 }
 
-interface Stretch {
+interface JobRange {
   readonly from: Offset;
   end: Offset;
   summary: JobSummary | undefined;
@@ -26,7 +26,7 @@ const OPEN_END = Number.MAX_SAFE_INTEGER;
 
 /** The jobs of a queue in stretches with a summary each, so that a sweep reads only where one is overdue. */
 export class JobAges {
-  readonly #stretches: Stretch[] = [{ from: 0, end: OPEN_END, summary: undefined, stale: true }];
+  readonly #stretches: JobRange[] = [{ from: 0, end: OPEN_END, summary: undefined, stale: true }];
   readonly #searches = new Serial();
 
   /** @param summarize of the first `SUMMARY_JOBS` jobs of a stretch */
@@ -68,7 +68,7 @@ export class JobAges {
     });
   }
 
-  async #refresh(stretch: Stretch): Promise<JobSummary> {
+  async #refresh(stretch: JobRange): Promise<JobSummary> {
     stretch.stale = false;
     stretch.summary = undefined;
     const summary = stretch.summary = await this.summarize(stretch.from, stretch.end);

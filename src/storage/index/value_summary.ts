@@ -9,7 +9,7 @@ export const SUMMARY_VALUES = 128;
 export const NEVER: Nanoseconds = 2n ** 63n - 1n;
 
 /** What a sweep removes; 0n stands for none. */
-export interface Due {
+export interface RemovalCutoffs {
   readonly valuesBefore: Nanoseconds;
   readonly deletionsBefore: Nanoseconds;
   /** Values whose Message Expiry Interval has run out at this time. */
@@ -69,7 +69,7 @@ export class ValueSummary {
     return true;
   }
 
-  mayBeDue({ valuesBefore, deletionsBefore, expiredAt }: Due): boolean {
+  mayBeDue({ valuesBefore, deletionsBefore, expiredAt }: RemovalCutoffs): boolean {
     return this.oldestValue < valuesBefore || this.oldestDeletion < deletionsBefore ||
       this.firstExpiry <= expiredAt;
   }

@@ -28,7 +28,7 @@ import {
 import { type HeadWalk, LogIndex } from "./log_index.ts";
 import { MemoryStore, overBound } from "./memory_store.ts";
 import { RecordList } from "./record_list.ts";
-import type { ChannelState } from "./state.ts";
+import type { ChannelSnapshot } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
 
 const encoded = new ByteWriter();
@@ -355,7 +355,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return dropped;
   }
 
-  copy(): ChannelState {
+  copy(): ChannelSnapshot {
     return {
       name: this.channel,
       kind: this.kind,
@@ -369,7 +369,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     };
   }
 
-  override restore(state: ChannelState): void {
+  override restore(state: ChannelSnapshot): void {
     super.restore(state);
     this.#packed = state.packed ?? this.#packed;
     this.#firstNew = state.next;

@@ -14,7 +14,7 @@ import {
 import { MemoryAppendStore } from "./append_store.ts";
 import { MemoryStore, overBound } from "./memory_store.ts";
 import { RecordList } from "./record_list.ts";
-import type { ChannelState } from "./state.ts";
+import type { ChannelSnapshot } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
 
 /** The jobs of a queue, kept in process. Who holds them is the business of `QueueLeases`. */
@@ -171,7 +171,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     return Promise.resolve(into.put(deadLetter, bytes));
   }
 
-  copy(): ChannelState {
+  copy(): ChannelSnapshot {
     return {
       name: this.channel,
       kind: "queue",
@@ -184,7 +184,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     };
   }
 
-  override restore(state: ChannelState): void {
+  override restore(state: ChannelSnapshot): void {
     super.restore(state);
     let bytes = 0;
     for (const job of state.jobs) {

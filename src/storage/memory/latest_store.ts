@@ -2,7 +2,7 @@ import { adjustForClockStep, type Nanoseconds } from "../../platform/clock.ts";
 import { matches } from "../../topics/filter.ts";
 import type { LatestStore, Removed, Scan, StorageFailure, TopicScan } from "../contract.ts";
 import { literalsOf } from "../index/levels.ts";
-import { type Due, expiryOf } from "../index/value_summary.ts";
+import { expiryOf, type RemovalCutoffs } from "../index/value_summary.ts";
 import {
   type Message,
   type Offset,
@@ -11,7 +11,7 @@ import {
   type StoredRecord,
 } from "../record.ts";
 import { MemoryStore } from "./memory_store.ts";
-import type { ChannelState } from "./state.ts";
+import type { ChannelSnapshot } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
 import { ValueBlocks } from "./value_blocks.ts";
 
@@ -102,7 +102,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return this.#remove({ valuesBefore: 0n, deletionsBefore: 0n, expiredAt: now });
   }
 
-  async #remove(due: Due): Promise<Removed> {
+  async #remove(due: RemovalCutoffs): Promise<Removed> {
     let removed = 0;
     let freed = 0;
     let looked = 0;
@@ -143,7 +143,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return Promise.resolve({ removed, freed });
   }
 
-  copy(): ChannelState {
+  copy(): ChannelSnapshot {
     return {
       name: this.channel,
       kind: this.kind,
@@ -156,7 +156,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     };
   }
 
-  override restore(state: ChannelState): void {
+  override restore(state: ChannelSnapshot): void {
     super.restore(state);
     for (const { offset, message } of state.records) {
       this.#values.set({ offset, message: ownedMessage(message) });
@@ -170,7 +170,7 @@ function isDeletion(record: StoredRecord): boolean {
   return record.message.payload.byteLength === 0;
 }
 
-function isDue(record: StoredRecord, due: Due): boolean {
+function isDue(record: StoredRecord, due: RemovalCutoffs): boolean {
   const { properties } = record.message;
   const timestamp = adjustForClockStep(record.message.timestamp);
   if (timestamp === 0n) return false;

@@ -7,7 +7,7 @@ import {
   type StoredRecord,
 } from "../record.ts";
 import type { ByteCount } from "./byte_count.ts";
-import type { ChannelState } from "./state.ts";
+import type { ChannelSnapshot } from "./state.ts";
 
 /**
  * What every store of a memory provider has: the two counters and the held publishes. Whatever changes
@@ -77,13 +77,13 @@ export abstract class MemoryStore implements RecordStore {
   }
 
   /** A copy of everything, in this turn. */
-  abstract copy(): ChannelState;
+  abstract copy(): ChannelSnapshot;
 
   /**
    * Takes what a snapshot held, before anything else was stored; its payloads are views of the file's bytes.
    * Charged without asking.
    */
-  restore(state: ChannelState): void {
+  restore(state: ChannelSnapshot): void {
     this.nextOffset = state.next;
     this.floorOffset = state.floor;
     for (const hold of state.holds) {

@@ -27,7 +27,7 @@ import { MemoryJobRows } from "./job_rows.ts";
 import { MemoryLatestStore } from "./latest_store.ts";
 import type { MemoryStore } from "./memory_store.ts";
 import { MemorySessionStore } from "./session_store.ts";
-import type { ChannelState, ProviderState } from "./state.ts";
+import type { ChannelSnapshot, ProviderState } from "./state.ts";
 
 export interface MemoryProviderOptions {
   readonly name: string;
@@ -107,7 +107,7 @@ export class MemoryProvider implements Provider {
     this.#sayBound();
   }
 
-  #restore(state: ChannelState): void {
+  #restore(state: ChannelSnapshot): void {
     const { name, kind } = state;
     if (kind === "append") this.#appends.get(name)?.restore(state);
     else if (kind === "latest") this.#latests.get(name)?.restore(state);

@@ -16,7 +16,7 @@ import type { ByteCount } from "./byte_count.ts";
 import { filterCharge, sessionCharge } from "./session_charge.ts";
 import { type AcknowledgedRanges, rangesField } from "../acknowledged_ranges.ts";
 
-interface Session {
+interface StoredSession {
   /** Read through `recordOf`. */
   record: SessionRecord;
   /** Its subscriptions by filter, while they are newer than those of `record`. */
@@ -28,7 +28,7 @@ interface Session {
   readonly inFlight: Map<number, InFlight>;
 }
 
-interface Group {
+interface StoredGroup {
   cursor: Offset;
   readonly returned: Set<Offset>;
 }
@@ -38,8 +38,8 @@ interface Group {
  * at before anything changes. A shared group is named by its filter, `$share` included.
  */
 export class MemorySessionStore implements SessionStore {
-  #sessions = new Map<string, Session>();
-  #groups = new Map<string, Group>();
+  #sessions = new Map<string, StoredSession>();
+  #groups = new Map<string, StoredGroup>();
   /** Held subscriptions of each filter that may be a group's. */
   #members = new Map<string, number>();
   /** How many windows a log message is in: taken from the log for room only when in none. */
@@ -260,12 +260,12 @@ export class MemorySessionStore implements SessionStore {
     return Promise.reject(new StorageFailure("full", "the session provider is full"));
   }
 
-  #keep(session: Session): void {
+  #keep(session: StoredSession): void {
     this.#sessions.set(session.record.clientId, session);
     this.#countMembers(recordOf(session), 1);
   }
 
-  #forget(session: Session): void {
+  #forget(session: StoredSession): void {
     this.#sessions.delete(session.record.clientId);
     this.#countMembers(recordOf(session), -1);
     for (const entry of session.inFlight.values()) this.#offWire(entry);
@@ -306,7 +306,7 @@ export class MemorySessionStore implements SessionStore {
   }
 }
 
-function recordOf(session: Session): SessionRecord {
+function recordOf(session: StoredSession): SessionRecord {
   if (session.changed !== undefined) {
     session.record = { ...session.record, subscriptions: [...session.changed.values()] };
     session.changed = undefined;

@@ -7,7 +7,7 @@ import type { Offset, StoredRecord } from "../record.ts";
  * Records, jobs and holds are immutable, so the lists refer to them. Fields that the kind does not
  * have are empty.
  */
-export interface ChannelState {
+export interface ChannelSnapshot {
   readonly name: string;
   readonly kind: StoreKind;
   readonly next: Offset;
@@ -25,7 +25,7 @@ export interface ChannelState {
 
 /** Everything a memory provider keeps, copied in one turn. */
 export interface ProviderState {
-  readonly channels: readonly ChannelState[];
+  readonly channels: readonly ChannelSnapshot[];
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
 }

@@ -60,7 +60,7 @@ interface SourceChannel {
   readonly floor: Offset;
 }
 
-type JobRow = [...MessageRow, attempts: number, first: string, last: string];
+type ExportedJobRow = [...MessageRow, attempts: number, first: string, last: string];
 type HoldRow = [...MessageRow, packetId: number, heldAt: string];
 
 /**
@@ -219,7 +219,7 @@ export class DatabaseExport implements StorageExport {
     const { name, next, floor } = channel;
     let last = 0;
     for (const batch of batches(this.#rows(channel))) {
-      const history = batch as unknown as JobRow[];
+      const history = batch as unknown as ExportedJobRow[];
       const decoded = decode(name, batch);
       for (let i = 0; i < decoded.length; i++) {
         const record = decoded[i];

@@ -23,7 +23,7 @@ import { rangesText } from "../acknowledged_ranges.ts";
 /** The write-ahead log is copied into the file between transactions once it has so many pages. */
 const CHECKPOINT_PAGES = 16_384;
 
-type Value = string | number | bigint | null | Uint8Array;
+type ImportValue = string | number | bigint | null | Uint8Array;
 
 /**
  * Runs `use` with an import into a new database at `path`, and holds the database's lock meanwhile. If
@@ -211,7 +211,7 @@ class NewDatabase {
 }
 
 /** Values of `MESSAGE_COLUMNS`. */
-function columns(message: Message): Value[] {
+function columns(message: Message): ImportValue[] {
   return [
     message.messageId,
     message.timestamp,

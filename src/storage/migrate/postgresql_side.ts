@@ -1,7 +1,12 @@
 /** What the migrations into PostgreSQL and out of it have in common. */
 import type { ColumnType, IngestTable, Rollup } from "../../config/ingest_table.ts";
 import { ENDLESS_LEASE_MS, takeLock, takeNumber } from "../postgresql/claim.ts";
-import { type Connection, findServer, placeOf, type Target } from "../postgresql/connection.ts";
+import {
+  findServer,
+  placeOf,
+  type PostgresqlConnection,
+  type Target,
+} from "../postgresql/connection.ts";
 import { storageFailure } from "../postgresql/failures.ts";
 import type { MigrationReport } from "./report.ts";
 
@@ -12,8 +17,8 @@ export interface TableReport extends Pick<MigrationReport, "note" | "progress"> 
 /** Runs `work` as the owner of a schema, once `prepare` has seen to its tables. @throws StorageFailure */
 export async function asOwner(
   target: Target,
-  prepare: (connection: Connection) => Promise<void>,
-  work: (connection: Connection) => Promise<void>,
+  prepare: (connection: PostgresqlConnection) => Promise<void>,
+  work: (connection: PostgresqlConnection) => Promise<void>,
 ): Promise<void> {
   const settings = {
     statement_timeout: 0,

@@ -1,6 +1,6 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { BROADCAST_LOG, type StorageExport, type StorageImage } from "../contract.ts";
-import type { ChannelState } from "../memory/state.ts";
+import type { ChannelSnapshot } from "../memory/state.ts";
 import { withoutSessionCursors } from "../readers.ts";
 import { decodeChannels, decodeManifest, decodeSessions } from "../snapshot/decode.ts";
 import type { SnapshotDirectory } from "../snapshot/directory.ts";
@@ -74,7 +74,7 @@ export class SnapshotExport implements StorageExport {
     }
   }
 
-  async #channels(file: string, bytes: Uint8Array): Promise<ChannelState[]> {
+  async #channels(file: string, bytes: Uint8Array): Promise<ChannelSnapshot[]> {
     const { header, body, format } = openFile(bytes, FileKind.Channels);
     const channels = decodeChannels(body, undefined, format);
     const owner = channelsFiles(channels.map(({ name, kind }) => ({ channel: name, kind })));

@@ -77,7 +77,7 @@ export async function sqliteToPostgresql(
         await ensureTables(server, target.schema, stamp.revision, stamp.now);
         await demandEmpty(server);
       },
-      (server) => new Move(file!, server, report).run(),
+      (server) => new PostgresqlImport(file!, server, report).run(),
     );
   } finally {
     file?.close();
@@ -114,7 +114,7 @@ async function demandEmpty(server: Runner): Promise<void> {
   }
 }
 
-class Move {
+class PostgresqlImport {
   constructor(
     private readonly file: DatabaseSync,
     private readonly server: Runner,

@@ -4,7 +4,7 @@ import { quoted } from "../../config/ingest_names.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
 import { type CheckedChannel, OffsetCheck } from "../check/entries.ts";
-import { type Checked, type CheckReport, Findings } from "../check/report.ts";
+import { type CheckedCounts, CheckFindings, type CheckReport } from "../check/report.ts";
 import { type CountedBucket, RollupCheck, STORED_ROLLUPS } from "../check/rollups.ts";
 import { BROADCAST_LOG, RETAINED } from "../contract.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";
@@ -15,7 +15,7 @@ import { recordSize } from "../record.ts";
 import { findServer, placeOf, type Target } from "./connection.ts";
 import { storageFailure } from "./failures.ts";
 import { hasTables, TABLE_OF_KIND } from "./schema.ts";
-import { piecesOf, type Row, rowsOf, type Runner } from "./statement.ts";
+import { piecesOf, type ResultRow, rowsOf, type Runner } from "./statement.ts";
 import { ingestTablesIn } from "./tables/schema.ts";
 
 const PIECE = 5_000;
@@ -28,18 +28,18 @@ const noExchange = (column: string) =>
   `NOT ${column} ^@ 'amq.' AND ${none(`amqp_exchange WHERE name = ${column}`)}`;
 
 /** The rows `t` of a table that meet a condition, or that `wrong` finds fault with among those. */
-type Fault = readonly [
+type FaultQuery = readonly [
   table: string,
   kind: string,
   shown: string,
   condition: string,
-  wrong?: (row: Row) => boolean,
+  wrong?: (row: ResultRow) => boolean,
 ];
 
-const FAULTS: readonly Fault[] = [
+const FAULTS: readonly FaultQuery[] = [
   ...[...Object.entries(TABLE_OF_KIND), ["append", "positions"], ["%", "held_publishes"]].map((
     [kind, table],
-  ): Fault => [
+  ): FaultQuery => [
     table,
     "has rows of no channel of its type",
     "DISTINCT channel",
@@ -148,7 +148,7 @@ const FAULTS: readonly Fault[] = [
 ];
 
 /** A broker may be running on the schema, and a replica does as well. @throws StorageFailure */
-export async function checkPostgresql(target: Target, report: CheckReport): Promise<Checked> {
+export async function checkPostgresql(target: Target, report: CheckReport): Promise<CheckedCounts> {
   let connection;
   try {
     connection = await findServer(target, {
@@ -170,7 +170,7 @@ export async function checkPostgresql(target: Target, report: CheckReport): Prom
   }
 }
 
-async function check(runner: Runner, report: CheckReport): Promise<Checked> {
+async function check(runner: Runner, report: CheckReport): Promise<CheckedCounts> {
   const count = async (table: string) =>
     (await rowsOf(runner, `SELECT count(*) FROM ${quoted(table)}`))[0][0];
   const channels = await rowsOf(
@@ -186,7 +186,7 @@ async function check(runner: Runner, report: CheckReport): Promise<Checked> {
   }
   for (const [table, kind, shown, condition, wrong = () => true] of faults) {
     report.progress(`table ${table}`);
-    const findings = new Findings(report, `table ${table}`);
+    const findings = new CheckFindings(report, `table ${table}`);
     for await (
       const rows of piecesOf(
         runner,
@@ -225,11 +225,11 @@ async function checkRollups(runner: Runner, schema: string, report: CheckReport)
 
 async function checkChannel(
   runner: Runner,
-  [name, kind, next, floor, storedBytes, storedEntries]: Row,
+  [name, kind, next, floor, storedBytes, storedEntries]: ResultRow,
   report: CheckReport,
 ): Promise<number> {
   const channel: CheckedChannel = { name, kind, next, floor };
-  const findings = new Findings(report, `channel ${name}`);
+  const findings = new CheckFindings(report, `channel ${name}`);
   if (!Object.hasOwn(TABLE_OF_KIND, kind)) {
     findings.add("is of no known type", kind);
     return 0;
@@ -275,8 +275,8 @@ async function checkChannel(
 async function checkSegments(
   runner: Runner,
   channel: string,
-  records: Row[],
-  findings: Findings,
+  records: ResultRow[],
+  findings: CheckFindings,
 ): Promise<void> {
   for (const [number, own] of Map.groupBy(records, ([offset]) => segmentOf(offset))) {
     const [stored] = await rowsOf(

@@ -10,7 +10,7 @@ export const ENDLESS_LEASE_MS = 2 ** 31 - 1;
 
 export const TRY_LOCK = `pg_try_advisory_lock(${Lock.Owner}, ${THIS_SCHEMA}::int)`;
 
-export interface Waiting {
+export interface LockWaitOptions {
   readonly signal?: AbortSignal;
   /** The server was away. The owner has lost its lock through no fault, and may come back for it. */
   readonly afterOutage?: boolean;
@@ -19,7 +19,7 @@ export interface Waiting {
 }
 
 /** For those who do not wait for an owner that lives. */
-export const AT_ONCE: Waiting = {
+export const AT_ONCE: LockWaitOptions = {
   alive(holder) {
     throw new Error(
       `is held by another broker (${holder}); stop that one, or write broker.standby: true to wait for it`,
@@ -33,7 +33,7 @@ export const AT_ONCE: Waiting = {
  */
 export async function takeLock(
   session: Runner,
-  { signal, afterOutage, alive }: Waiting,
+  { signal, afterOutage, alive }: LockWaitOptions,
 ): Promise<void> {
   let seen: { beat: number; session: number | null; at: number } | undefined;
   for (let holdBack = afterOutage;; await sleep(LOOK_EVERY_MS, undefined, { signal })) {

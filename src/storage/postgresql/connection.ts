@@ -17,7 +17,7 @@ export interface Target {
   readonly log?: Log;
 }
 
-export interface SessionOptions {
+export interface ConnectionOptions {
   readonly settings?: Readonly<Record<string, string | number>>;
   /** A server that is silent for so long counts as gone. */
   silenceMs?: number;
@@ -45,7 +45,7 @@ export function placeOf({ url, schema }: Target): string {
 }
 
 /** One session of one server. It never connects again, since locks and settings end with a session. */
-export class Connection implements Runner {
+export class PostgresqlConnection implements Runner {
   readonly #pool: postgres.Sql;
   readonly #abort = new AbortController();
   #session!: postgres.ReservedSql;
@@ -56,7 +56,7 @@ export class Connection implements Runner {
   private constructor(
     readonly server: ServerAddress,
     target: Target,
-    public options: SessionOptions,
+    public options: ConnectionOptions,
   ) {
     const { user, database, parameters } = target.url;
     const password = passwordOf(target);
@@ -87,9 +87,9 @@ export class Connection implements Runner {
   static async open(
     server: ServerAddress,
     target: Target,
-    options: SessionOptions = {},
-  ): Promise<Connection> {
-    const connection = new Connection(server, target, options);
+    options: ConnectionOptions = {},
+  ): Promise<PostgresqlConnection> {
+    const connection = new PostgresqlConnection(server, target, options);
     try {
       connection.#session = await connection.#pool.reserve();
       await connection.set({
@@ -110,7 +110,7 @@ export class Connection implements Runner {
     return this.#lost !== undefined;
   }
 
-  async set(settings: NonNullable<SessionOptions["settings"]>): Promise<void> {
+  async set(settings: NonNullable<ConnectionOptions["settings"]>): Promise<void> {
     await this.run(
       Object.entries(settings).map((pair) => ["SELECT set_config($1, $2, false)", ...pair]),
     );
@@ -162,15 +162,15 @@ export class Connection implements Runner {
  */
 export async function findServer(
   target: Target,
-  options: SessionOptions & { readonly anyRole?: boolean } = {},
+  options: ConnectionOptions & { readonly anyRole?: boolean } = {},
   suspect?: ServerAddress,
-): Promise<Connection> {
+): Promise<PostgresqlConnection> {
   const faults: string[] = [];
   let lasting = false;
   for (const server of target.url.servers.toSorted((a, b) => +(a === suspect) - +(b === suspect))) {
-    let connection: Connection | undefined;
+    let connection: PostgresqlConnection | undefined;
     try {
-      connection = await Connection.open(server, target, { ...options, settings: {} });
+      connection = await PostgresqlConnection.open(server, target, { ...options, settings: {} });
       const [[version, encoding, readOnly]] = await rowsOf(
         connection,
         `SELECT current_setting('server_version_num')::int / 10000, current_setting('server_encoding'),

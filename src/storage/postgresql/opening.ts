@@ -1,16 +1,16 @@
 import type { StoreSpec } from "../contract.ts";
-import type { Found } from "../database/messages.ts";
+import type { OpenedContents } from "../database/messages.ts";
 import { columnsOf, Raised, unnest } from "./statement.ts";
-import type { Transactions } from "./transactions.ts";
+import type { PostgresqlTransactions } from "./transactions.ts";
 import { COUNTERS_SQL } from "./writes/writer.ts";
 
 const GIVEN = `${unnest(1, ["text", "text"])} WITH ORDINALITY AS given (name, kind, place)`;
 
 /** Reads or creates the row of each store. Its cost does not grow with what the stores keep. */
 export async function openStores(
-  transactions: Transactions,
+  transactions: PostgresqlTransactions,
   specs: readonly StoreSpec[],
-): Promise<Found & { readonly unsealed: number[] }> {
+): Promise<OpenedContents & { readonly unsealed: number[] }> {
   const [names, kinds] = columnsOf(specs, "channel", "kind");
   const [counters, positions, unsealed, unclaimed] = await transactions.send([
     [`INSERT INTO channels SELECT name, kind FROM ${GIVEN} ON CONFLICT DO NOTHING`, names, kinds],

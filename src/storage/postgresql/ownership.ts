@@ -2,12 +2,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { serverText } from "../../config/postgresql_url.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { errorText, type Log } from "../../platform/log.ts";
-import { LOOK_EVERY_MS, takeLock, takeNumber, TRY_LOCK, type Waiting } from "./claim.ts";
+import { type LockWaitOptions, LOOK_EVERY_MS, takeLock, takeNumber, TRY_LOCK } from "./claim.ts";
 import {
-  Connection,
   ConnectionLost,
+  type ConnectionOptions,
   findServer,
-  type SessionOptions,
+  PostgresqlConnection,
   type Target,
 } from "./connection.ts";
 import { ensureTables, holdersOf, Lock } from "./schema.ts";
@@ -46,13 +46,13 @@ export class Ownership {
   onLost: (why: Error) => void = () => {};
   #outage: { readonly since: number; why: string } | undefined;
   #renewedAt = performance.now();
-  readonly #others = new Set<Connection>();
+  readonly #others = new Set<PostgresqlConnection>();
   readonly #stop = new AbortController();
   readonly #keeping: Promise<void>;
 
   private constructor(
     private readonly options: OwnershipOptions,
-    private session: Connection,
+    private session: PostgresqlConnection,
     private pid: number,
     readonly owner: number,
   ) {
@@ -62,7 +62,7 @@ export class Ownership {
   /** @param checks statements that fail where the server is not fit; they run before any wait */
   static async claim(
     options: OwnershipOptions,
-    waiting: Waiting,
+    waiting: LockWaitOptions,
     checks: readonly string[],
   ): Promise<Ownership> {
     const kept = sessionOptions(options);
@@ -98,7 +98,7 @@ export class Ownership {
    * Another connection to the primary. Waits for one until `waitMs` after `since`, or after the outage
    * began if that was earlier; with `Infinity`, for as long as the provider is this broker's.
    */
-  async connect(options: SessionOptions, since: number): Promise<Connection> {
+  async connect(options: ConnectionOptions, since: number): Promise<PostgresqlConnection> {
     for (;; await sleep(LOOK_EVERY_MS)) {
       if (this.ended !== undefined) throw this.ended;
       let why = this.#outage?.why;
@@ -117,8 +117,11 @@ export class Ownership {
     return performance.now() - since >= this.options.waitMs;
   }
 
-  async #beside(session: Connection, options: SessionOptions): Promise<Connection> {
-    const connection = await Connection.open(session.server, this.options, options);
+  async #beside(
+    session: PostgresqlConnection,
+    options: ConnectionOptions,
+  ): Promise<PostgresqlConnection> {
+    const connection = await PostgresqlConnection.open(session.server, this.options, options);
     if (session.closed) {
       await connection.close();
       throw new ConnectionLost("the server has closed the connection");
@@ -227,7 +230,7 @@ export class Ownership {
   }
 }
 
-function sessionOptions({ leaseMs }: OwnershipOptions): SessionOptions {
+function sessionOptions({ leaseMs }: OwnershipOptions): ConnectionOptions {
   return {
     silenceMs: leaseMs,
     // The server ends the session of a machine that is gone, even where no standby does.

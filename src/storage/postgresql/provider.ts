@@ -15,22 +15,22 @@ import {
 import { ReadPool } from "../database/read_pool.ts";
 import { sayUnclaimed } from "../database/unclaimed.ts";
 import { WriteQueue } from "../database/write_queue.ts";
-import { AT_ONCE, type Waiting } from "./claim.ts";
-import { ConnectionLost, NoPrimary, placeOf, type SessionOptions } from "./connection.ts";
+import { AT_ONCE, type LockWaitOptions } from "./claim.ts";
+import { ConnectionLost, type ConnectionOptions, NoPrimary, placeOf } from "./connection.ts";
 import { failureOf, storageFailure } from "./failures.ts";
 import { openStores } from "./opening.ts";
 import { Ownership, type OwnershipOptions } from "./ownership.ts";
-import { Reader } from "./reads/reader.ts";
-import { Reads } from "./reads/reads.ts";
-import { Segments } from "./reads/segments.ts";
+import { PostgresqlReader } from "./reads/reader.ts";
+import { PostgresqlReads } from "./reads/reads.ts";
+import { PostgresqlSegments } from "./reads/segments.ts";
 import { ValueAges } from "./reads/value_ages.ts";
 import type { IngestTable } from "../ingest.ts";
 import { PostgresqlIngest } from "./tables/store.ts";
 import { TableMaintenance } from "./tables/maintenance.ts";
 import { TableWrites } from "./tables/writes.ts";
-import { HAS_STANDBY, Transactions } from "./transactions.ts";
+import { HAS_STANDBY, PostgresqlTransactions } from "./transactions.ts";
 import { countUsage, USED } from "./usage.ts";
-import { Writer } from "./writes/writer.ts";
+import { PostgresqlWriter } from "./writes/writer.ts";
 
 /** A transaction costs a round trip and mostly a flush, so groups are larger than in a file. */
 const GROUP_SIZES = { entries: 1024, writes: 64 };
@@ -63,15 +63,15 @@ export interface PostgresqlProviderOptions
   readonly onFatal: (failure: StorageFailure) => void;
 }
 
-interface Open extends OpenDatabase {
-  readonly writer: Writer;
+interface OpenPostgresql extends OpenDatabase {
+  readonly writer: PostgresqlWriter;
 }
 
 /** A provider kept in one schema of a PostgreSQL database. It has no threads: the server does the work. */
-export class PostgresqlProvider extends DatabaseProvider<Open> {
+export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   readonly kind = "postgresql";
   readonly #place: string;
-  readonly #session: SessionOptions;
+  readonly #session: ConnectionOptions;
   readonly #ages = new ValueAges();
   #ownership: Ownership | undefined;
   #bytesOnDisk = 0;
@@ -119,7 +119,7 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
     }
   }
 
-  async #claim(waiting: Waiting): Promise<Ownership> {
+  async #claim(waiting: LockWaitOptions): Promise<Ownership> {
     const checks = this.options.acknowledge === "replicated" ? [`SELECT ${HAS_STANDBY}`] : [];
     return this.#ownership ??= await Ownership.claim(this.options, waiting, checks);
   }
@@ -141,11 +141,11 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
     }
   }
 
-  async #assemble(ownership: Ownership, specs: readonly StoreSpec[]): Promise<Open> {
+  async #assemble(ownership: Ownership, specs: readonly StoreSpec[]): Promise<OpenPostgresql> {
     const { options } = this;
     const { maxBytes, reserveBytes, timers, log, name: provider } = options;
     const place = this.#place;
-    const transactions = new Transactions(ownership, options.acknowledge, this.#session);
+    const transactions = new PostgresqlTransactions(ownership, options.acknowledge, this.#session);
     const patience = timers.after(
       options.waitMs,
       () => ownership.lose(this.#silence(transactions)),
@@ -164,10 +164,10 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
       upkeeps.map(({ table }) => table.name),
     );
     const [[[used]]] = await transactions.atLength(counting, [[USED]]);
-    const [segments, ages] = [new Segments(states, found.unsealed), this.#ages];
+    const [segments, ages] = [new PostgresqlSegments(states, found.unsealed), this.#ages];
     await segments.catchUp(transactions);
     const tables = new TableWrites(upkeeps, transactions);
-    const writer = new Writer({
+    const writer = new PostgresqlWriter({
       place,
       transactions,
       states,
@@ -189,7 +189,7 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
       failed: ({ text, decided }) => decided || this.notWritten(text),
       thrown: (error) => this.untold(error),
     });
-    const statements = new Reads(states, segments, ages);
+    const statements = new PostgresqlReads(states, segments, ages);
     const reader = this.#readLink(statements);
     const reads = new ReadPool({
       place,
@@ -224,7 +224,7 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
   }
 
   /** While one transaction stays without an answer, what waits behind it is refused. */
-  #writeLink(writer: Writer, transactions: Transactions): Link<WriteRequest> {
+  #writeLink(writer: PostgresqlWriter, transactions: PostgresqlTransactions): Link<WriteRequest> {
     const { timers, waitMs } = this.options;
     const stall = () => {
       const failure = storageFailure(new Error(this.#silence(transactions)), this.#place);
@@ -250,15 +250,15 @@ export class PostgresqlProvider extends DatabaseProvider<Open> {
     };
   }
 
-  #silence({ unsettled }: Transactions): string {
+  #silence({ unsettled }: PostgresqlTransactions): string {
     const why = unsettled === undefined
       ? "the server is gone, or waits for a lock or for its synchronous standby"
       : errorText(unsettled);
     return `no commit within ${this.options.waitMs} ms: ${why}`;
   }
 
-  #readLink(reads: Reads): Link<ReadRequest> {
-    const reader = new Reader(this.#ownership!, this.#session);
+  #readLink(reads: PostgresqlReads): Link<ReadRequest> {
+    const reader = new PostgresqlReader(this.#ownership!, this.#session);
     return {
       ask: ({ read }, _, answered) => {
         reads.read(reader, read)

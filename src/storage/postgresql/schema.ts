@@ -25,10 +25,10 @@ export const FLOWING = `autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum
 /** No index has a column that changes, so with room on its page an update needs no vacuum at all. */
 const REWRITTEN = `fillfactor = 70, ${FLOWING}`;
 
-type Table = readonly [columns: string, key: string, settings: string];
+type TableDefinition = readonly [columns: string, key: string, settings: string];
 
 /** What a provider keeps, and a migration moves. */
-export const TABLES: Readonly<Record<string, Table>> = {
+export const TABLES: Readonly<Record<string, TableDefinition>> = {
   // `entries`, and the bytes of a queue, are stored so that a takeover counts nothing.
   channels: [
     `name ${KEY}, kind text NOT NULL, next bigint NOT NULL DEFAULT 1, floor bigint NOT NULL DEFAULT 1,
@@ -124,7 +124,7 @@ export const TABLES: Readonly<Record<string, Table>> = {
 export const TABLE_OF_KIND = { append: "records", latest: "latest_values", queue: "queue_items" };
 
 /** What stays with the schema. */
-const HOUSEKEEPING: Readonly<Record<string, Table>> = {
+const HOUSEKEEPING: Readonly<Record<string, TableDefinition>> = {
   meta: [
     "created_by text NOT NULL, created_at bigint NOT NULL, version integer",
     "version",

@@ -6,9 +6,9 @@ export type Statement = readonly [text: string, ...values: Value[]];
 
 /** Columns in the order of the SELECT. A `bigint` is a Number where that is exact, and else a BigInt. */
 // deno-lint-ignore no-explicit-any
-export type Row = any[];
+export type ResultRow = any[];
 
-export interface Rows extends Array<Row> {
+export interface Rows extends Array<ResultRow> {
   /** Rows that the statement changed. */
   readonly count: number;
 }
@@ -27,7 +27,7 @@ export async function* piecesOf(
   runner: Runner,
   size: number,
   ...[select, ...values]: Statement
-): AsyncGenerator<Row[]> {
+): AsyncGenerator<ResultRow[]> {
   await rowsOf(runner, `DECLARE pieces NO SCROLL CURSOR FOR ${select}`, ...values);
   for (let count = size; count === size;) {
     const rows = await rowsOf(runner, `FETCH ${size} FROM pieces`);

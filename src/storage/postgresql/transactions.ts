@@ -1,7 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { PostgresqlProviderConfiguration } from "../../config/configuration.ts";
 import { LOOK_EVERY_MS } from "./claim.ts";
-import { type Connection, ConnectionLost, type SessionOptions, sqlState } from "./connection.ts";
+import {
+  ConnectionLost,
+  type ConnectionOptions,
+  type PostgresqlConnection,
+  sqlState,
+} from "./connection.ts";
 import type { Ownership } from "./ownership.ts";
 import { holdersOf, Lock, THIS_SCHEMA } from "./schema.ts";
 import { Raised, type Rows, rowsOf, type Runner, type Statement } from "./statement.ts";
@@ -20,17 +25,17 @@ const FENCE = `UPDATE saguin_owner SET mark = CASE WHEN owner = $1 AND mark = $2
  * The transactions of the one connection that writes, one at a time. Each checks the owner's number and
  * leaves its own as a mark, so that it is known to have committed or not, whenever the connection dies.
  */
-export class Transactions implements Runner {
+export class PostgresqlTransactions implements Runner {
   /** What last kept an outcome from being found out. */
   unsettled: unknown;
-  #connection: Connection | undefined;
+  #connection: PostgresqlConnection | undefined;
   readonly #fence: string;
-  readonly #options: SessionOptions;
+  readonly #options: ConnectionOptions;
 
   constructor(
     private readonly ownership: Ownership,
     private readonly acknowledge: Acknowledge,
-    options: SessionOptions,
+    options: ConnectionOptions,
   ) {
     this.#fence = acknowledge === "replicated" ? `${FENCE} RETURNING ${HAS_STANDBY}` : FENCE;
     const synchronous_commit = acknowledge === "committed" ? "off" : "on";
@@ -87,7 +92,7 @@ export class Transactions implements Runner {
   }
 
   /** Tries again for as long as work may wait. What it throws has left nothing, unless ownership ended. */
-  async #attempt<T>(work: (connection: Connection) => Promise<T>): Promise<T> {
+  async #attempt<T>(work: (connection: PostgresqlConnection) => Promise<T>): Promise<T> {
     const { ownership } = this;
     for (const since = performance.now();; await sleep(LOOK_EVERY_MS)) {
       try {
@@ -103,7 +108,7 @@ export class Transactions implements Runner {
   }
 
   async #commit(
-    connection: Connection,
+    connection: PostgresqlConnection,
     statements: readonly Statement[],
     reads: readonly Statement[],
   ): Promise<Rows[]> {
@@ -122,7 +127,10 @@ export class Transactions implements Runner {
   }
 
   /** A commit whose wait for the standby was cancelled is reported as a success, with a warning. */
-  async #durably(connection: Connection, statements: readonly Statement[]): Promise<Rows[]> {
+  async #durably(
+    connection: PostgresqlConnection,
+    statements: readonly Statement[],
+  ): Promise<Rows[]> {
     const { warnings } = connection;
     const results = await connection.run(statements);
     if (connection.warnings === warnings || this.acknowledge !== "replicated") return results;

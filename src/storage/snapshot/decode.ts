@@ -9,7 +9,7 @@ import type {
   StoredSubscription,
   StoredWill,
 } from "../contract.ts";
-import type { ChannelState } from "../memory/state.ts";
+import type { ChannelSnapshot } from "../memory/state.ts";
 import { type QoS } from "../record.ts";
 import { ByteReader } from "./byte_reader.ts";
 import { decodeRecord, headers, message, properties, SMALLEST } from "./decode_record.ts";
@@ -39,7 +39,7 @@ export function decodeChannels(
   body: Uint8Array,
   packed: (channel: string) => boolean = () => false,
   format?: number,
-): ChannelState[] {
+): ChannelSnapshot[] {
   const from = new ByteReader(body, format);
   const channels = from.list(SMALLEST.channel, () => channel(from, packed));
   from.end();
@@ -71,7 +71,7 @@ export function decodeSessions(
   return { sessions, groups };
 }
 
-function channel(from: ByteReader, packed: (channel: string) => boolean): ChannelState {
+function channel(from: ByteReader, packed: (channel: string) => boolean): ChannelSnapshot {
   const name = from.text();
   const kind = STORE_KINDS[from.oneOf(STORE_KINDS.length)];
   const next = from.offset();

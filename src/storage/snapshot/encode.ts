@@ -10,7 +10,7 @@ import type {
   StoredWill,
 } from "../contract.ts";
 import { originText } from "../in_flight.ts";
-import type { ChannelState } from "../memory/state.ts";
+import type { ChannelSnapshot } from "../memory/state.ts";
 import {
   type Headers,
   type Message,
@@ -22,7 +22,7 @@ import type { ByteWriter } from "./byte_writer.ts";
 import { IN_FLIGHT_STATES, type ManifestEntry, STORE_KINDS } from "./format.ts";
 
 /** A channel to encode. Its oldest records may still be packed as the last snapshot had them. */
-export type EncodedChannel = ChannelImage & Pick<ChannelState, "packed">;
+export type EncodedChannel = ChannelImage & Pick<ChannelSnapshot, "packed">;
 
 /**
  * The bodies of the three kinds of files. The generators stop where the buffer is full and has to be

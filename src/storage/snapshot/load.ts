@@ -7,7 +7,7 @@ import {
   StorageFailure,
   type StoreSpec,
 } from "../contract.ts";
-import type { ChannelState } from "../memory/state.ts";
+import type { ChannelSnapshot } from "../memory/state.ts";
 import { withoutSessionCursors } from "../readers.ts";
 import { decodeChannels, decodeManifest, decodeSessions } from "./decode.ts";
 import type { SnapshotDirectory } from "./directory.ts";
@@ -62,7 +62,7 @@ export class SnapshotLoader {
    */
   async load(
     stores: readonly StoreSpec[],
-    restore: (state: ChannelState) => void,
+    restore: (state: ChannelSnapshot) => void,
   ): Promise<LoadedSnapshot> {
     const files = channelsFiles(stores);
     await this.#checkNames(files);
@@ -137,7 +137,7 @@ export class SnapshotLoader {
     return { at: await newestWrite(snapshots, read), files: undefined };
   }
 
-  async #channels({ file, stores }: ChannelsFile, last: LastStop): Promise<ChannelState[]> {
+  async #channels({ file, stores }: ChannelsFile, last: LastStop): Promise<ChannelSnapshot[]> {
     const names = stores.map(({ channel }) => channel);
     // The log loses records from its middle, and its sessions are held against each of them.
     const decode = (body: Uint8Array, format: number) =>
@@ -150,7 +150,7 @@ export class SnapshotLoader {
         const found = content.map(({ name }) => name).join(", ");
         throw new SnapshotFault(`holds ${found || "no channel"}, not ${names[0]}`);
       }
-      const channels: ChannelState[] = [];
+      const channels: ChannelSnapshot[] = [];
       for (const { channel, kind } of stores) {
         const state = content.find(({ name }) => name === channel);
         if (state === undefined) continue;
@@ -168,7 +168,7 @@ export class SnapshotLoader {
     }
   }
 
-  #withoutHolds(file: string, state: ChannelState): ChannelState {
+  #withoutHolds(file: string, state: ChannelSnapshot): ChannelSnapshot {
     const { length } = state.holds;
     if (length === 0) return state;
     this.#abandonedHolds += length;

@@ -1,6 +1,6 @@
 import { sessionReader } from "../contract.ts";
 import type { InFlight, Position, SessionImage } from "../contract.ts";
-import type { ChannelState } from "../memory/state.ts";
+import type { ChannelSnapshot } from "../memory/state.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import type { StoredSession } from "./decode.ts";
 import { SnapshotFault } from "./format.ts";
@@ -12,7 +12,7 @@ import { areValidRanges, rangesEnd, rangesField } from "../acknowledged_ranges.t
  *
  * @return everything that contradicts, each as the end of a sentence about the channel
  */
-export function* contradictions(channel: ChannelState): Generator<string> {
+export function* contradictions(channel: ChannelSnapshot): Generator<string> {
   const { next, floor } = channel;
   if (floor < 1 || floor > next) yield `has floor ${floor} and next offset ${next}`;
   let last = 0;
@@ -38,13 +38,13 @@ export function* contradictions(channel: ChannelState): Generator<string> {
   for (const packet of repeated(packets)) yield `holds packet ${packet} twice`;
 }
 
-function* offsetsOf({ kind, packed, records, jobs }: ChannelState): Generator<Offset> {
+function* offsetsOf({ kind, packed, records, jobs }: ChannelSnapshot): Generator<Offset> {
   if (packed !== undefined) yield* packed.offsets();
   for (const { offset } of kind === "queue" ? jobs : records) yield offset;
 }
 
 /** @throws SnapshotFault for the first contradiction */
-export function checkChannel(channel: ChannelState): void {
+export function checkChannel(channel: ChannelSnapshot): void {
   for (const says of contradictions(channel)) {
     throw new SnapshotFault(`contradicts itself: channel ${channel.name} ${says}`);
   }

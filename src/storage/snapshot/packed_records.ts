@@ -10,7 +10,7 @@ const PIECE_BYTES = 256 * 1024;
 const SMALLEST_PIECE = 1024;
 
 /** Consecutive records as they stand in a file. */
-interface Piece {
+interface RecordChunk {
   readonly bytes: Uint8Array;
   readonly view: DataView;
   /** Where each record begins. */
@@ -27,7 +27,7 @@ interface Piece {
  * one of them does; so each piece that goes takes another one out of it, and half-way the file is let go.
  */
 export class PackedRecords {
-  #pieces: Piece[];
+  #pieces: RecordChunk[];
   /** Place of the lowest record in the first piece. */
   #head = 0;
   #length: number;
@@ -36,9 +36,9 @@ export class PackedRecords {
   /** The last piece while records are added to it. */
   #open: { readonly bytes: Uint8Array; readonly starts: number[]; used: number } | undefined;
   #reader: ByteReader | undefined;
-  #readerOf: Piece | undefined;
+  #readerOf: RecordChunk | undefined;
 
-  private constructor(pieces: Piece[], length: number, readonly bytes: number) {
+  private constructor(pieces: RecordChunk[], length: number, readonly bytes: number) {
     this.#pieces = pieces;
     this.#length = length;
   }
@@ -54,7 +54,7 @@ export class PackedRecords {
   static read(from: ByteReader): PackedRecords {
     const count = from.count(SMALLEST.record);
     const scan = new PlainScan(from.body);
-    const pieces: Piece[] = [];
+    const pieces: RecordChunk[] = [];
     let starts: number[] = [];
     let begin = from.at;
     let size = 0;
@@ -216,7 +216,7 @@ export class PackedRecords {
   }
 
   /** Calls `visit` with the places from offset `from` on, until it answers false. */
-  #places(from: Offset, visit: (piece: Piece, place: number) => boolean): void {
+  #places(from: Offset, visit: (piece: RecordChunk, place: number) => boolean): void {
     const pieces = this.#pieces;
     let low = 0;
     let high = pieces.length;
@@ -234,7 +234,7 @@ export class PackedRecords {
     }
   }
 
-  #readerAt(piece: Piece, at: number): ByteReader {
+  #readerAt(piece: RecordChunk, at: number): ByteReader {
     if (this.#readerOf !== piece) {
       this.#readerOf = piece;
       this.#reader = new ByteReader(piece.bytes);
@@ -245,12 +245,12 @@ export class PackedRecords {
   }
 }
 
-function pieceOf(bytes: Uint8Array, starts: ArrayLike<number>): Piece {
+function pieceOf(bytes: Uint8Array, starts: ArrayLike<number>): RecordChunk {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   return { bytes, view, starts: Uint32Array.from(starts), firstOffset: offsetOf(view, 0) };
 }
 
-function offsetAt({ view, starts }: Piece, place: number): Offset {
+function offsetAt({ view, starts }: RecordChunk, place: number): Offset {
   return offsetOf(view, starts[place]);
 }
 
@@ -258,19 +258,19 @@ function offsetOf(view: DataView, at: number): Offset {
   return view.getUint32(at + 4, true) * 0x1_0000_0000 + view.getUint32(at, true);
 }
 
-function timeAt(piece: Piece, place: number): Nanoseconds {
+function timeAt(piece: RecordChunk, place: number): Nanoseconds {
   return piece.view.getBigInt64(placeOfTime(piece, place), true);
 }
 
 /** Behind the offset, the message id and the topic. */
-function placeOfTime({ view, starts }: Piece, place: number): number {
+function placeOfTime({ view, starts }: RecordChunk, place: number): number {
   let at = starts[place] + 8;
   at += 4 + view.getUint32(at, true);
   return at + 4 + view.getUint32(at, true);
 }
 
 /** `recordSize` of a record: the lengths of id, topic, User Properties and payload. */
-function sizeAt({ view, starts }: Piece, place: number): number {
+function sizeAt({ view, starts }: RecordChunk, place: number): number {
   let size = 0;
   let at = starts[place] + 8;
   const add = () => {
@@ -289,7 +289,7 @@ function sizeAt({ view, starts }: Piece, place: number): number {
 }
 
 /** Place of the first record from `head` on that is at or past `offset`. */
-function placeOf(piece: Piece, offset: Offset, head: number): number {
+function placeOf(piece: RecordChunk, offset: Offset, head: number): number {
   let low = head;
   let high = piece.starts.length;
   while (low < high) {

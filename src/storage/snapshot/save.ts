@@ -1,7 +1,7 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { errorText } from "../../platform/log.ts";
 import type { GroupImage, SessionImage } from "../contract.ts";
-import type { ChannelState, ProviderState } from "../memory/state.ts";
+import type { ChannelSnapshot, ProviderState } from "../memory/state.ts";
 import { withSessionCursors } from "../readers.ts";
 import { ByteWriter } from "./byte_writer.ts";
 import { crc32c } from "./crc32c.ts";
@@ -120,7 +120,7 @@ function manifestEntry({ file, stores }: ChannelsFile): ManifestEntry {
 }
 
 /** Sorts values by offset, and adds the sessions' cursors to the broadcast log. */
-function asStored(channel: ChannelState, { sessions }: ProviderState): ChannelState {
+function asStored(channel: ChannelSnapshot, { sessions }: ProviderState): ChannelSnapshot {
   if (channel.kind !== "latest") return withSessionCursors(channel, sessions);
   return { ...channel, records: channel.records.toSorted((a, b) => a.offset - b.offset) };
 }

@@ -2,7 +2,7 @@ import type { Clock, Nanoseconds } from "../../platform/clock.ts";
 import { errorText, type Log } from "../../platform/log.ts";
 import { StorageFailure, type StoreSpec } from "../contract.ts";
 import { ProviderLock } from "../lock.ts";
-import type { ChannelState, ProviderState } from "../memory/state.ts";
+import type { ChannelSnapshot, ProviderState } from "../memory/state.ts";
 import type { SnapshotDirectory } from "./directory.ts";
 import { LOCK_FILE } from "./file_names.ts";
 import type { ManifestEntry } from "./format.ts";
@@ -33,7 +33,7 @@ export class SnapshotStore {
   /** Takes the lock before anything else, then reads what there is. @throws StorageFailure */
   async open(
     stores: readonly StoreSpec[],
-    restore: (state: ChannelState) => void,
+    restore: (state: ChannelSnapshot) => void,
   ): Promise<LoadedSnapshot> {
     const { directory } = this.settings;
     try {

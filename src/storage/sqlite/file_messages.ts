@@ -2,7 +2,7 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { StoreSpec } from "../contract.ts";
 import type {
-  Found,
+  OpenedContents,
   PackedPublishes,
   ReadRequest,
   ResetLog,
@@ -62,7 +62,7 @@ export type WriterRequest =
 export type ReaderRequest = OpenReader | ReadRequest | Close;
 export type CheckpointerRequest = OpenReader | Checkpoint | Close;
 
-export interface Opened extends Found {
+export interface Opened extends OpenedContents {
   readonly pageSize: number;
   readonly pages: number;
   /** Pages at which publishes stop, and pages in all; undefined without a bound. */

@@ -6,7 +6,7 @@ import * as amqp from "../support/amqp_bytes.ts";
 import { text } from "../support/client.ts";
 import { AmqpHouse } from "../support/house.ts";
 import { QueueEntry } from "../../../src/amqp/queues/entry.ts";
-import type { Source } from "../../../src/amqp/queues/source.ts";
+import type { ConsumerSource } from "../../../src/amqp/queues/source.ts";
 
 Deno.test("A34 a name we make begins amq.gen- and is never the same", async () => {
   await using house = await AmqpHouse.open();
@@ -334,7 +334,7 @@ Deno.test("A55 ready entries keep their order whatever comes back, comes new or 
     let next = 0;
     const push = () => {
       const entry = new QueueEntry(
-        {} as Source,
+        {} as ConsumerSource,
         ++next,
         next,
         false,

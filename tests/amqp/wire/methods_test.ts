@@ -6,14 +6,14 @@ import { WireFault } from "../../../src/amqp/wire/fault.ts";
 import { FrameWriter } from "../../../src/amqp/wire/frame_writer.ts";
 import { type Method, METHODS, readMethod } from "../../../src/amqp/wire/methods.ts";
 import { readProperties } from "../../../src/amqp/wire/properties.ts";
-import { Reader } from "../../../src/amqp/wire/reader.ts";
+import { FieldReader } from "../../../src/amqp/wire/reader.ts";
 import { encodeTable, type FieldTable, type FieldValue } from "../../../src/amqp/wire/table.ts";
 import { canonicalTable, readTable } from "../../../src/amqp/wire/table.ts";
 import { type Random, seeded } from "../../support/random.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 
-function readerOf(bytes: Uint8Array): Reader {
-  const reader = new Reader();
+function readerOf(bytes: Uint8Array): FieldReader {
+  const reader = new FieldReader();
   reader.begin(bytes, 0, bytes.length);
   return reader;
 }

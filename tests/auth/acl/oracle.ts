@@ -2,7 +2,7 @@
  * What an ACL file says, written as plainly as possible: every rule looked at for every question, and
  * one filter held against another by trying every topic. The tests hold the compiled rules against this.
  */
-import type { Channel } from "../../../src/config/configuration.ts";
+import type { ChannelConfiguration } from "../../../src/config/configuration.ts";
 import { everySequence, plainExactness, plainMatches } from "../../topics/oracle.ts";
 
 export interface WrittenRule {
@@ -48,7 +48,7 @@ export class Universe {
 export class Oracle {
   constructor(
     private readonly written: WrittenAcl,
-    private readonly channels: readonly Channel[],
+    private readonly channels: readonly ChannelConfiguration[],
     private readonly universe: Universe,
   ) {}
 

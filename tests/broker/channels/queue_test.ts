@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { AppendChannel } from "../../../src/broker/channels/append.ts";
-import { QueueChannel, type QueuePolicy } from "../../../src/broker/channels/queue.ts";
+import { type JobPolicy, QueueChannel } from "../../../src/broker/channels/queue.ts";
 import type { Sent } from "../../support/generate_deliveries.ts";
 import type { Session } from "../../../src/broker/session/session.ts";
 import { StorageFailure } from "../../../src/storage/contract.ts";
@@ -14,7 +14,7 @@ class QueueRig extends Rig {
   queue!: QueueChannel;
   readDeadLetters!: AppendChannel;
 
-  static async open(policy: Partial<QueuePolicy> = {}, filter = "jobs/#"): Promise<QueueRig> {
+  static async open(policy: Partial<JobPolicy> = {}, filter = "jobs/#"): Promise<QueueRig> {
     const rig = new QueueRig();
     await rig.open({ channel: "jobs", kind: "queue" }, { channel: "jobs__dlq", kind: "append" });
     rig.start(policy, filter);
@@ -22,7 +22,7 @@ class QueueRig extends Rig {
   }
 
   /** The channels at work on what is stored; again for a restart. */
-  start(policy: Partial<QueuePolicy> = {}, filter = "jobs/#"): void {
+  start(policy: Partial<JobPolicy> = {}, filter = "jobs/#"): void {
     const { provider, context } = this;
     const store = provider.append("jobs__dlq");
     const start = { start: "floor" } as const;

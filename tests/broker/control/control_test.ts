@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import type { Channel as ChannelConfiguration } from "../../../src/config/configuration.ts";
+import type { ChannelConfiguration } from "../../../src/config/configuration.ts";
 import { AppendChannel } from "../../../src/broker/channels/append.ts";
 import { LatestChannel } from "../../../src/broker/channels/latest.ts";
 import { QueueChannel } from "../../../src/broker/channels/queue.ts";
 import { ControlTopics } from "../../../src/broker/control/control.ts";
-import type { Verb } from "../../../src/broker/control/request.ts";
+import type { ControlVerb } from "../../../src/broker/control/request.ts";
 import type { PublishRequest } from "../../../src/broker/publishing/publish.ts";
 import type { Refusal } from "../../../src/broker/refusals/reason.ts";
 import { type Placement, Routes } from "../../../src/broker/routes.ts";
@@ -21,7 +21,7 @@ class ControlRig extends Rig {
   work!: QueueChannel;
   readonly hungUp: string[] = [];
   readonly connected = new Set<string>();
-  denied = new Set<Verb | "disconnect">();
+  denied = new Set<ControlVerb | "disconnect">();
   #control!: ControlTopics;
   #routes!: Routes<Channel>;
 
@@ -94,7 +94,7 @@ class ControlRig extends Rig {
     );
   }
 
-  #granted(verbs: Verb[]): Verb[] {
+  #granted(verbs: ControlVerb[]): ControlVerb[] {
     return verbs.filter((verb) => !this.denied.has(verb));
   }
 
@@ -233,7 +233,7 @@ Deno.test("06 3 the catalogue says what a channel is, as written", async () => {
 
 Deno.test("06 3 an unknown channel and one without a verb have the same empty answer", async () => {
   const rig = await ControlRig.open();
-  rig.denied = new Set<Verb>(["write", "consume"]);
+  rig.denied = new Set<ControlVerb>(["write", "consume"]);
   for (const name of ["nosuch", "work"]) {
     const asker = rig.session("asker");
     assert.equal(await rig.ask(asker, `$saguin/catalogue/${name}`, ""), undefined);

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import type { WindowEntry } from "../../../src/broker/session/window.ts";
 import type { Session } from "../../../src/broker/session/session.ts";
 import { quiet, Rig } from "../rig.ts";
-import type { Source } from "../../../src/broker/session/outbox.ts";
+import type { DeliverySource } from "../../../src/broker/session/outbox.ts";
 
 /** Has `left` deliveries to make at QoS 1, `quantum` of them a pump. */
-class Backlog implements Source {
+class Backlog implements DeliverySource {
   pumps = 0;
   constructor(
     private readonly rig: Rig,

@@ -1,7 +1,7 @@
 /** The checker on directories of snapshots. */
 import assert from "node:assert/strict";
 import { BROADCAST_LOG, RETAINED } from "../../../src/storage/contract.ts";
-import type { ChannelState, ProviderState } from "../../../src/storage/memory/state.ts";
+import type { ChannelSnapshot, ProviderState } from "../../../src/storage/memory/state.ts";
 import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
 import { type Deliveries, Dice, draw } from "../conformance/random_steps.ts";
 import { message } from "../conformance/subject.ts";
@@ -29,7 +29,7 @@ function records(...offsets: number[]) {
   return offsets.map((offset) => ({ offset, message: message(`t/${offset}`, "x") }));
 }
 
-function channel(name: string, fields: Partial<ChannelState> = {}): ChannelState {
+function channel(name: string, fields: Partial<ChannelSnapshot> = {}): ChannelSnapshot {
   return {
     name,
     kind: "append",

@@ -1,7 +1,7 @@
 /** What migrations are tried on: providers' contents of every shape, and who hears of a migration. */
 import type { Position, SessionImage } from "../../../src/storage/contract.ts";
 import { BROADCAST_LOG, RETAINED } from "../../../src/storage/contract.ts";
-import type { ChannelState, ProviderState } from "../../../src/storage/memory/state.ts";
+import type { ChannelSnapshot, ProviderState } from "../../../src/storage/memory/state.ts";
 import type { MigrationReport, MovedSessions } from "../../../src/storage/migrate/report.ts";
 import {
   type Headers,
@@ -146,9 +146,9 @@ function span(dice: Dice, most: number, gaps: boolean) {
 function channel(
   dice: Dice,
   name: string,
-  kind: ChannelState["kind"],
+  kind: ChannelSnapshot["kind"],
   most: number,
-): ChannelState {
+): ChannelSnapshot {
   const { floor, next, offsets } = span(dice, most, kind !== "append");
   const entries = offsets.map((offset, i) => ({
     offset,
@@ -207,8 +207,8 @@ export async function writeSnapshots(
 }
 
 /** What a directory's files of channels hold, by name; views of payloads made into copies. */
-export function readSnapshots(path: string): Map<string, ChannelState> {
-  const found = new Map<string, ChannelState>();
+export function readSnapshots(path: string): Map<string, ChannelSnapshot> {
+  const found = new Map<string, ChannelSnapshot>();
   for (const { name } of Deno.readDirSync(path)) {
     if (!name.endsWith(".snapshot")) continue;
     const { body } = openFile(Deno.readFileSync(`${path}/${name}`), FileKind.Channels);
@@ -217,7 +217,7 @@ export function readSnapshots(path: string): Map<string, ChannelState> {
   return found;
 }
 
-function owned(state: ChannelState): ChannelState {
+function owned(state: ChannelSnapshot): ChannelSnapshot {
   const own = <T extends { readonly message: Message }>(entry: T): T => ({
     ...entry,
     message: { ...entry.message, payload: entry.message.payload.slice() },
@@ -231,8 +231,8 @@ function owned(state: ChannelState): ChannelState {
 }
 
 /** The channels of a state as `readSnapshots` returns them, which is without the broadcast log. */
-export function movable(state: ProviderState): Map<string, ChannelState> {
-  const used = new Map<string, ChannelState>();
+export function movable(state: ProviderState): Map<string, ChannelSnapshot> {
+  const used = new Map<string, ChannelSnapshot>();
   for (const channel of state.channels) {
     if (channel.name === BROADCAST_LOG) continue;
     used.set(

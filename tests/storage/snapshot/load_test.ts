@@ -5,7 +5,7 @@ import { crc32c } from "../../../src/storage/snapshot/crc32c.ts";
 import { encodeChannels, encodeSessions } from "../../../src/storage/snapshot/encode.ts";
 import { headerBytes } from "../../../src/storage/snapshot/file_header.ts";
 import { FileKind } from "../../../src/storage/snapshot/format.ts";
-import type { ChannelState } from "../../../src/storage/memory/state.ts";
+import type { ChannelSnapshot } from "../../../src/storage/memory/state.ts";
 import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
 import type { InFlight, Position, SessionImage } from "../../../src/storage/contract.ts";
 import { Dice } from "../conformance/random_steps.ts";
@@ -60,7 +60,7 @@ function file(kind: FileKind, encode: (out: ByteWriter) => Generator<void>): Uin
   return out.written().slice();
 }
 
-function channel(fields: Partial<ChannelState>): ChannelState {
+function channel(fields: Partial<ChannelSnapshot>): ChannelSnapshot {
   return {
     name: "events",
     kind: "append",
@@ -74,7 +74,7 @@ function channel(fields: Partial<ChannelState>): ChannelState {
   };
 }
 
-function channels(...states: ChannelState[]): Uint8Array {
+function channels(...states: ChannelSnapshot[]): Uint8Array {
   return file(FileKind.Channels, (out) => encodeChannels(out, states));
 }
 
@@ -220,7 +220,7 @@ Deno.test("S76 a file under another channel's name refuses the start", () =>
 Deno.test("S57 what contradicts itself refuses the start, whatever its checksum says", () =>
   stopped(async (stage) => {
     const { directory } = stage;
-    const says = async (fields: Partial<ChannelState>) => {
+    const says = async (fields: Partial<ChannelSnapshot>) => {
       const name = fields.name ?? "events";
       const before = directory.get(`${name}.snapshot`)!;
       directory.put(`${name}.snapshot`, channels(channel(fields)));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { JobsAnswer } from "../../../src/storage/database/messages.ts";
-import { Reads } from "../../../src/storage/sqlite/workers/reads.ts";
+import { SqliteReads } from "../../../src/storage/sqlite/workers/reads.ts";
 import { inTempDir, message, publish, withProvider } from "./support/provider.ts";
 import { openDatabase } from "../../support/database.ts";
 
@@ -21,6 +21,6 @@ Deno.test("a page of jobs is full though some are resolved between the statement
       return 1;
     });
     const read = { op: "jobs", store: 0, from: 1, max: 2, maxBytes: 100 } as const;
-    const { attempts } = new Reads(reader, ["jobs"]).read(read) as JobsAnswer;
+    const { attempts } = new SqliteReads(reader, ["jobs"]).read(read) as JobsAnswer;
     assert.deepEqual({ resolved, read: attempts.length }, { resolved: 2, read: 2 });
   }));

@@ -1,23 +1,23 @@
 import assert from "node:assert/strict";
 import type { StoreSpec } from "../../../src/storage/contract.ts";
 import type {
-  Answer,
   PublishAnswer,
+  WorkerReply,
   Write,
   WriteAnswer,
 } from "../../../src/storage/database/messages.ts";
 import type { Opened } from "../../../src/storage/sqlite/file_messages.ts";
 import { FIRST_OF_ENTRY, RowKind } from "../../../src/storage/database/messages.ts";
 import { Packer } from "../../../src/storage/database/packing.ts";
-import { Writer } from "../../../src/storage/sqlite/workers/writer.ts";
+import { SqliteWriter } from "../../../src/storage/sqlite/workers/writer.ts";
 import { inTempDir, message } from "./support/provider.ts";
 
 const SPECS: StoreSpec[] = [{ channel: "readings", kind: "append" }];
 
 /** The writer itself, in this thread. */
 async function withWriter(
-  use: (writer: Writer, publishWaits: Int32Array, opened: Opened) => void,
-  writer = new Writer(),
+  use: (writer: SqliteWriter, publishWaits: Int32Array, opened: Opened) => void,
+  writer = new SqliteWriter(),
 ): Promise<void> {
   await inTempDir((filePath) => {
     const publishWaits = new SharedArrayBuffer(4);
@@ -30,7 +30,7 @@ async function withWriter(
       maxBytes: undefined,
       reserveBytes: 0,
       publishWaits,
-    }) as Answer;
+    }) as WorkerReply;
     assert.ok("value" in answer);
     try {
       use(writer, new Int32Array(publishWaits), answer.value as Opened);
@@ -50,15 +50,15 @@ function position(i: number): Write {
   };
 }
 
-function storedPositions(writer: Writer): number {
+function storedPositions(writer: SqliteWriter): number {
   const answer = writer.handle({ ask: "read", read: { op: "sessionPositions", after: ["", ""] } });
   return (answer as { value: unknown[] }).value.length;
 }
 
 /** A writer whose clock goes on by so much with every look at it. */
-function ticking(stepMs: number): Writer {
+function ticking(stepMs: number): SqliteWriter {
   let at = 0;
-  return new Writer(() => at += stepMs);
+  return new SqliteWriter(() => at += stepMs);
 }
 
 Deno.test("S130 a session transaction gives way to a waiting publish after a millisecond, else after five", () =>

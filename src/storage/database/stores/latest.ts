@@ -1,10 +1,10 @@
 import type { Nanoseconds } from "../../../platform/clock.ts";
 import type { LatestStore, Removed, Scan, TopicScan } from "../../contract.ts";
 import { EVERY_TOPIC, rangesOf } from "../../index/topic_ranges.ts";
-import type { Due } from "../../index/value_summary.ts";
+import type { RemovalCutoffs } from "../../index/value_summary.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../../record.ts";
 import type { DueAnswer, TopicsAnswer, ValuesAnswer } from "../messages.ts";
-import type { PackedRecords } from "../packing.ts";
+import type { RecordPack } from "../packing.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { ValueWalk } from "./value_walk.ts";
 
@@ -22,7 +22,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   }
 
   async get(topic: string): Promise<StoredRecord | undefined> {
-    const found = await this.deps.reads.read<PackedRecords>({
+    const found = await this.deps.reads.read<RecordPack>({
       op: "value",
       store: this.state.index,
       topic,
@@ -76,7 +76,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   }
 
   /** Looks on a read worker, and writes only what is to go, if it is still the value seen. */
-  async #remove(due: Due): Promise<Removed> {
+  async #remove(due: RemovalCutoffs): Promise<Removed> {
     const { reads } = this.deps;
     const walk = new ValueWalk(reads, this.state.index, EVERY_TOPIC, due);
     let removed = 0;

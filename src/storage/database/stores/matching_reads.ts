@@ -5,8 +5,8 @@ import type { Wanted } from "../../index/selector.ts";
 /** Reads of one request. */
 const MOST_TOGETHER = 128;
 
-type Found = Selection | BelowFloor;
-type Asked = PromiseWithResolvers<Found> & { readonly wanted: Wanted };
+type MatchingPage = Selection | BelowFloor;
+type Asked = PromiseWithResolvers<MatchingPage> & { readonly wanted: Wanted };
 
 /**
  * Reads by filters of one channel. Those that come while a request is under way share the next one: a fleet
@@ -17,10 +17,12 @@ export class MatchingReads {
   #running = false;
 
   /** @param ask answers the first of the reads, and as many more as little work finds */
-  constructor(private readonly ask: (reads: readonly Wanted[]) => Promise<readonly Found[]>) {}
+  constructor(
+    private readonly ask: (reads: readonly Wanted[]) => Promise<readonly MatchingPage[]>,
+  ) {}
 
-  read(wanted: Wanted): Promise<Found> {
-    const asked = { wanted, ...Promise.withResolvers<Found>() };
+  read(wanted: Wanted): Promise<MatchingPage> {
+    const asked = { wanted, ...Promise.withResolvers<MatchingPage>() };
     this.#waiting.push(asked);
     if (!this.#running) {
       this.#running = true;

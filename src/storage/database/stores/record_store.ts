@@ -1,7 +1,7 @@
 import { type Priority, type RecordStore, StorageFailure } from "../../contract.ts";
 import { type Message, type Offset, type StoredRecord } from "../../record.ts";
 import type { ChannelState } from "../channel_state.ts";
-import { type PackedRecords, unpackRecords } from "../packing.ts";
+import { type RecordPack, unpackRecords } from "../packing.ts";
 import type { StateHolder } from "../publish_group.ts";
 import type { ReadPool } from "../read_pool.ts";
 import type { WriteQueue } from "../write_queue.ts";
@@ -35,7 +35,7 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
 
   async held(clientId: string, packetId: number): Promise<Message | undefined> {
     const { index: store } = this.state;
-    const found = await this.deps.reads.read<PackedRecords>({
+    const found = await this.deps.reads.read<RecordPack>({
       op: "hold",
       store,
       clientId,
@@ -57,7 +57,7 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
    * Records of a worker's answer, in memory of their own.
    * @throws StorageFailure naming the file when what is stored is no record
    */
-  protected unpack(pack: PackedRecords): StoredRecord[] {
+  protected unpack(pack: RecordPack): StoredRecord[] {
     try {
       return unpackRecords(pack);
     } catch (error) {

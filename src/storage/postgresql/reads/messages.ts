@@ -3,11 +3,11 @@ import {
   FLAGS_SQL,
   messageColumns,
   type MessageRow,
-  type PackedRecords,
   packRows,
   RECORD_FLAGS_SQL,
+  type RecordPack,
 } from "../../database/packing.ts";
-import type { Row } from "../statement.ts";
+import type { ResultRow } from "../statement.ts";
 
 export const MESSAGE = messageColumns(FLAGS_SQL);
 export const RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for");
@@ -26,10 +26,10 @@ export function page(table: string, columns: string, condition: string, key = '"
 }
 
 /** The last row of a page that ended before its rows did. */
-export function cutAt(rows: Row[]): Row | undefined {
+export function cutAt(rows: ResultRow[]): ResultRow | undefined {
   return rows.at(-1)?.at(-1) ? rows.at(-1) : undefined;
 }
 
-export function packed(rows: Row[]): PackedRecords {
+export function packed(rows: ResultRow[]): RecordPack {
   return packRows(rows as MessageRow[]);
 }

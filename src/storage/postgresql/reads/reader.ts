@@ -1,12 +1,16 @@
-import { type Connection, ConnectionLost, type SessionOptions } from "../connection.ts";
+import {
+  ConnectionLost,
+  type ConnectionOptions,
+  type PostgresqlConnection,
+} from "../connection.ts";
 import type { Ownership } from "../ownership.ts";
 import type { Rows, Runner, Statement } from "../statement.ts";
 
 /** A connection for one read at a time. It is made when it is needed, and a read that lost it runs again. */
-export class Reader implements Runner {
-  #connection: Connection | undefined;
+export class PostgresqlReader implements Runner {
+  #connection: PostgresqlConnection | undefined;
 
-  constructor(private readonly ownership: Ownership, private readonly options: SessionOptions) {}
+  constructor(private readonly ownership: Ownership, private readonly options: ConnectionOptions) {}
 
   /** Ends a transaction. One whose connection is lost has ended with it. */
   async rollBack(): Promise<void> {

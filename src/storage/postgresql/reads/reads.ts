@@ -13,10 +13,17 @@ import { TOPIC_COLUMN } from "../../database/packing.ts";
 import { SUMMARY_JOBS } from "../../index/job_ages.ts";
 import { matchesAny, type Wanted } from "../../index/selector.ts";
 import { NEVER } from "../../index/value_summary.ts";
-import { keyed, type Row, rowsOf, type Runner, type Statement, type Value } from "../statement.ts";
+import {
+  keyed,
+  type ResultRow,
+  rowsOf,
+  type Runner,
+  type Statement,
+  type Value,
+} from "../statement.ts";
 import { cutAt, MESSAGE, packed, page, RECORD } from "./messages.ts";
 import { ON_DISK } from "../usage.ts";
-import { type Segments, WORK_A_READ } from "./segments.ts";
+import { type PostgresqlSegments, WORK_A_READ } from "./segments.ts";
 import type { ValueAges } from "./value_ages.ts";
 import { dueValues, matchingValues } from "./values.ts";
 
@@ -71,10 +78,10 @@ const SQL = {
  * Every read of a provider. Logs and queues are read up to the `next` that the broker knows: what lies
  * beyond it may be visible without being as safe as `acknowledge` promises.
  */
-export class Reads {
+export class PostgresqlReads {
   constructor(
     private readonly states: readonly ChannelState[],
-    private readonly segments: Segments,
+    private readonly segments: PostgresqlSegments,
     private readonly ages: ValueAges,
   ) {}
 
@@ -220,23 +227,23 @@ async function readAmqp(runner: Runner, read: AmqpRead): Promise<unknown> {
       (await rowsOf(runner, SQL.amqpIndex, after.queue, after.seq, max)).flat(),
     );
   }
-  const rows: Row[] = await rowsOf(runner, SQL.amqpMessages, read.queue, read.seqs);
+  const rows: ResultRow[] = await rowsOf(runner, SQL.amqpMessages, read.queue, read.seqs);
   return packMessages(rows as AmqpMessageRow[]);
 }
 
-function positionOf([reader, offset, expiry, lastSeen, acknowledgedRanges]: Row): Position {
+function positionOf([reader, offset, expiry, lastSeen, acknowledgedRanges]: ResultRow): Position {
   return { reader, offset, expiry, lastSeen: BigInt(lastSeen), ...readRanges(acknowledgedRanges) };
 }
 
-function holdOf([channel, clientId, packetId, heldAt]: Row): StoredHold {
+function holdOf([channel, clientId, packetId, heldAt]: ResultRow): StoredHold {
   return { channel, clientId, packetId, heldAt: BigInt(heldAt) };
 }
 
-function sketchOf([offset, topic, storedAt, attempts, last]: Row): JobSketch {
+function sketchOf([offset, topic, storedAt, attempts, last]: ResultRow): JobSketch {
   return { offset, topic, storedAt: BigInt(storedAt), attempts, lastDelivered: BigInt(last) };
 }
 
-function jobsOf(rows: Row[]): JobsAnswer {
+function jobsOf(rows: ResultRow[]): JobsAnswer {
   const histories = rows.map((row) => row.slice(-4));
   return {
     records: packed(rows),

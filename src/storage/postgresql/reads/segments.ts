@@ -7,7 +7,7 @@ import { Segment, SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
 import type { Wanted } from "../../index/selector.ts";
 import type { Offset } from "../../record.ts";
 import { rowsOf, type Runner, type Statement } from "../statement.ts";
-import type { Transactions } from "../transactions.ts";
+import type { PostgresqlTransactions } from "../transactions.ts";
 
 const CACHED_BYTES = 16 * 1024 * 1024;
 /** Segments that one round trip brings, and that one transaction stores of a channel. */
@@ -23,7 +23,7 @@ interface Growing {
 }
 
 /** The index of the append channels by topic and by time, in the same segments as a file has. */
-export class Segments {
+export class PostgresqlSegments {
   /** By number and store, in the order in which they were read. */
   readonly #cache = new Map<string, { readonly segment: Segment; readonly bytes: number }>();
   #cachedBytes = 0;
@@ -97,7 +97,7 @@ export class Segments {
   }
 
   /** Stores what a migration has left without segments. */
-  async catchUp(transactions: Transactions): Promise<void> {
+  async catchUp(transactions: PostgresqlTransactions): Promise<void> {
     for (;;) {
       const { statements, committed } = await this.seal(transactions, [...this.states.keys()]);
       if (statements.length === 0) return;

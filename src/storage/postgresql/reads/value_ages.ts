@@ -1,7 +1,7 @@
 import type { ChannelState } from "../../database/channel_state.ts";
 import { parseProperties } from "../../database/message_text.ts";
 import type { Unpacker } from "../../database/packing.ts";
-import { type Due, ValueSummary } from "../../index/value_summary.ts";
+import { type RemovalCutoffs, ValueSummary } from "../../index/value_summary.ts";
 import { rowsOf, type Runner } from "../statement.ts";
 
 /** When the Message Expiry Interval of a row runs out. A quote inside a JSON text has a backslash before it. */
@@ -33,7 +33,11 @@ export class ValueAges {
     this.#summaries.clear();
   }
 
-  async mayBeDue(runner: Runner, { channel, index }: ChannelState, due: Due): Promise<boolean> {
+  async mayBeDue(
+    runner: Runner,
+    { channel, index }: ChannelState,
+    due: RemovalCutoffs,
+  ): Promise<boolean> {
     const known = this.#summaries.get(index);
     if (known?.whole && !known.summary.mayBeDue(due)) return false;
     // It is in place before the read, to hear of what commits meanwhile.

@@ -8,7 +8,7 @@ import {
 } from "../../../config/ingest_table.ts";
 import type { IndexProgress } from "../../ingest.ts";
 import { rowsOf, type Runner, type Statement, transposed, unnest } from "../statement.ts";
-import type { Transactions } from "../transactions.ts";
+import type { PostgresqlTransactions } from "../transactions.ts";
 import type { Plan } from "../writes/plan.ts";
 import { cellMaker, LONGEST_INDEXED, SQL_TYPES } from "./cells.ts";
 import { changesOf, createIndex, indexName, storedIndexes } from "./schema.ts";
@@ -34,7 +34,10 @@ export class TableMaintenance {
     readonly highestId: number,
   ) {}
 
-  static async open(transactions: Transactions, table: IngestTable): Promise<TableMaintenance> {
+  static async open(
+    transactions: PostgresqlTransactions,
+    table: IngestTable,
+  ): Promise<TableMaintenance> {
     const [[[lowest, highest]], unfilled] = await transactions.atLength(
       await changesOf(transactions, table),
       [

@@ -14,7 +14,7 @@ import type {
 import { storageFailure } from "../failures.ts";
 import type { Ownership } from "../ownership.ts";
 import { cutAt } from "../reads/messages.ts";
-import { Reader } from "../reads/reader.ts";
+import { PostgresqlReader } from "../reads/reader.ts";
 import { piecesOf, rowsOf, type Runner, type Statement } from "../statement.ts";
 import { querySelect, scanSelect } from "./selects.ts";
 import type { TableMaintenance } from "./maintenance.ts";
@@ -27,9 +27,9 @@ const CONNECTIONS = 4;
 /** The ingest tables of a PostgreSQL provider as the broker knows them. */
 export class PostgresqlIngest implements IngestStore, Runner {
   readonly tables: readonly IngestTable[];
-  readonly #idle: Reader[];
-  readonly #waiting = new Set<(reader: Reader) => void>();
-  readonly #builder: Reader;
+  readonly #idle: PostgresqlReader[];
+  readonly #waiting = new Set<(reader: PostgresqlReader) => void>();
+  readonly #builder: PostgresqlReader;
 
   constructor(
     private readonly upkeeps: readonly TableMaintenance[],
@@ -46,9 +46,12 @@ export class PostgresqlIngest implements IngestStore, Runner {
     };
     this.#idle = Array.from(
       { length: CONNECTIONS },
-      () => new Reader(ownership, { settings, silenceMs: 2 * timeoutMs, prepare: false }),
+      () => new PostgresqlReader(ownership, { settings, silenceMs: 2 * timeoutMs, prepare: false }),
     );
-    this.#builder = new Reader(ownership, { settings: { statement_timeout: 0 }, prepare: false });
+    this.#builder = new PostgresqlReader(ownership, {
+      settings: { statement_timeout: 0 },
+      prepare: false,
+    });
   }
 
   trim(table: number, before: number, after?: number): Promise<number> {
@@ -146,13 +149,13 @@ export class PostgresqlIngest implements IngestStore, Runner {
     this.#fail(new Error(`the new column ${column} of table ${table.name} is still being filled`));
   }
 
-  #take(): Reader | Promise<Reader> {
+  #take(): PostgresqlReader | Promise<PostgresqlReader> {
     return this.#idle.pop() ?? new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         this.#waiting.delete(take);
         reject(storageFailure(new Error("every connection for questions stays busy"), this.place));
       }, this.timeoutMs);
-      const take = (reader: Reader) => {
+      const take = (reader: PostgresqlReader) => {
         clearTimeout(timer);
         resolve(reader);
       };
@@ -160,7 +163,7 @@ export class PostgresqlIngest implements IngestStore, Runner {
     });
   }
 
-  #giveBack(reader: Reader): void {
+  #giveBack(reader: PostgresqlReader): void {
     const [next] = this.#waiting;
     if (this.#waiting.delete(next)) next(reader);
     else this.#idle.push(reader);

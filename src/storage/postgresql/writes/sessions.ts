@@ -23,7 +23,7 @@ import {
 } from "../statement.ts";
 import { forAny } from "./plan.ts";
 
-type SessionWrite = Extract<
+type PostgresqlSessionWrite = Extract<
   Write,
   { op: "beginSession" | "saveSession" | "resubscribe" | "endSession" | "changeWindow" }
 >;
@@ -97,7 +97,7 @@ export function dropPosition(channel: string, reader: string): Statement {
   return ["DELETE FROM positions WHERE channel = $1 AND reader = $2", channel, reader];
 }
 
-export function sessionStatements(write: SessionWrite): Statement[] {
+export function sessionStatements(write: PostgresqlSessionWrite): Statement[] {
   switch (write.op) {
     case "beginSession": {
       const { record, cursor: offset, now: lastSeen } = write;

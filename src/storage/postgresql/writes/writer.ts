@@ -2,7 +2,7 @@ import { BROADCAST_LOG } from "../../contract.ts";
 import type { ChannelState } from "../../database/channel_state.ts";
 import {
   type Failure,
-  type Outcome,
+  type OperationOutcome,
   type PublishAnswer,
   RowKind,
   type Write,
@@ -13,11 +13,11 @@ import { mayUseReserve } from "../../database/reserve.ts";
 import type { Offset } from "../../record.ts";
 import { sqlState } from "../connection.ts";
 import { failureOf, isFaultOfRow } from "../failures.ts";
-import type { Segments } from "../reads/segments.ts";
+import type { PostgresqlSegments } from "../reads/segments.ts";
 import type { ValueAges } from "../reads/value_ages.ts";
 import { Raised, type Rows, type Statement } from "../statement.ts";
 import type { TableWrites } from "../tables/writes.ts";
-import type { Transactions } from "../transactions.ts";
+import type { PostgresqlTransactions } from "../transactions.ts";
 import { USED, within } from "../usage.ts";
 import type { Plan } from "./plan.ts";
 import { entriesOf, type PackedRow, planPublishes } from "./publishes.ts";
@@ -34,9 +34,9 @@ export const COUNTERS_SQL =
 
 export interface WriterDependencies {
   readonly place: string;
-  readonly transactions: Transactions;
+  readonly transactions: PostgresqlTransactions;
   readonly states: readonly ChannelState[];
-  readonly segments: Segments;
+  readonly segments: PostgresqlSegments;
   readonly tables: TableWrites;
   readonly ages: ValueAges;
   readonly maxBytes: number | undefined;
@@ -47,7 +47,7 @@ export interface WriterDependencies {
  * Carries out the groups of a provider's write queue, one at a time. A group is one transaction; where the
  * server refuses it for one of its rows, that row is looked for by halves.
  */
-export class Writer {
+export class PostgresqlWriter {
   /** Of the transactions of the running group, in their order. */
   #counters: number[] = [];
   /** What the running group has removed from the broadcast log for room. */
@@ -115,7 +115,7 @@ export class Writer {
     return { outcomes, counters, evicted: this.#takeEvicted() };
   }
 
-  async #together(writes: readonly Write[], mayMakeRoom: boolean): Promise<Outcome[]> {
+  async #together(writes: readonly Write[], mayMakeRoom: boolean): Promise<OperationOutcome[]> {
     const { states, place, tables } = this.deps;
     try {
       const hasRoom = (bytes: number) => this.#bound(false, bytes);

@@ -1,5 +1,5 @@
 import { errorText, type Log } from "../../../platform/log.ts";
-import type { Answer, Sizes } from "../../database/messages.ts";
+import type { Sizes, WorkerReply } from "../../database/messages.ts";
 import type { CheckpointerRequest, Copied } from "../file_messages.ts";
 import type { WorkerLink } from "./worker_link.ts";
 
@@ -26,7 +26,7 @@ export interface CheckpointSchedulerOptions {
   /** The writer is given nothing new while this says true. */
   holdWrites(held: boolean): void;
   /** Gives the writer a turn to start the log again; reads are held back meanwhile. */
-  resetLog(answered: (answer: Answer | undefined) => void): void;
+  resetLog(answered: (answer: WorkerReply | undefined) => void): void;
 }
 
 /**
@@ -75,7 +75,7 @@ export class CheckpointScheduler {
     this.#busy = true;
     this.options.checkpointer().then(
       (checkpointer) =>
-        checkpointer.ask<Answer>({ ask: "checkpoint" }, [], (answer, death) => {
+        checkpointer.ask<WorkerReply>({ ask: "checkpoint" }, [], (answer, death) => {
           const held = this.#done();
           if (death !== undefined || this.#closed) return;
           if ("failure" in answer) this.#notCopied(answer.failure.text);

@@ -16,7 +16,7 @@ import { applyCounters, ChannelState } from "../../database/channel_state.ts";
 import { FileWatch } from "./file_watch.ts";
 import { LogFlusher, type SyncedFile } from "./log_flusher.ts";
 import { CheckpointScheduler } from "./checkpoint_scheduler.ts";
-import type { Answer, Failure } from "../../database/messages.ts";
+import type { Failure, WorkerReply } from "../../database/messages.ts";
 import type { Opened, ReaderRequest, WriterRequest } from "../file_messages.ts";
 import { ReadPool } from "../../database/read_pool.ts";
 import { sayUnclaimed } from "../../database/unclaimed.ts";
@@ -69,7 +69,7 @@ export interface SqliteProviderOptions extends FileAccess {
 }
 
 /** Everything that exists only while the file is open. */
-interface Open extends OpenDatabase {
+interface OpenSqlite extends OpenDatabase {
   readonly lock: ProviderLock;
   readonly writer: WorkerLink<WriterRequest>;
   readonly flusher: LogFlusher;
@@ -85,7 +85,7 @@ interface Open extends OpenDatabase {
  * that read, one that copies the log. On the event loop are the queue of what is written next, the
  * counters, and the stores as the broker knows them.
  */
-export class SqliteProvider extends DatabaseProvider<Open> {
+export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   readonly kind = "sqlite";
   #awaitedLock: ProviderLock | undefined;
   #pages = 0;
@@ -165,12 +165,12 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     specs: readonly StoreSpec[],
     opened: Opened,
     publishWaits: Int32Array,
-    { lock, writer, reader, available }: Pick<Open, "lock" | "writer"> & {
+    { lock, writer, reader, available }: Pick<OpenSqlite, "lock" | "writer"> & {
       readonly reader: WorkerLink<ReaderRequest> | undefined;
       /** Free bytes of the disk. */
       readonly available: number;
     },
-  ): Open {
+  ): OpenSqlite {
     const { options } = this;
     const { filePath, timers, log, name: provider } = options;
     const states = specs.map(({ channel, kind }, i) => new ChannelState(i, channel, kind));
@@ -186,7 +186,7 @@ export class SqliteProvider extends DatabaseProvider<Open> {
     };
     const reads = new ReadPool({ ...reading, most: options.readConnections, reader });
     const queryPool = new ReadPool({ ...reading, most: QUERY_WORKERS, reader: undefined });
-    const resetLog = (answered: (answer: Answer | undefined) => void) => {
+    const resetLog = (answered: (answer: WorkerReply | undefined) => void) => {
       reads.pause();
       queryPool.pause();
       writes.resetLog((answer) => {

@@ -1,6 +1,6 @@
 import type { Log } from "../../../platform/log.ts";
 import { StorageFailure } from "../../contract.ts";
-import type { Answer } from "../../database/messages.ts";
+import type { WorkerReply } from "../../database/messages.ts";
 import type { CheckpointerRequest, ReaderRequest } from "../file_messages.ts";
 import { workerName, type WorkerRole } from "../worker_name.ts";
 import { WorkerLink } from "./worker_link.ts";
@@ -64,7 +64,7 @@ export class Threads {
   ask<Request>(link: WorkerLink<Request>, request: Request): Promise<unknown> {
     const { filePath } = this.options;
     return new Promise((resolve, reject) => {
-      link.ask<Answer>(request, [], (answer, death) => {
+      link.ask<WorkerReply>(request, [], (answer, death) => {
         if (death !== undefined) {
           reject(
             new StorageFailure("failed", `storage ${filePath}: a worker ended: ${death.message}`),

@@ -9,7 +9,7 @@ import { arraysOf } from "../workers/connection.ts";
 /** So many rows of a column's index are looked at, and sorted, in one piece. */
 const MOST_INDEXED = 2_000;
 
-type Row = [
+type DocumentRow = [
   id: number,
   topic: string,
   receivedAt: number,
@@ -87,7 +87,9 @@ function take(
   );
   const rows: IngestedRow[] = [];
   let characters = 0;
-  for (const row of statement.iterate(...where.values, limit + 1) as unknown as Iterable<Row>) {
+  for (
+    const row of statement.iterate(...where.values, limit + 1) as unknown as Iterable<DocumentRow>
+  ) {
     const [id, topic, receivedAt, messageId, doc, isJson] = row;
     characters += doc.length;
     if (rows.length === limit || characters > room && rows.length > 0) {

@@ -11,7 +11,7 @@ import { matches } from "../../../topics/filter.ts";
 import { type IngestScan, LONGEST_CELL } from "../../ingest.ts";
 import { storedIndexes } from "./index_list.ts";
 import { planOf, type ScanPlan } from "./scan_plan.ts";
-import { type Value, Where } from "./where.ts";
+import { type SqlValue, Where } from "./where.ts";
 
 const MOST_STRIDE = 1_000;
 const PIECE_MS = 5;
@@ -22,22 +22,22 @@ export interface ScanCursor {
   /** The SQL of one row as a JSON array. */
   readonly row: string;
   /** Values of the leading columns; fewer than those on the way to a strand. */
-  strand: Value[];
+  strand: SqlValue[];
   /** The value of the next leading column that was finished last. */
-  finished?: Value;
+  finished?: SqlValue;
   /** Undefined before a strand is begun. */
-  place?: Place;
+  place?: ScanPosition;
   ended: boolean;
 }
 
-interface Place {
+interface ScanPosition {
   /** The value of `along` that was reached. */
-  at: Value;
+  at: SqlValue;
   /**
    * Undefined when all entries with that very value were read. Otherwise the entries were read up to and
    * including those whose trailing columns begin with these values; empty when none was read.
    */
-  equals: Value[] | undefined;
+  equals: SqlValue[] | undefined;
   stride: number;
   found: boolean;
 }
@@ -142,10 +142,10 @@ class Walk {
     cursor.place = undefined;
   }
 
-  #following(column: string, after: Value | undefined): Value | undefined {
+  #following(column: string, after: SqlValue | undefined): SqlValue | undefined {
     const listed = this.scan.among.get(column);
     if (listed !== undefined) {
-      const values = [...new Set<Value | undefined>(listed)];
+      const values = [...new Set<SqlValue | undefined>(listed)];
       return values[values.indexOf(after) + 1];
     }
     const name = quoted(column);
@@ -155,7 +155,7 @@ class Walk {
     return this.#value(name, where, name, 0);
   }
 
-  #begin(): Place {
+  #begin(): ScanPosition {
     const { along, newestOnly } = this.cursor.plan;
     const { time, from = -Infinity, to = Infinity } = this.scan;
     if (newestOnly) return { at: to, equals: undefined, stride: 0, found: false };
@@ -166,7 +166,7 @@ class Walk {
   }
 
   /** Reads the entries between the place and the value that stands `stride` entries further on. */
-  #readStretch(place: Place): void {
+  #readStretch(place: ScanPosition): void {
     const { along, newestOnly } = this.cursor.plan;
     const { time, from = -Infinity, to = Infinity } = this.scan;
     const name = this.#along;
@@ -192,7 +192,7 @@ class Walk {
   }
 
   /** A device whose clock stands still has any number of entries with one value. */
-  #readEquals(place: Place, after: readonly Value[]): void {
+  #readEquals(place: ScanPosition, after: readonly SqlValue[]): void {
     const trailing = this.cursor.plan.trailing.map(quoted);
     const depth = Math.max(0, after.length - 1);
     const fixed = after.slice(0, depth);
@@ -209,7 +209,7 @@ class Walk {
   }
 
   /** Keeps the chosen rows of a stretch; how many entries it had. */
-  #take(place: Place, stretch: Where): number {
+  #take(place: ScanPosition, stretch: Where): number {
     const { entries, rows } = this.#get(
       "SELECT count(*) AS entries, group_concat(row) AS rows FROM (SELECT " +
         `CASE WHEN ${this.#chosen.test} THEN ${this.cursor.row} END AS row ` +
@@ -223,7 +223,7 @@ class Walk {
     return Number(entries);
   }
 
-  #value(name: string, where: Where, order: string, skip: number): Value | undefined {
+  #value(name: string, where: Where, order: string, skip: number): SqlValue | undefined {
     // ORDER BY prefers an alias to a column, and no column has a dot in its name.
     const sql =
       `SELECT iif(instr(${name}, char(0)), CAST(${name} AS BLOB), ${name}) AS "a.value" ` +
@@ -242,13 +242,13 @@ class Walk {
     return where;
   }
 
-  #get(sql: string, values: readonly Value[]): Record<string, Value> | undefined {
+  #get(sql: string, values: readonly SqlValue[]): Record<string, SqlValue> | undefined {
     let statement = this.#statements.get(sql);
     if (statement === undefined) {
       this.#statements.set(sql, statement = this.database.prepare(sql));
       statement.setReadBigInts(true);
     }
-    return statement.get(...values) as Record<string, Value> | undefined;
+    return statement.get(...values) as Record<string, SqlValue> | undefined;
   }
 }
 

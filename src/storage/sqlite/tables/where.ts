@@ -2,14 +2,14 @@ import { quoted } from "../../../config/ingest_names.ts";
 import type { IngestCondition } from "../../ingest.ts";
 
 /** Bytes stand for the text that they spell. */
-export type Value = string | number | bigint | Uint8Array | null;
+export type SqlValue = string | number | bigint | Uint8Array | null;
 
 /** What stands after WHERE, with its values in order. */
 export class Where {
   readonly #texts: string[] = [];
-  readonly values: Value[] = [];
+  readonly values: SqlValue[] = [];
 
-  add(text: string, ...values: Value[]): this {
+  add(text: string, ...values: SqlValue[]): this {
     this.#texts.push(values[0] instanceof Uint8Array ? text.replace("?", "CAST(? AS TEXT)") : text);
     this.values.push(...values);
     return this;

@@ -1,4 +1,4 @@
-import type { Part } from "./upgrade.ts";
+import type { SchemaPart } from "./upgrade.ts";
 
 /** Version 1, which the steps build on. */
 const TABLES = [
@@ -36,7 +36,7 @@ const TABLES = [
 ];
 
 /** The tables of the AMQP listener: they come with its configuration. */
-export const AMQP_TABLES: Part = {
+export const AMQP_TABLES: SchemaPart = {
   name: "amqp",
   knownBy: "amqp_queue",
   tables: TABLES,

@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { failureOf, openForKeeping, pragma } from "./connection.ts";
-import type { Answer } from "../../database/messages.ts";
+import type { WorkerReply } from "../../database/messages.ts";
 import type { CheckpointerRequest, Copied } from "../file_messages.ts";
 
 /**
@@ -11,7 +11,7 @@ export class Checkpointer {
   #filePath = "";
   #database: DatabaseSync | undefined;
 
-  handle(request: CheckpointerRequest): Answer {
+  handle(request: CheckpointerRequest): WorkerReply {
     try {
       return { value: this.#run(request) };
     } catch (error) {

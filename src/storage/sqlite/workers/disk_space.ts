@@ -4,7 +4,7 @@ import type { Say } from "../file_messages.ts";
 import { type FreeSpace, freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../free_space.ts";
 import { BUSY_TIMEOUT_MS, isFull, LOG_KEPT_BYTES, pragma, sizeOf } from "./connection.ts";
 import { ReserveFile } from "./reserve_file.ts";
-import type { Transactions } from "./transactions.ts";
+import type { SqliteTransactions } from "./transactions.ts";
 
 const KIB = 1024;
 
@@ -98,7 +98,7 @@ export class DiskSpace {
 
   constructor(
     private readonly database: DatabaseSync,
-    private readonly transactions: Transactions,
+    private readonly transactions: SqliteTransactions,
     private readonly filePath: string,
     private readonly say: Say,
   ) {

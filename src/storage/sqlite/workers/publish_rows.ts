@@ -6,7 +6,7 @@ import type { Unpacker } from "../../database/packing.ts";
 import { RecordInserts } from "./record_inserts.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 
-type Value = string | number | bigint | null | Uint8Array;
+type RowValue = string | number | bigint | null | Uint8Array;
 
 /** Writes the rows of publish entries, taking offsets as it goes. The transaction is the caller's. */
 export class PublishRows {
@@ -119,7 +119,7 @@ export class PublishRows {
       channel.depth -= Number(this.#deleteValue.run(channel.name, row.topic).changes);
       return 0;
     }
-    const values: Value[] = [
+    const values: RowValue[] = [
       channel.next,
       row.messageId,
       row.timestamp,

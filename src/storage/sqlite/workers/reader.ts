@@ -1,16 +1,16 @@
 import type { DatabaseSync } from "node:sqlite";
 import { failureOf, openForReading } from "./connection.ts";
-import type { Answer } from "../../database/messages.ts";
+import type { WorkerReply } from "../../database/messages.ts";
 import type { ReaderRequest } from "../file_messages.ts";
-import { Reads } from "./reads.ts";
+import { SqliteReads } from "./reads.ts";
 
 /** One read worker: a connection that can only read, and every statement it runs. */
-export class Reader {
+export class SqliteReader {
   #filePath = "";
   #database: DatabaseSync | undefined;
-  #reads!: Reads;
+  #reads!: SqliteReads;
 
-  handle(request: ReaderRequest): Answer {
+  handle(request: ReaderRequest): WorkerReply {
     try {
       return { value: this.#run(request) };
     } catch (error) {
@@ -25,7 +25,7 @@ export class Reader {
       case "open":
         this.#filePath = request.filePath;
         this.#database = openForReading(request.filePath);
-        this.#reads = new Reads(this.#database, request.channels);
+        this.#reads = new SqliteReads(this.#database, request.channels);
         return undefined;
       case "close":
         this.#database?.close();

@@ -6,11 +6,11 @@ import { NEVER } from "../../index/value_summary.ts";
 import { type IndexedLog, select, type Wanted, WORK_A_READ } from "../../index/selector.ts";
 import type { Offset } from "../../record.ts";
 import type {
+  ChannelPosition,
   JobsAnswer,
   MatchingAnswer,
   Read,
   StoredHold,
-  StoredPosition,
   TopicsAnswer,
   WindowAnswer,
 } from "../../database/messages.ts";
@@ -23,13 +23,13 @@ import {
   FLAGS_SQL,
   messageColumns,
   type MessageRow,
-  type PackedRecords,
   packRows,
   PAYLOAD_COLUMN,
   RECORD_FLAGS_SQL,
+  type RecordPack,
   TOPIC_COLUMN,
 } from "../../database/packing.ts";
-import { Segments } from "./segments.ts";
+import { SqliteSegments } from "./segments.ts";
 import { ValueReads } from "./value_reads.ts";
 import { readRanges } from "../../acknowledged_ranges.ts";
 import { MessageRows } from "./message_rows.ts";
@@ -47,12 +47,12 @@ type JobRow = [...MessageRow, attempts: number, first: string, last: string];
  * Every read a provider makes on a connection, prepared when it opens. Each is one read
  * transaction, so what it answers is one moment.
  */
-export class Reads {
+export class SqliteReads {
   #begin: StatementSync;
   #commit: StatementSync;
   #floor: StatementSync;
   #records: MessageRows;
-  #segments: Segments;
+  #segments: SqliteSegments;
   #position: StatementSync;
   #lowestPositions: StatementSync;
   #hold: StatementSync;
@@ -78,7 +78,7 @@ export class Reads {
     const rows = (sql: string) => arraysOf(database, sql);
     const record = messageColumns(RECORD_FLAGS_SQL, "client", "only_for");
     this.#records = new MessageRows(database, "records", record);
-    this.#segments = new Segments(database);
+    this.#segments = new SqliteSegments(database);
     this.#position = database.prepare(
       "SELECT offset, expiry, last_seen, beyond FROM positions WHERE channel = ? AND reader = ?",
     );
@@ -210,7 +210,7 @@ export class Reads {
         return this.#sessionPositions.all(...read.after, ROWS_PER_PAGE).map((row) => ({
           channel: row.channel,
           ...positionOf(row),
-        } as StoredPosition));
+        } as ChannelPosition));
       case "holds":
         return this.#holds.all(...read.after, ROWS_PER_PAGE).map((row) => ({
           channel: row.channel,
@@ -320,7 +320,7 @@ function positionOf(row: Record<string, SQLOutputValue>): Position {
   };
 }
 
-function packOne(row: unknown): PackedRecords {
+function packOne(row: unknown): RecordPack {
   return packRows(row === undefined ? [] : [row as MessageRow]);
 }
 

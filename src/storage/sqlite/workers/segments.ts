@@ -59,7 +59,7 @@ export class FormingSegments {
  * last record is: an index of SQLite's would write a page for each topic of each commit. Those of a channel
  * are stored without gaps from its floor on, and what lies above them is read from the records.
  */
-export class Segments {
+export class SqliteSegments {
   readonly #sql: Statements<typeof SQL>;
   /** By number and channel, in the order in which they were read. */
   readonly #cache = new Map<string, Segment>();

@@ -16,7 +16,7 @@ import { prepareAll, type Statements } from "./connection.ts";
 import { storedSessions } from "./session_reads.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 import { IN_BROADCAST_LOG, originText } from "../../in_flight.ts";
-import { Refused } from "./refused.ts";
+import { WriteRefused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 
 /** What a session's log cursor is kept with: positions are another part's statements. */
@@ -135,7 +135,7 @@ export class SessionWrites {
 
   #resubscribe({ clientId, put, drop, found, end }: SubscriptionChange): void {
     if (this.#sql.select.get(clientId) === undefined) {
-      throw new Refused(`session "${clientId}" is not held`);
+      throw new WriteRefused(`session "${clientId}" is not held`);
     }
     this.#subscriptions.change(clientId, put, drop);
     for (const group of found) this.#found(group);
@@ -145,7 +145,7 @@ export class SessionWrites {
   #save({ record, found, end }: Extract<SessionWrite, { op: "saveSession" }>): void {
     const updated = this.#sql.update.run(...sessionValues(record));
     if (Number(updated.changes) === 0) {
-      throw new Refused(`session "${record.clientId}" is not held`);
+      throw new WriteRefused(`session "${record.clientId}" is not held`);
     }
     this.#subscriptions.replace(record.clientId, record.subscriptions);
     for (const group of found) this.#found(group);
@@ -217,7 +217,7 @@ export class SessionWrites {
     const held = this.#sql.selectWindow.get(clientId) as unknown as
       | { window: number; used: number }
       | undefined;
-    if (held === undefined) throw new Refused(`session "${clientId}" is not held`);
+    if (held === undefined) throw new WriteRefused(`session "${clientId}" is not held`);
     if (put.length > 0 && held.used + put.length > held.window) {
       let used = held.used;
       for (const { packetId, offset } of drop) {
@@ -227,17 +227,17 @@ export class SessionWrites {
         if (this.#sql.packetIsTaken.get(clientId, packetId) === undefined) used++;
       }
       if (used > held.window) {
-        throw new Refused(`the window of session "${clientId}" is full (${held.window})`);
+        throw new WriteRefused(`the window of session "${clientId}" is full (${held.window})`);
       }
     }
     for (const { name } of groups ?? []) {
       if (this.#sql.groupIsThere.get(name) === undefined) {
-        throw new Refused(`shared group "${name}" has no cursor`);
+        throw new WriteRefused(`shared group "${name}" has no cursor`);
       }
     }
     for (const { group, offset } of taken ?? []) {
       if (this.#sql.returnedIsThere.get(group, offset) === undefined) {
-        throw new Refused(`delivery ${offset} was not returned to shared group "${group}"`);
+        throw new WriteRefused(`delivery ${offset} was not returned to shared group "${group}"`);
       }
     }
   }
@@ -277,7 +277,7 @@ export class SessionWrites {
     const first = (sql: string, ...values: number[]) => this.database.prepare(sql).get(...values);
     const any = first(`SELECT client FROM session_inflight WHERE ${IN_BROADCAST_LOG} LIMIT 1`);
     if (any !== undefined && logNext === undefined) {
-      throw new Refused(
+      throw new WriteRefused(
         `holds messages in flight for session "${any.client}" and no broadcast log`,
       );
     }
@@ -286,7 +286,7 @@ export class SessionWrites {
       logNext ?? 0,
     );
     if (ahead !== undefined) {
-      throw new Refused(
+      throw new WriteRefused(
         `session "${ahead.client}" has message ${ahead.offset} in flight, which the broadcast log ` +
           `(next ${logNext}) never held`,
       );
@@ -296,7 +296,7 @@ export class SessionWrites {
         "GROUP BY client HAVING used > window LIMIT 1",
     );
     if (over !== undefined) {
-      throw new Refused(
+      throw new WriteRefused(
         `session "${over.client}" has ${over.used} messages in flight in a window of ${over.window}`,
       );
     }

@@ -2,7 +2,7 @@ import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { BROADCAST_LOG, type StoreKind, type StoreSpec } from "../../contract.ts";
 import { segmentOf } from "../../index/segment.ts";
 import { FIRST_OFFSET, type Offset } from "../../record.ts";
-import { FormingSegments, Segments } from "./segments.ts";
+import { FormingSegments, SqliteSegments } from "./segments.ts";
 import { SUMMARY_SQL, ValueRanges } from "./value_ranges.ts";
 
 /**
@@ -50,10 +50,10 @@ export class StoredChannels {
   #update: StatementSync;
   /** Latest stores that changed since `settleRanges`. */
   #unsettled = new Set<StoredChannel>();
-  readonly segments: Segments;
+  readonly segments: SqliteSegments;
 
   constructor(database: DatabaseSync) {
-    this.segments = new Segments(database);
+    this.segments = new SqliteSegments(database);
     this.#update = database.prepare(
       "UPDATE channels SET next = ?, floor = ?, bytes = ? WHERE name = ?",
     );

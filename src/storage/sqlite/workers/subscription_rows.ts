@@ -19,7 +19,7 @@ const SQL = {
     `CROSS JOIN sessions USING (client) WHERE filter = ? AND ${SHARED} AND client <> ? AND expiry > 0 LIMIT 1`,
 };
 
-type Row = { filter: string; options: string };
+type SubscriptionRow = { filter: string; options: string };
 
 /** The filters of sessions, a row each, in the order in which they were first subscribed to. */
 export class SubscriptionRows {
@@ -32,7 +32,7 @@ export class SubscriptionRows {
   }
 
   of(clientId: string): StoredSubscription[] {
-    const rows = this.#sql.select.all(clientId) as Row[];
+    const rows = this.#sql.select.all(clientId) as SubscriptionRow[];
     return rows.map(({ filter, options }) => ({ filter, ...JSON.parse(options) }));
   }
 
@@ -45,7 +45,7 @@ export class SubscriptionRows {
 
   /** A session that comes and goes with the filters it had writes none of them. */
   replace(clientId: string, all: readonly StoredSubscription[]): void {
-    const rows = this.#sql.select.all(clientId) as Row[];
+    const rows = this.#sql.select.all(clientId) as SubscriptionRow[];
     const same = rows.length === all.length &&
       rows.every(({ filter, options }, i) =>
         filter === all[i].filter && options === optionsOf(all[i])

@@ -17,7 +17,7 @@ const NO_CEILING: Ceiling = { publish: MOST_PAGES, total: MOST_PAGES };
  * Transactions of the write connection, and the limit on pages that moves inside them. The limit is the
  * lower of what `max_bytes` and the disk allow. It outlives a rollback, so both ends of a transaction put it back.
  */
-export class Transactions {
+export class SqliteTransactions {
   readonly #begin: StatementSync;
   readonly #commit: StatementSync;
   readonly #rollback: StatementSync;

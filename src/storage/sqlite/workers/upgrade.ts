@@ -8,10 +8,10 @@ import type { Say } from "../file_messages.ts";
 /** What makes a version out of the one before it. A step that was released is never changed. */
 export interface Step {
   readonly to: number;
-  readonly changes: readonly Change[];
+  readonly changes: readonly SchemaChange[];
 }
 
-export interface Change {
+export interface SchemaChange {
   /** What the log calls it. */
   readonly what: string;
   readonly statements: readonly string[];
@@ -66,7 +66,11 @@ export function runSteps(
   }
 }
 
-function checkRoom(database: DatabaseSync, changes: readonly Change[], filePath: string): void {
+function checkRoom(
+  database: DatabaseSync,
+  changes: readonly SchemaChange[],
+  filePath: string,
+): void {
   let needed = LEAST_ROOM;
   for (const { writes } of changes) {
     // Every page is written to the log first, and then to the file.
@@ -86,7 +90,7 @@ function checkRoom(database: DatabaseSync, changes: readonly Change[], filePath:
 }
 
 /** Tables that come with a part of the configuration, and have a version of their own. */
-export interface Part {
+export interface SchemaPart {
   readonly name: string;
   /** A table by which version 1 is known in a file that states no version of the part. */
   readonly knownBy: string;
@@ -96,7 +100,7 @@ export interface Part {
 }
 
 /** The version of a part in a file; 0 when the file has none of its tables. */
-export function partVersion(database: DatabaseSync, { name, knownBy }: Part): number {
+export function partVersion(database: DatabaseSync, { name, knownBy }: SchemaPart): number {
   if (!hasTable(database, knownBy)) return 0;
   if (!hasTable(database, "saguin_parts")) return 1;
   const stated = database.prepare("SELECT version FROM saguin_parts WHERE name = ?").get(name);
@@ -104,7 +108,7 @@ export function partVersion(database: DatabaseSync, { name, knownBy }: Part): nu
 }
 
 /** What stands against using a part of this file, as the end of a sentence about the file. */
-export function partFault(database: DatabaseSync, part: Part): string | undefined {
+export function partFault(database: DatabaseSync, part: SchemaPart): string | undefined {
   const [found, newest] = [partVersion(database, part), versionAfter(1, part.steps)];
   if (found <= newest) return undefined;
   return `its ${part.name} tables are of version ${found}, which a newer saguin wrote; ` +
@@ -112,7 +116,7 @@ export function partFault(database: DatabaseSync, part: Part): string | undefine
 }
 
 /** Creates or upgrades the tables of a part, in one transaction. */
-export function openPart(database: DatabaseSync, part: Part, upgrading?: Upgrading): void {
+export function openPart(database: DatabaseSync, part: SchemaPart, upgrading?: Upgrading): void {
   atomically(database, () => {
     const fault = partFault(database, part);
     if (fault !== undefined) throw new Error(fault);

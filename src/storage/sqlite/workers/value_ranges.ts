@@ -23,7 +23,7 @@ export const SUMMARY_SQL = "SELECT json_group_array(topic) AS topics, max(offset
   `ORDER BY topic LIMIT ${SUMMARY_VALUES})`;
 
 /** The topics from `start` on, up to the start of the next range. */
-interface Range {
+interface SummarizedRange {
   readonly start: string;
   /** Undefined until the range is read. */
   summary: ValueSummary | undefined;
@@ -36,8 +36,8 @@ interface Range {
  * and a stored index of their offsets would double the pages that a publish writes.
  */
 export class ValueRanges {
-  #ranges: Range[] = [];
-  readonly #crowded = new Set<Range>();
+  #ranges: SummarizedRange[] = [];
+  readonly #crowded = new Set<SummarizedRange>();
 
   /** @param summary a statement of `SUMMARY_SQL` */
   constructor(private readonly channel: string, private readonly summary: StatementSync) {

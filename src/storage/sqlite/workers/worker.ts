@@ -1,10 +1,10 @@
 import { Checkpointer } from "./checkpointer.ts";
-import { Reader } from "./reader.ts";
+import { SqliteReader } from "./reader.ts";
 import type { Say } from "../file_messages.ts";
 import { Mailbox } from "../mailbox.ts";
 import { type Port, post } from "../post.ts";
 import { roleOf } from "../worker_name.ts";
-import { Writer } from "./writer.ts";
+import { SqliteWriter } from "./writer.ts";
 import type { PublishAnswer } from "../../database/messages.ts";
 
 /** How long the writer waits at its mailbox before it goes back to its event loop. */
@@ -28,9 +28,9 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   const role = roleOf(scope.name);
   const say: Say = (said, fields) => scope.postMessage({ said, fields });
   const part = role === "writer"
-    ? new Writer(undefined, say)
+    ? new SqliteWriter(undefined, say)
     : role === "reader"
-    ? new Reader()
+    ? new SqliteReader()
     : new Checkpointer();
   const handle = (request: unknown) => part.handle(request as never);
   let mailbox: Mailbox | undefined;

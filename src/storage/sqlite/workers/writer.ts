@@ -11,17 +11,17 @@ import {
   pragma,
 } from "./connection.ts";
 import { DiskSpace, withRoomToOpen } from "./disk_space.ts";
-import { Transactions } from "./transactions.ts";
+import { SqliteTransactions } from "./transactions.ts";
 import {
-  type Answer,
   type Failure,
   FIRST_OF_ENTRY,
-  type Outcome,
+  type OperationOutcome,
   type PackedPublishes,
   type PublishAnswer,
   type Read,
   RowKind,
   type Sizes,
+  type WorkerReply,
   type Write,
   type WriteAnswer,
   type WriteGroup,
@@ -33,8 +33,8 @@ import { LogRoom } from "./log_room.ts";
 import { indexRecords, openStore } from "./opening.ts";
 import { type Pack, Unpacker } from "../../database/packing.ts";
 import { PublishRows } from "./publish_rows.ts";
-import { Reads } from "./reads.ts";
-import { Refused } from "./refused.ts";
+import { SqliteReads } from "./reads.ts";
+import { WriteRefused } from "./refused.ts";
 import { openPart } from "./upgrade.ts";
 import { mayUseDiskReserve, mayUseReserve } from "../../database/reserve.ts";
 import { Writes } from "./writes.ts";
@@ -71,7 +71,7 @@ const ATTEMPTS_ON_FULL_DISK = 16;
 const STARVED = new Error("the disk has no room for a checkpoint");
 
 /** Why a transaction failed. */
-interface Fault {
+interface WriteFault {
   readonly failure: Failure;
   /** It met `max_bytes`, where the broadcast log gives up its oldest messages. */
   readonly atBound: boolean;
@@ -83,14 +83,14 @@ interface Fault {
  * The one thread that writes a sqlite provider's file. Does one request after another, each
  * to its end; what comes next is decided on the event loop.
  */
-export class Writer {
+export class SqliteWriter {
   #filePath = "";
   #database!: DatabaseSync;
-  #transactions!: Transactions;
+  #transactions!: SqliteTransactions;
   #channels!: StoredChannels;
   #rows!: PublishRows;
   #writes!: Writes;
-  #reads!: Reads;
+  #reads!: SqliteReads;
   #publishWaits!: Int32Array;
   #logRoom!: LogRoom;
   #disk!: DiskSpace;
@@ -106,7 +106,7 @@ export class Writer {
   ) {}
 
   /** @throws whatever a broken request or a transaction that cannot be ended throws: fatal */
-  handle(request: WriterRequest): PublishAnswer | WriteAnswer | Answer {
+  handle(request: WriterRequest): PublishAnswer | WriteAnswer | WorkerReply {
     switch (request.ask) {
       case "publish":
         return this.#withEvicted(this.#publish(request));
@@ -137,7 +137,7 @@ export class Writer {
     return this.#channels.at(read.store).ranges!.narrow(read.range, read.sought);
   }
 
-  #attempt(run: () => unknown): Answer {
+  #attempt(run: () => unknown): WorkerReply {
     try {
       return { value: run() };
     } catch (error) {
@@ -163,7 +163,7 @@ export class Writer {
       this.#rows.ingest = new IngestRows(database, request.ingest);
     }
     // The ceiling holds from here on: a file at its bound has to get through its upgrade.
-    this.#transactions = new Transactions(
+    this.#transactions = new SqliteTransactions(
       database,
       opened.ceiling,
       request.lockTimeoutMs,
@@ -174,7 +174,7 @@ export class Writer {
     this.#disk.start(request.lowSpace === true);
     this.#writes = new Writes(database, channels, this.#rows);
     this.#logRoom = new LogRoom(database, channels);
-    this.#reads = new Reads(database, request.stores.map((store) => store.channel));
+    this.#reads = new SqliteReads(database, request.stores.map((store) => store.channel));
     this.#publishWaits = new Int32Array(request.publishWaits);
     return opened;
   }
@@ -293,7 +293,7 @@ export class Writer {
    * case counts as the disk, for which nothing is dropped.
    * @param bytes of the publishes; other writes may be of any size
    */
-  #fail(error: unknown, bytes = Infinity): Fault {
+  #fail(error: unknown, bytes = Infinity): WriteFault {
     const { committing, boundInForce } = this.#transactions;
     this.#rollback();
     if (!isFull(error) && error !== STARVED) {
@@ -316,7 +316,7 @@ export class Writer {
   }
 
   /** Whether the disk was full and has room for another attempt now. */
-  #recovers({ failure, noSpace }: Fault, mayUseReserve: boolean, attempts: number): boolean {
+  #recovers({ failure, noSpace }: WriteFault, mayUseReserve: boolean, attempts: number): boolean {
     return failure.diskFull === true && attempts < ATTEMPTS_ON_FULL_DISK &&
       this.#disk.recover(noSpace, mayUseReserve);
   }
@@ -345,15 +345,15 @@ export class Writer {
     first: boolean,
     touched: Set<StoredChannel>,
     attempts = 0,
-  ): Outcome[] {
-    const all = ({ failure }: Fault) => writes.map(() => ({ failure }));
+  ): OperationOutcome[] {
+    const all = ({ failure }: WriteFault) => writes.map(() => ({ failure }));
     try {
       this.#transactions.begin();
     } catch (error) {
       // Nobody's write: an outside program holds the file, or it cannot be written at all.
       return all(this.#fail(error));
     }
-    const outcomes: Outcome[] = [];
+    const outcomes: OperationOutcome[] = [];
     const began = yields ? this.now() : 0;
     try {
       for (const write of writes) {
@@ -379,12 +379,12 @@ export class Writer {
   }
 
   /** Runs a write. A refusal is decided by reads, before anything of it is written. */
-  #decide(write: Write): Outcome {
+  #decide(write: Write): OperationOutcome {
     this.#transactions.useReserve(mayUseReserve(write), mayUseDiskReserve(write));
     try {
       return { value: this.#writes.run(write) };
     } catch (error) {
-      if (!(error instanceof Refused)) throw error;
+      if (!(error instanceof WriteRefused)) throw error;
       const text = `storage ${this.#filePath}: ${error.message}`;
       return { failure: { kind: error.kind, text, decided: true } };
     }

@@ -2,7 +2,7 @@ import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../erased.ts";
 import { Stamps } from "./stamps.ts";
 import type { Offset } from "../../record.ts";
-import type { StoredHold, StoredPosition, Write } from "../../database/messages.ts";
+import type { ChannelPosition, StoredHold, Write } from "../../database/messages.ts";
 import { storedSize } from "./opening.ts";
 import type { SizedRow } from "./opening.ts";
 import { Unpacker } from "../../database/packing.ts";
@@ -268,7 +268,7 @@ export class Writes {
     return { removed, freed };
   }
 
-  #dropPositions(rows: readonly StoredPosition[]): number {
+  #dropPositions(rows: readonly ChannelPosition[]): number {
     let dropped = 0;
     for (const { channel, reader } of rows) {
       dropped += changed(this.#deletePosition.run(channel, reader));

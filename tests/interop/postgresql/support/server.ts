@@ -1,8 +1,15 @@
 /** A real PostgreSQL on loopback, as an unprivileged user, in a folder of its own. */
 import assert from "node:assert/strict";
 import { type PostgresqlUrl, readUrl } from "../../../../src/config/postgresql_url.ts";
-import { Connection, type Target } from "../../../../src/storage/postgresql/connection.ts";
-import { type Row, rowsOf, type Statement } from "../../../../src/storage/postgresql/statement.ts";
+import {
+  PostgresqlConnection,
+  type Target,
+} from "../../../../src/storage/postgresql/connection.ts";
+import {
+  type ResultRow,
+  rowsOf,
+  type Statement,
+} from "../../../../src/storage/postgresql/statement.ts";
 import { freePort } from "../../../support/ports.ts";
 import { until } from "../../../support/wait.ts";
 
@@ -98,15 +105,15 @@ export class Server implements AsyncDisposable {
   }
 
   /** A session of the superuser. */
-  session(schema: string): Promise<Connection> {
+  session(schema: string): Promise<PostgresqlConnection> {
     const target = targetOf(
       `postgresql://postgres@127.0.0.1:${this.port}/postgres?application_name=test&sslmode=disable`,
       schema,
     );
-    return Connection.open(target.url.servers[0], target);
+    return PostgresqlConnection.open(target.url.servers[0], target);
   }
 
-  async sql(schema: string, ...statement: Statement): Promise<Row[]> {
+  async sql(schema: string, ...statement: Statement): Promise<ResultRow[]> {
     const session = await this.session(schema);
     return [...await rowsOf(session, ...statement).finally(() => session.end())];
   }
