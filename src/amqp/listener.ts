@@ -1,7 +1,7 @@
 import { refusalName } from "../broker/refusals/reason.ts";
 import type { Context } from "../broker/context.ts";
 import type { TcpListenerConfiguration } from "../config/configuration.ts";
-import { type Admission, ConnectRate, type Place } from "../listeners/admission.ts";
+import { type Admission, type AdmissionSlot, ConnectRate } from "../listeners/admission.ts";
 import { drain } from "../listeners/drain.ts";
 import { Handshakes } from "../listeners/handshakes.ts";
 import type { AcceptedSocket } from "../listeners/layers.ts";
@@ -66,7 +66,7 @@ export class AmqpListener {
 
   async #run(
     accepted: AcceptedSocket,
-    place: Place,
+    place: AdmissionSlot,
     amqp: Amqp,
     handshakes: Handshakes,
   ): Promise<void> {

@@ -13,7 +13,7 @@ import {
 } from "./exchanges/exchange.ts";
 import { type Author, RouteGuard } from "./exchanges/route_guard.ts";
 import { type AmqpMessage, bodyBytes } from "./message.ts";
-import { type ObjectKind, placeOf, type Refusal, refuse, Reply } from "./reply.ts";
+import { type AmqpRefusal, type ObjectKind, placeOf, refuse, Reply } from "./reply.ts";
 import { DIRECT_REPLY } from "./wire/properties.ts";
 
 export const GENERATED_PREFIX = "amq.gen-";
@@ -85,7 +85,7 @@ export class AmqpPermissions {
     return this.#login(user)?.rules;
   }
 
-  to(user: string | null, verb: AmqpVerb, kind: ObjectKind, name: string): Refusal | undefined {
+  to(user: string | null, verb: AmqpVerb, kind: ObjectKind, name: string): AmqpRefusal | undefined {
     const login = this.#login(user);
     if (login === undefined) return undefined;
     const { queues, exchanges, settings } = this.objects;
@@ -107,14 +107,14 @@ export class AmqpPermissions {
   }
 
   /** Publishing to a queue through the default exchange. */
-  toSendTo(user: string | null, queue: string): Refusal | undefined {
+  toSendTo(user: string | null, queue: string): AmqpRefusal | undefined {
     const refusal = this.to(user, "write", "queue", queue);
     if (refusal === undefined || isServerNamed(queue)) return undefined;
     return this.to(user, "write", "exchange", DEFAULT_EXCHANGE) && refusal;
   }
 
   /** Naming a dead-letter or alternate exchange, with the key that messages get there if it is fixed. */
-  toPassOn(user: string | null, exchange: string, key?: string): Refusal | undefined {
+  toPassOn(user: string | null, exchange: string, key?: string): AmqpRefusal | undefined {
     return exchange === DEFAULT_EXCHANGE && key !== undefined
       ? this.toSendTo(user, key)
       : this.to(user, "write", "exchange", exchange);
@@ -174,7 +174,7 @@ export class AmqpPermissions {
       (this.rulesOf(declaredBy)?.listed === false || !this.passesOn(declaredBy, exchange, key));
   }
 
-  toConsume(user: string | null, name: string): Refusal | undefined {
+  toConsume(user: string | null, name: string): AmqpRefusal | undefined {
     if (!this.objects.jobQueues.has(name)) return this.to(user, "read", "queue", name);
     if (this.rulesOf(user)?.mayConsume(name) ?? true) return undefined;
     return refuse(
@@ -184,7 +184,7 @@ export class AmqpPermissions {
   }
 
   /** Learning how much a queue holds, which takes any right on it. */
-  toCount(user: string | null, name: string): Refusal | undefined {
+  toCount(user: string | null, name: string): AmqpRefusal | undefined {
     if (this.objects.jobQueues.has(name)) {
       return this.rulesOf(user)?.verbs(name).length === 0 ? this.toConsume(user, name) : undefined;
     }
@@ -193,13 +193,13 @@ export class AmqpPermissions {
   }
 
   /** Changing what flows into a queue or an exchange. */
-  toUnbind({ destination, boundBy }: Binding): Refusal | undefined {
+  toUnbind({ destination, boundBy }: Binding): AmqpRefusal | undefined {
     const kind = destination instanceof Exchange ? "exchange" : "queue";
     return this.to(boundBy, "write", kind, destination.name);
   }
 
   /** A binding to `amq.topic` is asked as the MQTT subscription that it amounts to. */
-  toBind(binding: Binding): Refusal | undefined {
+  toBind(binding: Binding): AmqpRefusal | undefined {
     const { exchange: { name }, routingKey, boundBy: user } = binding;
     const { settings } = this.objects;
     if (name !== CROSSING_EXCHANGE || !settings.crossing) {

@@ -3,7 +3,7 @@ import type { Context } from "../broker/context.ts";
 import type { RefusalTrace } from "../broker/refusals/recent_refusals.ts";
 import { keepRefusal } from "../broker/refusals/refusing.ts";
 import type { AmqpMessage } from "./message.ts";
-import { type Refusal, Reply, replyName } from "./reply.ts";
+import { type AmqpRefusal, Reply, replyName } from "./reply.ts";
 import type { MethodName } from "./wire/methods.ts";
 
 interface Client {
@@ -13,12 +13,12 @@ interface Client {
 
 export class Refusals {
   /** A refused publish may go on to close its channel, which is no second refusal. */
-  readonly #kept = new WeakSet<Refusal>();
+  readonly #kept = new WeakSet<AmqpRefusal>();
 
   constructor(private readonly context: Context) {}
 
   /** `message`: what was published, where that is known. */
-  add(client: Client, refusal: Refusal, method?: MethodName, message?: AmqpMessage): void {
+  add(client: Client, refusal: AmqpRefusal, method?: MethodName, message?: AmqpMessage): void {
     if (refusal.code === Reply.ConnectionForced) return;
     if (message !== undefined) this.skipNext(refusal);
     else if (this.#kept.delete(refusal)) return;
@@ -34,7 +34,7 @@ export class Refusals {
   }
 
   /** The refusal is kept already. */
-  skipNext(refusal: Refusal): void {
+  skipNext(refusal: AmqpRefusal): void {
     this.#kept.add(refusal);
   }
 }

@@ -54,13 +54,13 @@ export function endsChannelOnly(code: ReplyCode): boolean {
 }
 
 /** Something asked for and turned away: a value, not an exception. */
-export interface Refusal {
+export interface AmqpRefusal {
   readonly code: ReplyCode;
   /** What is wrong and what would do, without the code's name. */
   readonly detail: string;
 }
 
-export function refuse(code: ReplyCode, detail: string): Refusal {
+export function refuse(code: ReplyCode, detail: string): AmqpRefusal {
   return { code, detail };
 }
 
@@ -71,15 +71,15 @@ export function placeOf(kind: ObjectKind, name: string, vhost: string): string {
   return `${kind} '${name}' in vhost '${vhost}'`;
 }
 
-export function notFound(kind: ObjectKind, name: string, vhost: string): Refusal {
+export function notFound(kind: ObjectKind, name: string, vhost: string): AmqpRefusal {
   return refuse(Reply.NotFound, `no ${placeOf(kind, name, vhost)}`);
 }
 
-export function storageRefusal({ kind, message }: StorageFailure): Refusal {
+export function storageRefusal({ kind, message }: StorageFailure): AmqpRefusal {
   return refuse(kind === "full" ? Reply.ResourceError : Reply.InternalError, message);
 }
 
-export function isRefusal(outcome: unknown): outcome is Refusal {
+export function isRefusal(outcome: unknown): outcome is AmqpRefusal {
   return typeof outcome === "object" && outcome !== null && "code" in outcome &&
     "detail" in outcome;
 }
@@ -92,7 +92,7 @@ export function replyName(code: ReplyCode): string {
 }
 
 /** The reply-text of an exception: `NAME - detail`, cut between two characters. */
-export function replyText({ code, detail }: Refusal): string {
+export function replyText({ code, detail }: AmqpRefusal): string {
   return cutToShortString(`${NAMES[code]} - ${detail}`);
 }
 

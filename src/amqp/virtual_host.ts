@@ -10,7 +10,7 @@ import type { AmqpStore } from "../storage/amqp.ts";
 import type { Provider } from "../storage/contract.ts";
 import { Alarm } from "./alarm.ts";
 import type { TuneOffer } from "./connection/tuning.ts";
-import type { Refusal } from "./reply.ts";
+import type { AmqpRefusal } from "./reply.ts";
 import { ResponseTopics } from "./crossing/response_topics.ts";
 import { AmqpCounters } from "./counters.ts";
 import {
@@ -72,7 +72,7 @@ export interface OpenConnection {
   readonly clientProperties: FieldTable;
   /** An alarm holds one of its publishes back. */
   readonly blocked: boolean;
-  raise(refusal: Refusal, method: undefined): void;
+  raise(refusal: AmqpRefusal, method: undefined): void;
 }
 
 /** What the memory has forgotten and the store has to: run in order, in the turn of object changes. */

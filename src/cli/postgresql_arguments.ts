@@ -9,9 +9,9 @@ export interface PostgresqlMigration {
 }
 
 type Flags = ReadonlyMap<string, { readonly value: string | undefined }>;
-type Refusal = { readonly refusal: string };
+type ArgumentError = { readonly refusal: string };
 
-export function readTarget(text: string, flags: Flags): Target | Refusal {
+export function readTarget(text: string, flags: Flags): Target | ArgumentError {
   const url = readUrl(text);
   if (typeof url === "string") return { refusal: `the URL ${url}` };
   const schema = flags.has("schema") ? flags.get("schema")!.value ?? "" : DEFAULT_SCHEMA;
@@ -24,7 +24,7 @@ export function readPostgresqlMigration(
   kind: PostgresqlMigration["kind"],
   operands: readonly string[],
   flags: Flags,
-): PostgresqlMigration | Refusal {
+): PostgresqlMigration | ArgumentError {
   const inward = kind === "sqlite-to-postgresql";
   const [file, url] = inward ? operands : operands.toReversed();
   if (operands.length !== 2 || file === "" || file.includes("://")) {

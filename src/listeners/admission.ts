@@ -17,7 +17,7 @@ export class Admission {
   #slots = 0;
   #overflow = 0;
   readonly #overflowPlaces: number;
-  #waiting: Place[] = [];
+  #waiting: AdmissionSlot[] = [];
   #stopped = false;
 
   constructor(private readonly maximum: number) {
@@ -35,15 +35,15 @@ export class Admission {
   }
 
   /** The place of a socket that arrived; undefined when it has to be closed at once. */
-  enter(): Place | undefined {
+  enter(): AdmissionSlot | undefined {
     if (this.#stopped) return undefined;
     if (this.#slots < this.maximum) {
       this.#slots++;
-      return new Place(this, "slot");
+      return new AdmissionSlot(this, "slot");
     }
     if (this.#overflow >= this.#overflowPlaces) return undefined;
     this.#overflow++;
-    const place = new Place(this, "waiting");
+    const place = new AdmissionSlot(this, "waiting");
     this.#waiting.push(place);
     return place;
   }
@@ -57,7 +57,7 @@ export class Admission {
   }
 
   /** @internal */
-  leave(state: PlaceState, place: Place): void {
+  leave(state: PlaceState, place: AdmissionSlot): void {
     if (state === "slot") {
       // First come, first served; a newcomer finds no slot free as long as somebody waits.
       const next = this.#waiting.shift();
@@ -73,7 +73,7 @@ export class Admission {
   }
 
   /** @internal */
-  giveUp(place: Place): void {
+  giveUp(place: AdmissionSlot): void {
     const at = this.#waiting.indexOf(place);
     if (at >= 0) this.#waiting.splice(at, 1);
   }
@@ -82,7 +82,7 @@ export class Admission {
 type PlaceState = "slot" | "waiting" | "refusing" | "left";
 
 /** What one socket holds of the bound. */
-export class Place {
+export class AdmissionSlot {
   #onSettled: (() => void) | undefined;
 
   /** @internal */

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { type Certificate, readCertificate } from "../platform/tls/certificate.ts";
-import { expect, NotDer, SEQUENCE, type Value, valuesIn } from "../platform/tls/der.ts";
+import { type DerValue, expect, NotDer, SEQUENCE, valuesIn } from "../platform/tls/der.ts";
 import { verifyChain } from "../platform/tls/verifier.ts";
 
 const INTEGER = 0x02;
@@ -106,17 +106,17 @@ function fieldsOf(certificate: Uint8Array): { readonly serial: string; readonly 
   };
 }
 
-function signedFields(der: Uint8Array): Value[] {
+function signedFields(der: Uint8Array): DerValue[] {
   const [whole] = valuesIn(der, { tag: SEQUENCE, from: 0, to: der.length });
   const [signed] = valuesIn(der, expect(whole, SEQUENCE));
   return valuesIn(der, expect(signed, SEQUENCE));
 }
 
-function serial(der: Uint8Array, issuer: string, number: Value | undefined): string {
+function serial(der: Uint8Array, issuer: string, number: DerValue | undefined): string {
   const { from, to } = expect(number, INTEGER);
   return `${issuer}:${Buffer.from(der.subarray(from, to)).toString("hex")}`;
 }
 
-function digest(der: Uint8Array, { from, to }: Value): string {
+function digest(der: Uint8Array, { from, to }: DerValue): string {
   return createHash("sha256").update(der.subarray(from, to)).digest("base64").slice(0, 22);
 }

@@ -143,7 +143,7 @@ function statusTopic(section: Section): string | undefined {
   return topic;
 }
 
-interface Rule {
+interface BridgeTopicRule {
   readonly direction: string;
   readonly filter: string;
   readonly topic?: string;
@@ -151,7 +151,7 @@ interface Rule {
 }
 
 /** `topic PATTERN [DIRECTION [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]`, where `""` is an empty word. */
-function rulesOf(line: Remark, queues: boolean, move: MosquittoImport): Rule[] {
+function rulesOf(line: Remark, queues: boolean, move: MosquittoImport): BridgeTopicRule[] {
   const leftOut = (why: string) => move.note(line, `is left out: ${why}`) ?? [];
   const words = line.value.replace(/\s#.*/, "").match(/"[^"]*"|\S+/g)!.map((word) =>
     word.replace(/^"(.*)"$/, "$1")

@@ -11,9 +11,9 @@ import { acceptance, shortened } from "./connack.ts";
 import { type MalformedPacket, OversizePacket } from "./codec/fault.ts";
 import type { ByteLink } from "../listeners/byte_link.ts";
 import {
-  type Arrival,
   decideConnect,
   type MqttConnectionContext,
+  type NewConnection,
   type Rejection,
   type Welcome,
 } from "./handshake.ts";
@@ -26,7 +26,7 @@ import {
   PacketType,
 } from "./packet.ts";
 import { Pacing } from "./pacing.ts";
-import { PacketReader, type PacketTaker } from "./reading.ts";
+import { PacketInput, type PacketTaker } from "./reading.ts";
 import { type Requester, Requests } from "./requests.ts";
 import { returnCode } from "./return_codes.ts";
 
@@ -90,7 +90,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   constructor(
     private readonly context: MqttConnectionContext,
     private readonly link: ByteLink,
-    private readonly arrival: Arrival,
+    private readonly arrival: NewConnection,
   ) {
     const { broker } = context;
     const { clock, timers, limits } = broker.context;
@@ -118,7 +118,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   /** Serves the connection until it ends, and is among `served` for so long. */
   serve(served: Set<MqttConnection>): void {
     this.#served = served.add(this);
-    new PacketReader(this.link, this, this.#broker.context).read();
+    new PacketInput(this.link, this, this.#broker.context).read();
   }
 
   readingEnded(fault: MalformedPacket | undefined): void {

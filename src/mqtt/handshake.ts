@@ -21,7 +21,7 @@ export interface MqttConnectionContext {
 export type Identify = (claimed: Claimed, gone: () => boolean) => Promise<Identification>;
 
 /** One connection as its listener knows it, and what the listener wants to hear of it. */
-export interface Arrival {
+export interface NewConnection {
   /** Peer address as logs print it. */
   readonly address: string;
   /** The user name that a certificate or a proxy proved before the CONNECT; undefined: nobody's. */
@@ -55,7 +55,7 @@ export interface Rejection {
 export async function decideConnect(
   packet: ConnectPacket,
   context: MqttConnectionContext,
-  arrival: Arrival,
+  arrival: NewConnection,
   gone: () => boolean,
 ): Promise<Welcome | Rejection | undefined> {
   const { clientId, userName } = packet;
@@ -75,7 +75,7 @@ export async function decideConnect(
 async function logIn(
   packet: ConnectPacket,
   context: MqttConnectionContext,
-  arrival: Arrival,
+  arrival: NewConnection,
   gone: () => boolean,
 ): Promise<Login | Refusal> {
   const { userName, password } = packet;

@@ -36,7 +36,7 @@ export interface PacketTaker {
  * Hands the packets of `link` to `taker` at its pace, until either ends or the bytes are no packet. It is
  * no loop in an async function, whose frame every idle connection would keep, with those of its callers.
  */
-export class PacketReader {
+export class PacketInput {
   readonly #input = new InputBuffer();
   readonly #decoder: Decoder;
   readonly #onRead = this.#handle.bind(this);

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { Admission, ConnectRate, type Place } from "../../src/listeners/admission.ts";
+import { Admission, type AdmissionSlot, ConnectRate } from "../../src/listeners/admission.ts";
 import { seeded } from "../support/random.ts";
 
-function entered(admission: Admission): Place {
+function entered(admission: Admission): AdmissionSlot {
   const place = admission.enter();
   assert.ok(place !== undefined);
   return place;
@@ -95,7 +95,7 @@ Deno.test("02a 13.3 any order of arrivals and departures keeps the bounds and th
   for (let round = 0; round < 200; round++) {
     const maximum = random.between(1, 40);
     const admission = new Admission(maximum);
-    const places: Place[] = [];
+    const places: AdmissionSlot[] = [];
     for (let step = 0; step < 300; step++) {
       if (places.length === 0 || random.chance(0.6)) {
         const place = admission.enter();

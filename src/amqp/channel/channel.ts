@@ -1,6 +1,13 @@
 import type { AmqpMessage } from "../message.ts";
 import type { QueueItem } from "../queues/source.ts";
-import { endsChannelOnly, isRefusal, type Refusal, refuse, Reply, replyText } from "../reply.ts";
+import {
+  type AmqpRefusal,
+  endsChannelOnly,
+  isRefusal,
+  refuse,
+  Reply,
+  replyText,
+} from "../reply.ts";
 import { WireFault } from "../wire/fault.ts";
 import {
   type Arguments,
@@ -190,13 +197,13 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   // ------------------------------------------------------------------------------------------- ending
 
   /** An exception that input raises before its turn: what was asked for before it is done first. */
-  #refuseInput(refusal: Refusal): void {
+  #refuseInput(refusal: AmqpRefusal): void {
     this.#accepting = false;
     this.#content.drop();
     this.#steps.add({ kind: "method", run: () => this.fail(refusal, "basic.publish") });
   }
 
-  fail(refusal: Refusal, method: MethodName): void {
+  fail(refusal: AmqpRefusal, method: MethodName): void {
     if (this.#state !== "open" && this.#state !== "failing" || !this.link.open) return;
     if (!endsChannelOnly(refusal.code)) return this.link.raise(refusal, method);
     this.#state = "closing";

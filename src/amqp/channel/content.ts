@@ -1,5 +1,5 @@
 import type { AmqpMessage } from "../message.ts";
-import { type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import { WireFault } from "../wire/fault.ts";
 import type { MethodOf } from "../wire/methods.ts";
 import { type PropertyNotes, readProperties } from "../wire/properties.ts";
@@ -55,7 +55,7 @@ export class IncomingContent {
    * The header frame that `reader` stands at: the content if it has no body, undefined if one follows,
    * or why the message is not taken. @throws WireFault
    */
-  header(reader: FieldReader): PublishContent | Refusal | undefined {
+  header(reader: FieldReader): PublishContent | AmqpRefusal | undefined {
     const classId = reader.short();
     if (classId !== BASIC) {
       throw new WireFault(Reply.UnexpectedFrame, `a content header of class ${classId}`);

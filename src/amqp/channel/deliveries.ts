@@ -1,8 +1,8 @@
 import type { ResponseTopics } from "../crossing/response_topics.ts";
 import type { AmqpMessage } from "../message.ts";
 import { keepsBlindKeys } from "../publishing/death.ts";
-import type { ConsumerSource, QueueItem, Taker } from "../queues/source.ts";
-import { type Refusal, refuse, Reply } from "../reply.ts";
+import type { ConsumerSource, QueueConsumer, QueueItem } from "../queues/source.ts";
+import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import { withHeader } from "../wire/headers.ts";
 import { notesOf } from "../wire/properties.ts";
 import { integerField } from "../wire/table.ts";
@@ -43,7 +43,7 @@ interface Unacked {
 }
 
 /** A consumer on its channel. */
-export class Consumer implements Taker {
+export class Consumer implements QueueConsumer {
   unacked = 0;
   active = true;
 
@@ -127,7 +127,7 @@ export class Deliveries {
   }
 
   /** Why there cannot be one more consumer. */
-  get consumeRefusal(): Refusal | undefined {
+  get consumeRefusal(): AmqpRefusal | undefined {
     if (this.link.consumers.count < MOST_CONSUMERS) return undefined;
     return refuse(
       Reply.ResourceError,
@@ -211,7 +211,7 @@ export class Deliveries {
   }
 
   /** Why a basic.get may not be answered. */
-  getRefusal(noAck: boolean): Refusal | undefined {
+  getRefusal(noAck: boolean): AmqpRefusal | undefined {
     if (noAck || this.#unacked.size < this.maxUnacked) return undefined;
     return refuse(
       Reply.PreconditionFailed,
@@ -232,7 +232,7 @@ export class Deliveries {
   // ----------------------------------------------------------------------------------------- settling
 
   /** The deliveries that an ack or a nack means: one, all up to one, or with 0 all of them. */
-  meant(tag: number, multiple: boolean): number[] | Refusal {
+  meant(tag: number, multiple: boolean): number[] | AmqpRefusal {
     if (!(multiple && tag === 0) && this.#unacked.get(tag)?.promised !== false) {
       return refuse(Reply.PreconditionFailed, `unknown delivery tag ${tag}`);
     }

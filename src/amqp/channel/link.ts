@@ -1,6 +1,6 @@
 import type { Outbound } from "../connection/outbound.ts";
 import type { Publishing } from "../publishing/publishing.ts";
-import type { Refusal } from "../reply.ts";
+import type { AmqpRefusal } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import type { Arguments, MethodName } from "../wire/methods.ts";
 import type { PartialBytes } from "./content.ts";
@@ -29,7 +29,7 @@ export interface ChannelLink {
   /** Publishes and methods that were read and are not done, and their bytes. */
   waits(steps: number, bytes: number): void;
   /** Ends the connection with an exception. */
-  raise(refusal: Refusal, method: MethodName | undefined): void;
+  raise(refusal: AmqpRefusal, method: MethodName | undefined): void;
   /** Its number is free again. */
   channelClosed(number: number): void;
   internalError(error: unknown): void;
@@ -52,7 +52,7 @@ export interface OpenChannel {
   /** A publish was refused ahead of its turn; `fail` follows in its turn. */
   willFail(): void;
   /** An exception in its turn: of this channel, or of the connection where its code says so. */
-  fail(refusal: Refusal, method: MethodName): void;
+  fail(refusal: AmqpRefusal, method: MethodName): void;
   /** channel.close of the client, in its turn: answered once what is settled is stored. */
   leave(): Promise<void>;
 }

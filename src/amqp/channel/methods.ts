@@ -3,7 +3,7 @@ import { invalidArg } from "../declaring/common.ts";
 import { declareExchange, deleteExchange } from "../declaring/exchanges.ts";
 import { declareQueue, deleteQueue, purgeQueue, sourceFor } from "../declaring/queues.ts";
 import type { ConsumerSource, QueueItem } from "../queues/source.ts";
-import { isRefusal, placeOf, type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, isRefusal, placeOf, refuse, Reply } from "../reply.ts";
 import type { Method, MethodName, MethodOf } from "../wire/methods.ts";
 import { DIRECT_REPLY } from "../wire/properties.ts";
 import { integerOf } from "../wire/table.ts";
@@ -95,14 +95,14 @@ export class ChannelMethods {
     }
   }
 
-  #fail({ method }: { method: MethodName }, refusal: Refusal): void {
+  #fail({ method }: { method: MethodName }, refusal: AmqpRefusal): void {
     this.channel.fail(refusal, method);
   }
 
   /** Answers a method whose reply says nothing but that it was done. */
   #ok(
     method: { method: Plain; noWait?: boolean },
-    outcome: Promise<Refusal | undefined> | Refusal | undefined,
+    outcome: Promise<AmqpRefusal | undefined> | AmqpRefusal | undefined,
   ): Promise<void> {
     return this.#answer(method, Promise.resolve(outcome), () => {
       if (!method.noWait) this.channel.write(`${method.method}-ok`, {});
@@ -126,7 +126,7 @@ export class ChannelMethods {
 
   async #answer<T>(
     method: { method: MethodName },
-    outcome: Promise<T | Refusal>,
+    outcome: Promise<T | AmqpRefusal>,
     write: (result: T) => void,
   ): Promise<void> {
     const result = await outcome;
@@ -135,7 +135,7 @@ export class ChannelMethods {
   }
 
   /** The queue a method means, or that there is none. */
-  #queueName(queue: string): string | Refusal {
+  #queueName(queue: string): string | AmqpRefusal {
     if (queue !== "") return queue;
     if (this.#lastQueue !== "") return this.#lastQueue;
     return refuse(Reply.NotFound, "no queue was declared on this channel that an empty name means");
@@ -153,7 +153,7 @@ export class ChannelMethods {
     channel.settledSome();
   }
 
-  #endTransaction(commits: boolean): Promise<Refusal | undefined> | Refusal | undefined {
+  #endTransaction(commits: boolean): Promise<AmqpRefusal | undefined> | AmqpRefusal | undefined {
     const { transaction } = this.publishes;
     if (!transaction) return refuse(Reply.PreconditionFailed, "channel is not transactional");
     return commits ? this.publishes.commit(transaction) : void transaction.end(false);
@@ -180,7 +180,7 @@ export class ChannelMethods {
 
   // ---------------------------------------------------------------------------------------- consuming
 
-  #source(queue: string): ConsumerSource | Refusal {
+  #source(queue: string): ConsumerSource | AmqpRefusal {
     const name = this.#queueName(queue);
     if (isRefusal(name)) return name;
     return sourceFor(this.channel.link.host, name, this.channel.link);
@@ -194,7 +194,7 @@ export class ChannelMethods {
     });
   }
 
-  #addConsumer(method: MethodOf<"basic.consume">): Refusal | undefined {
+  #addConsumer(method: MethodOf<"basic.consume">): AmqpRefusal | undefined {
     const { deliveries, link: { host } } = this.channel;
     const { queue, noAck, exclusive, arguments: args } = method;
     const consumerTag = method.consumerTag || `amq.ctag-${host.ids.token(GENERATED_TAG_BYTES)}`;
@@ -221,7 +221,7 @@ export class ChannelMethods {
     return undefined;
   }
 
-  #replyQueue(noAck: boolean): ConsumerSource | Refusal {
+  #replyQueue(noAck: boolean): ConsumerSource | AmqpRefusal {
     if (!noAck) return refuse(Reply.PreconditionFailed, "reply consumer cannot acknowledge");
     if (this.publishes.replyAddress !== undefined) {
       return refuse(Reply.PreconditionFailed, "reply consumer already set");
@@ -230,7 +230,7 @@ export class ChannelMethods {
   }
 
   /** Why a consumer of it would not be alone, or leave another alone. */
-  #exclusion(source: ConsumerSource, exclusive: boolean): Refusal | undefined {
+  #exclusion(source: ConsumerSource, exclusive: boolean): AmqpRefusal | undefined {
     if (!source.heldExclusively && !(exclusive && source.consumerCount > 0)) return undefined;
     return refuse(
       Reply.AccessRefused,
@@ -300,7 +300,9 @@ export class ChannelMethods {
 
   // ---------------------------------------------------------------------------------------- declaring
 
-  #bindRequest(method: MethodOf<"queue.bind"> | MethodOf<"queue.unbind">): BindRequest | Refusal {
+  #bindRequest(
+    method: MethodOf<"queue.bind"> | MethodOf<"queue.unbind">,
+  ): BindRequest | AmqpRefusal {
     const queue = this.#queueName(method.queue);
     if (isRefusal(queue)) return queue;
     const routingKey = method.queue === "" && method.routingKey === "" ? queue : method.routingKey;

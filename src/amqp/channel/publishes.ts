@@ -3,7 +3,7 @@ import { StorageFailure } from "../../storage/contract.ts";
 import type { Publication, PublishOutcome } from "../publishing/publication.ts";
 import type { AmqpPublisher } from "../publishing/publishing.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
-import { isRefusal, type Refusal, refuse, Reply, storageRefusal } from "../reply.ts";
+import { type AmqpRefusal, isRefusal, refuse, Reply, storageRefusal } from "../reply.ts";
 import { Confirms } from "./confirms.ts";
 import type { PublishContent } from "./content.ts";
 import type { OpenChannel } from "./link.ts";
@@ -34,7 +34,7 @@ export class Publishes implements AmqpPublisher {
   }
 
   /** From now on completed publishes are counted and confirmed; idempotent. */
-  selectConfirms(): Refusal | undefined {
+  selectConfirms(): AmqpRefusal | undefined {
     const { channel } = this;
     if (this.transaction) {
       return refuse(Reply.PreconditionFailed, "cannot switch from tx to confirm mode");
@@ -49,7 +49,7 @@ export class Publishes implements AmqpPublisher {
     return undefined;
   }
 
-  selectTransactions(): Refusal | undefined {
+  selectTransactions(): AmqpRefusal | undefined {
     if (this.#confirms) {
       return refuse(Reply.PreconditionFailed, "cannot switch from confirm to tx mode");
     }
@@ -76,7 +76,7 @@ export class Publishes implements AmqpPublisher {
   }
 
   /** Routes a publish in its turn, or says why not; undefined when there is nothing to wait for. */
-  start({ message, notes, publish }: PublishContent): Publication | Refusal | undefined {
+  start({ message, notes, publish }: PublishContent): Publication | AmqpRefusal | undefined {
     const { channel, transaction } = this;
     // A connection that is lost has published what it sent whole; a failed channel has not.
     if (channel.failed) return undefined;
@@ -123,7 +123,7 @@ export class Publishes implements AmqpPublisher {
   }
 
   /** What MQTT's rules refused is kept there, with its topic. */
-  #trace({ outcome, message }: Publication, refusal: Refusal): void {
+  #trace({ outcome, message }: Publication, refusal: AmqpRefusal): void {
     const { link } = this.channel;
     if (outcome === "stored" || outcome instanceof StorageFailure) {
       link.host.refusals.add(link, refusal, "basic.publish", message);
@@ -140,7 +140,7 @@ export class Publishes implements AmqpPublisher {
     link.outbound.schedule();
   }
 
-  #failure(outcome: Exclude<PublishOutcome, "stored">): Refusal {
+  #failure(outcome: Exclude<PublishOutcome, "stored">): AmqpRefusal {
     if (outcome instanceof StorageFailure) {
       this.channel.link.host.alarm.raise(outcome);
       return storageRefusal(outcome);
@@ -150,7 +150,7 @@ export class Publishes implements AmqpPublisher {
   }
 
   /** tx.commit. A publish that would get a nack fails all of it. */
-  async commit(transaction: Transaction): Promise<Refusal | undefined> {
+  async commit(transaction: Transaction): Promise<AmqpRefusal | undefined> {
     const { publishing } = this.channel.link;
     const { publishes } = transaction;
     for (const { accepted } of publishes) {
@@ -184,7 +184,7 @@ const ONLY_SUSPENDED = refuse(
   "only a suspended binding or alternate exchange routes this message: its user lacks the right",
 );
 
-function routingRefusal({ full, onlySuspended, denied }: Publication): Refusal | undefined {
+function routingRefusal({ full, onlySuspended, denied }: Publication): AmqpRefusal | undefined {
   if (denied !== undefined) return denied;
   if (onlySuspended) return ONLY_SUSPENDED;
   return full &&
@@ -196,7 +196,7 @@ class Publish implements PublishStep {
   readonly kind = "publish";
   #started = false;
   #publication: Publication | undefined;
-  #refusal: Refusal | undefined;
+  #refusal: AmqpRefusal | undefined;
   #waits = false;
 
   constructor(private readonly content: PublishContent, private readonly publishes: Publishes) {}

@@ -2,7 +2,7 @@ import type { AmqpDropRow } from "../../storage/amqp.ts";
 import type { AcceptedPublish } from "../publishing/publishing.ts";
 import { QueueEntry } from "../queues/entry.ts";
 import { AmqpQueue } from "../queues/queue.ts";
-import { type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import type { PartialBytes } from "./content.ts";
 import type { Deliveries, Settlement } from "./deliveries.ts";
 
@@ -18,7 +18,7 @@ export class Transaction {
   /** @param partial publishes count as unfinished contents of the connection until their commit */
   constructor(private readonly deliveries: Deliveries, private readonly partial: PartialBytes) {}
 
-  publish(accepted: AcceptedPublish, mandatory: boolean): Refusal | undefined {
+  publish(accepted: AcceptedPublish, mandatory: boolean): AmqpRefusal | undefined {
     const { partial } = this;
     const bytes = accepted.message.content.length + PUBLISH_BYTES;
     if (partial.bytes + bytes > partial.most) {

@@ -2,7 +2,7 @@ import type { ByteLink } from "../../listeners/byte_link.ts";
 import { errorText } from "../../platform/log.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { AmqpChannels } from "../channel/channels.ts";
-import { type Refusal, replyText } from "../reply.ts";
+import { type AmqpRefusal, replyText } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import { WireFault } from "../wire/fault.ts";
 import { type Arguments, formOf, type MethodName, readMethod } from "../wire/methods.ts";
@@ -64,7 +64,7 @@ export class Closing {
   }
 
   /** Nothing more is taken; what was published is settled and confirmed, then our close leaves. */
-  async byException(refusal: Refusal, method: MethodName | undefined): Promise<void> {
+  async byException(refusal: AmqpRefusal, method: MethodName | undefined): Promise<void> {
     const { channels } = this.connection;
     this.#enter("closing");
     await channels.finished();

@@ -12,7 +12,7 @@ import { Handshake, type HandshakeEvents } from "./handshake.ts";
 import { type FrameConsumer, Inbound } from "./inbound.ts";
 import { Intake } from "./intake.ts";
 import type { Publishing } from "../publishing/publishing.ts";
-import { type Refusal, refuse, Reply, replyText } from "../reply.ts";
+import { type AmqpRefusal, refuse, Reply, replyText } from "../reply.ts";
 import { PublishPace } from "./publish_pace.ts";
 import { Outbound } from "./outbound.ts";
 import type { TuneOffer } from "./tuning.ts";
@@ -356,7 +356,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   // ------------------------------------------------------------------------------------------ closing
 
   /** An exception of the connection. */
-  raise(refusal: Refusal, method: MethodName | undefined): void {
+  raise(refusal: AmqpRefusal, method: MethodName | undefined): void {
     if (!this.#running) return;
     const text = replyText(refusal);
     this.host.counters.refused.add(refusal.code);

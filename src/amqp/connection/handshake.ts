@@ -9,7 +9,7 @@ import {
   MECHANISMS,
   NO_CAPABILITIES,
 } from "./login.ts";
-import { isRefusal, type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, isRefusal, refuse, Reply } from "../reply.ts";
 import { agree, serverProperties, type TuneOffer } from "./tuning.ts";
 import { WireFault } from "../wire/fault.ts";
 import type { Arguments, Method, MethodName, MethodOf } from "../wire/methods.ts";
@@ -22,7 +22,7 @@ const WRONG_PASSWORD_MS = 1_000;
 /** What a connection does for its handshake. */
 export interface HandshakeEvents {
   write<N extends MethodName>(name: N, args: Arguments<N>): void;
-  raise(refusal: Refusal, method: MethodName): void;
+  raise(refusal: AmqpRefusal, method: MethodName): void;
   /** Closes without a word. */
   cut(): void;
   /** The connection is over, or on its way: nothing more is said. */

@@ -1,4 +1,4 @@
-import { type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import type { MethodOf } from "../wire/methods.ts";
 import { readerOf } from "../wire/reader.ts";
 import { WireFault } from "../wire/fault.ts";
@@ -34,7 +34,7 @@ export interface Access {
 /** The credentials of a start-ok, or why there are none. */
 export function credentialsOf(
   { mechanism, response }: MethodOf<"connection.start-ok">,
-): SaslCredentials | Refusal {
+): SaslCredentials | AmqpRefusal {
   if (mechanism === "AMQPLAIN") return tableCredentials(response);
   if (mechanism !== "PLAIN") {
     return refuse(
@@ -56,7 +56,7 @@ export function credentialsOf(
 }
 
 /** The response of AMQPLAIN is a field table without its length. */
-function tableCredentials(response: Uint8Array): SaslCredentials | Refusal {
+function tableCredentials(response: Uint8Array): SaslCredentials | AmqpRefusal {
   const fields = new Map<string, FieldValue>();
   const reader = readerOf(response);
   try {

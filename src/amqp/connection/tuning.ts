@@ -1,4 +1,4 @@
-import { type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import { FRAME_MIN_BYTES } from "../wire/frames.ts";
 import type { FieldTable, FieldValue } from "../wire/table.ts";
 import { textField } from "../wire/table.ts";
@@ -16,7 +16,7 @@ export interface TuneOffer {
 export function agree(
   offer: TuneOffer,
   { channelMax, frameMax, heartbeat }: MethodOf<"connection.tune-ok">,
-): TuneOffer | Refusal {
+): TuneOffer | AmqpRefusal {
   if (channelMax > offer.channelMax) {
     return refuse(
       Reply.NotAllowed,

@@ -7,7 +7,7 @@ import { keyOf } from "./names.ts";
 /** One requester has at most this many Response Topics remembered, and all together twice as many. */
 const REMEMBERED = 16_384;
 
-export interface Requester {
+export interface RequestingUser {
   /** The user, or the client id where there is no ACL file. */
   readonly name: string;
   /** Whether it may read the Response Topic. Undefined for a job, which does not record its publisher. */
@@ -16,7 +16,7 @@ export interface Requester {
 
 export interface ResponseTopic {
   readonly topic: string;
-  readonly requester: Requester;
+  readonly requester: RequestingUser;
   /** The AMQP users who were handed a message with it as `reply_to`. */
   readonly receivers: Set<string | null>;
 }
@@ -33,7 +33,7 @@ export class ResponseTopics {
   /** The key and the correlation id of the latest requests. */
   readonly #correlations = new Set<string>();
 
-  remember(topic: string, requester: Requester, correlation: Uint8Array | undefined): void {
+  remember(topic: string, requester: RequestingUser, correlation: Uint8Array | undefined): void {
     const key = keyOf(topic);
     if (correlation !== undefined) {
       this.#correlations.add(correlated(key, correlation));

@@ -7,7 +7,7 @@ import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
 import { type AmqpMessage, bodyBytes, bodyOf } from "../message.ts";
 import type { Publication } from "../publishing/publication.ts";
 import type { AcceptedPublish, Elsewhere } from "../publishing/publishing.ts";
-import { type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import { takenOutsideAmqp } from "./destinations.ts";
 import { isTopic, topicOf } from "./names.ts";
@@ -34,7 +34,7 @@ export class ToMqtt implements Elsewhere {
     return publish.message.exchange === DEFAULT_EXCHANGE && this.#topic(publish) !== undefined;
   }
 
-  objection(publish: AcceptedPublish): Refusal | undefined {
+  objection(publish: AcceptedPublish): AmqpRefusal | undefined {
     const { message, keys, user } = publish;
     const { permissions, settings, jobQueues } = this.host;
     if (message.exchange === DEFAULT_EXCHANGE) {
@@ -54,7 +54,7 @@ export class ToMqtt implements Elsewhere {
     return undefined;
   }
 
-  #jobRefusal(channel: string): Refusal | undefined {
+  #jobRefusal(channel: string): AmqpRefusal | undefined {
     if (!this.host.jobQueues.has(channel)) return undefined;
     const { filters } = this.publisher.destinations.routes.placement(channel)!;
     if (filters.length === 1 && isTopic(filters[0])) return undefined;
@@ -65,7 +65,7 @@ export class ToMqtt implements Elsewhere {
     );
   }
 
-  #topicRefusal(topic: string, { message, user }: AcceptedPublish): Refusal | undefined {
+  #topicRefusal(topic: string, { message, user }: AcceptedPublish): AmqpRefusal | undefined {
     const { host: { permissions }, publisher } = this;
     const crosses = this.#skipCause(topic) === undefined;
     const refusal = crosses

@@ -1,7 +1,7 @@
 /** Binding and unbinding queues and exchanges, and why that is refused. */
 import { type Binding, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
 import { MATCH_MODES, matchMode } from "../exchanges/header_match.ts";
-import { isRefusal, notFound, type ObjectKind, type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, isRefusal, notFound, type ObjectKind, refuse, Reply } from "../reply.ts";
 import { reviewBinding } from "../revocation.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { canonicalTable, encodeTable, type FieldTable } from "../wire/table.ts";
@@ -20,7 +20,7 @@ export function bind(
   host: VirtualHost,
   request: BindRequest,
   asker: Asker,
-): Promise<Refusal | undefined> {
+): Promise<AmqpRefusal | undefined> {
   return host.inTurn(async () => {
     const binding = bindingOf(host, request, asker);
     if (isRefusal(binding)) return binding;
@@ -45,7 +45,7 @@ export function unbind(
   host: VirtualHost,
   request: BindRequest,
   asker: Asker,
-): Promise<Refusal | undefined> {
+): Promise<AmqpRefusal | undefined> {
   return host.inTurn(() => {
     const like = bindingOf(host, request, asker);
     if (isRefusal(like)) return like.code === Reply.NotFound ? undefined : like;
@@ -61,7 +61,7 @@ export function unbind(
   });
 }
 
-function bindingOf(host: VirtualHost, request: BindRequest, asker: Asker): Binding | Refusal {
+function bindingOf(host: VirtualHost, request: BindRequest, asker: Asker): Binding | AmqpRefusal {
   const { source, kind, destination: name, routingKey } = request;
   if (source === DEFAULT_EXCHANGE || name === DEFAULT_EXCHANGE) return DEFAULT_IS_FIXED;
   if (kind === "queue") {
@@ -78,7 +78,7 @@ function bindingOf(host: VirtualHost, request: BindRequest, asker: Asker): Bindi
   return { exchange, destination, routingKey, args, boundBy: asker.user, suspended: false };
 }
 
-function matchRefusal({ exchange, args }: Binding): Refusal | undefined {
+function matchRefusal({ exchange, args }: Binding): AmqpRefusal | undefined {
   if (exchange.type !== "headers" || MATCH_MODES.includes(matchMode(args))) return undefined;
   return refuse(
     Reply.PreconditionFailed,

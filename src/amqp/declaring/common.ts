@@ -1,6 +1,13 @@
 /** What declaring queues, exchanges and bindings has in common. */
 import { StorageFailure } from "../../storage/contract.ts";
-import { type ObjectKind, placeOf, type Refusal, refuse, Reply, storageRefusal } from "../reply.ts";
+import {
+  type AmqpRefusal,
+  type ObjectKind,
+  placeOf,
+  refuse,
+  Reply,
+  storageRefusal,
+} from "../reply.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { type FieldTable, fieldText } from "../wire/table.ts";
 
@@ -16,13 +23,13 @@ export const DEFAULT_IS_FIXED = refuse(
   "the default exchange takes publishes only; every queue is bound to it by its name",
 );
 
-export function reservedName(kind: ObjectKind, name: string): Refusal | undefined {
+export function reservedName(kind: ObjectKind, name: string): AmqpRefusal | undefined {
   if (!name.startsWith(RESERVED_PREFIX)) return undefined;
   const detail = `${kind} name '${name}' begins with the reserved prefix '${RESERVED_PREFIX}'`;
   return refuse(Reply.AccessRefused, detail);
 }
 
-export function channelQueue(name: string, what: string): Refusal {
+export function channelQueue(name: string, what: string): AmqpRefusal {
   return refuse(
     Reply.AccessRefused,
     `'${name}' is a queue channel of the broker's configuration, which cannot be ${what}`,
@@ -30,12 +37,12 @@ export function channelQueue(name: string, what: string): Refusal {
 }
 
 /** Refuses an exclusive queue of another connection. */
-export function locked(host: VirtualHost, name: string, asker: Asker): Refusal | undefined {
+export function locked(host: VirtualHost, name: string, asker: Asker): AmqpRefusal | undefined {
   const owner = host.queues.get(name)?.owner;
   return owner === undefined || owner === asker ? undefined : lockedQueue(host, name);
 }
 
-export function lockedQueue(host: VirtualHost, name: string): Refusal {
+export function lockedQueue(host: VirtualHost, name: string): AmqpRefusal {
   return refuse(
     Reply.ResourceLocked,
     `${placeOf("queue", name, host.name)} is exclusive to the connection that declared it, ` +
@@ -43,14 +50,14 @@ export function lockedQueue(host: VirtualHost, name: string): Refusal {
   );
 }
 
-export function invalidArg(place: string, name: string, why: string): Refusal {
+export function invalidArg(place: string, name: string, why: string): AmqpRefusal {
   return refuse(Reply.PreconditionFailed, `invalid arg '${name}' for ${place}: ${why}`);
 }
 
 type Compared = readonly [name: string, received: unknown, current: unknown];
 
 /** Refuses a second declare at the first thing in which it differs. */
-export function inequivalent(place: string, pairs: readonly Compared[]): Refusal | undefined {
+export function inequivalent(place: string, pairs: readonly Compared[]): AmqpRefusal | undefined {
   const [name, received, current] = pairs.find(([, a, b]) => a !== b) ?? [];
   if (name === undefined) return undefined;
   const shown = (value: unknown) => value === undefined ? "none" : `'${value}'`;
@@ -71,7 +78,7 @@ export function comparedArgument(
   return [name, valueIn(received), valueIn(current)];
 }
 
-export function noRoom(host: VirtualHost): Refusal | undefined {
+export function noRoom(host: VirtualHost): AmqpRefusal | undefined {
   const { maxObjects } = host.settings;
   if (host.objectCount < maxObjects) return undefined;
   return refuse(
@@ -82,7 +89,7 @@ export function noRoom(host: VirtualHost): Refusal | undefined {
 }
 
 /** Durable changes are stored before they are answered. */
-export async function store(parts: readonly StoredPart[]): Promise<Refusal | undefined> {
+export async function store(parts: readonly StoredPart[]): Promise<AmqpRefusal | undefined> {
   try {
     for (const part of parts) await part();
     return undefined;

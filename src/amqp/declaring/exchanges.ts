@@ -6,7 +6,7 @@ import {
   isExchangeType,
 } from "../exchanges/exchange.ts";
 import { NAME } from "../queues/arguments.ts";
-import { notFound, placeOf, type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, notFound, placeOf, refuse, Reply } from "../reply.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import type { Arguments } from "../wire/methods.ts";
 import { canonicalTable, encodeTable, type FieldTable, textOf } from "../wire/table.ts";
@@ -27,7 +27,7 @@ export function declareExchange(
   host: VirtualHost,
   request: Omit<Arguments<"exchange.declare">, "noWait">,
   { user }: Asker,
-): Promise<Refusal | undefined> {
+): Promise<AmqpRefusal | undefined> {
   return host.inTurn(async () => {
     const { exchange: name, type, durable, autoDelete, internal } = request;
     if (name === DEFAULT_EXCHANGE) return DEFAULT_IS_FIXED;
@@ -92,7 +92,7 @@ export function deleteExchange(
   host: VirtualHost,
   { exchange: name, ifUnused }: Omit<Arguments<"exchange.delete">, "noWait">,
   { user }: Asker,
-): Promise<Refusal | undefined> {
+): Promise<AmqpRefusal | undefined> {
   return host.inTurn(() => {
     if (name === DEFAULT_EXCHANGE) return DEFAULT_IS_FIXED;
     const refusal = reservedName("exchange", name) ??

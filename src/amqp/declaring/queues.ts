@@ -3,7 +3,7 @@ import { DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
 import { GENERATED_PREFIX, REPLY_PREFIX } from "../permissions.ts";
 import { invalidArgument, policyOf, QUEUE_ARGUMENTS } from "../queues/arguments.ts";
 import type { ConsumerSource } from "../queues/source.ts";
-import { notFound, placeOf, type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, notFound, placeOf, refuse, Reply } from "../reply.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import type { Arguments } from "../wire/methods.ts";
 import { DIRECT_REPLY } from "../wire/properties.ts";
@@ -42,7 +42,7 @@ export function declareQueue(
   host: VirtualHost,
   request: Declare,
   asker: Asker,
-): Promise<DeclaredQueue | Refusal> {
+): Promise<DeclaredQueue | AmqpRefusal> {
   return host.inTurn(async () => {
     const name = request.queue || GENERATED_PREFIX + host.ids.token(GENERATED_NAME_BYTES);
     if (name === DIRECT_REPLY) return { name, messageCount: 0, consumerCount: 1 };
@@ -61,7 +61,11 @@ export function declareQueue(
   });
 }
 
-function argumentRefusal(host: VirtualHost, name: string, request: Declare): Refusal | undefined {
+function argumentRefusal(
+  host: VirtualHost,
+  name: string,
+  request: Declare,
+): AmqpRefusal | undefined {
   const { arguments: args } = request;
   const place = placeOf("queue", name, host.name);
   if (textOf(args.get("x-queue-type")) === "stream") {
@@ -151,7 +155,7 @@ export function deleteQueue(
   host: VirtualHost,
   { queue: name, ifUnused, ifEmpty }: Omit<Arguments<"queue.delete">, "noWait">,
   asker: Asker,
-): Promise<number | Refusal> {
+): Promise<number | AmqpRefusal> {
   return host.inTurn(async () => {
     if (host.jobQueues.has(name)) return channelQueue(name, "deleted");
     const refusal = host.permissions.to(asker.user, "configure", "queue", name) ??
@@ -176,7 +180,7 @@ export function purgeQueue(
   host: VirtualHost,
   name: string,
   asker: Asker,
-): Promise<number | Refusal> {
+): Promise<number | AmqpRefusal> {
   return host.inTurn(() => {
     if (host.jobQueues.has(name)) return channelQueue(name, "purged");
     return host.permissions.toConsume(asker.user, name) ?? locked(host, name, asker) ??
@@ -185,7 +189,11 @@ export function purgeQueue(
 }
 
 /** The source of a consume or a get. */
-export function sourceFor(host: VirtualHost, name: string, asker: Asker): ConsumerSource | Refusal {
+export function sourceFor(
+  host: VirtualHost,
+  name: string,
+  asker: Asker,
+): ConsumerSource | AmqpRefusal {
   return host.permissions.toConsume(asker.user, name) ?? locked(host, name, asker) ??
     host.source(name) ?? notFound("queue", name, host.name);
 }

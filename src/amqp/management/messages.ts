@@ -6,7 +6,7 @@ import { bodyOf } from "../message.ts";
 import type { Publishing } from "../publishing/publishing.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import type { QueueItem } from "../queues/source.ts";
-import { isRefusal, type Refusal, Reply } from "../reply.ts";
+import { type AmqpRefusal, isRefusal, Reply } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import { composeMessage, notesOf } from "../wire/properties.ts";
 import { wholeText } from "../wire/text.ts";
@@ -34,7 +34,7 @@ const TAKING = ["ack_requeue_false", "reject_requeue_false"];
 export const OPERATOR = { user: null, claimedUser: "", replyAddress: undefined };
 
 /** @throws ApiError for a refusal */
-export function granted<T>(outcome: T | Refusal): T {
+export function granted<T>(outcome: T | AmqpRefusal): T {
   if (!isRefusal(outcome)) return outcome;
   const { code, detail } = outcome;
   const unable = code === Reply.ResourceError || code === Reply.InternalError;

@@ -9,7 +9,7 @@ import type { AmqpCounters, MissCause } from "../counters.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
 import type { QueueEntry } from "../queues/entry.ts";
 import type { AmqpQueue, Bound } from "../queues/queue.ts";
-import type { Refusal } from "../reply.ts";
+import type { AmqpRefusal } from "../reply.ts";
 import { withHeader } from "../wire/headers.ts";
 import type { PropertyNotes } from "../wire/properties.ts";
 import { keepsBlindKeys } from "./death.ts";
@@ -59,7 +59,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   /** Only a suspended binding would have routed it, so its publisher is to be refused. */
   onlySuspended = false;
   /** Set when the ACL file withheld every copy. The publish is then refused. */
-  denied: Refusal | undefined;
+  denied: AmqpRefusal | undefined;
   #full: Full[] | undefined;
   #missed: { readonly queue: AmqpQueue; readonly cause: MissCause }[] | undefined;
   readonly #entries: QueueEntry<AmqpQueue>[] = [];

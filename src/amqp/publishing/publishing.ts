@@ -5,7 +5,7 @@ import type { WithheldCopy } from "../exchanges/route_guard.ts";
 import { route } from "../exchanges/router.ts";
 import { type AmqpMessage, bodyOf } from "../message.ts";
 import { LONGEST_TTL_MS } from "../queues/arguments.ts";
-import { isRefusal, notFound, placeOf, type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, isRefusal, notFound, placeOf, refuse, Reply } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import { headersOf } from "../wire/headers.ts";
 import { composeMessage, propertiesOf, type PropertyNotes } from "../wire/properties.ts";
@@ -35,7 +35,7 @@ export interface AcceptedPublish {
 /** The rest of the broker, which takes some publishes too, or alone. */
 export interface Elsewhere {
   /** Why a publish to `amq.topic` or to the default exchange may not go there. */
-  objection(publish: AcceptedPublish): Refusal | undefined;
+  objection(publish: AcceptedPublish): AmqpRefusal | undefined;
   /** Whether the routing key of a publish to the default exchange leads out of AMQP, and to no queue. */
   takes(publish: AcceptedPublish): boolean;
   /** Sets `handOver` of a publication that goes there. */
@@ -56,7 +56,7 @@ export class Publishing {
     message: AmqpMessage,
     notes: PropertyNotes,
     sender: AmqpPublisher,
-  ): AcceptedPublish | Refusal {
+  ): AcceptedPublish | AmqpRefusal {
     const refusal = propertyRefusal(notes, sender);
     if (refusal !== undefined) return refusal;
     const keys = notes.furtherKeys ? keysOf(message) : [message.routingKey];
@@ -70,12 +70,12 @@ export class Publishing {
   }
 
   /** Rights and owners may have changed while a publish waited for its commit. */
-  deniedSince(publish: AcceptedPublish): Refusal | undefined {
+  deniedSince(publish: AcceptedPublish): AmqpRefusal | undefined {
     const refusal = this.#addressRefusal(publish);
     return refusal?.code === Reply.AccessRefused ? refusal : undefined;
   }
 
-  #addressRefusal(publish: AcceptedPublish): Refusal | undefined {
+  #addressRefusal(publish: AcceptedPublish): AmqpRefusal | undefined {
     const { host, elsewhere } = this;
     const { message: { exchange: name }, user } = publish;
     if (name === CROSSING_EXCHANGE) return elsewhere.objection(publish);
@@ -159,14 +159,14 @@ export class Publishing {
   }
 }
 
-function withheldRefusal({ key, user }: WithheldCopy): Refusal {
+function withheldRefusal({ key, user }: WithheldCopy): AmqpRefusal {
   return refuse(
     Reply.AccessRefused,
     `the message would reach ${CROSSING_EXCHANGE}, where user '${user}' may not write '${key}'`,
   );
 }
 
-function propertyRefusal(notes: PropertyNotes, sender: AmqpPublisher): Refusal | undefined {
+function propertyRefusal(notes: PropertyNotes, sender: AmqpPublisher): AmqpRefusal | undefined {
   const { expiration, userId } = notes;
   let detail: string | undefined;
   if (expiration !== undefined && !(/^\d+$/.test(expiration) && +expiration <= LONGEST_TTL_MS)) {
@@ -181,7 +181,7 @@ function propertyRefusal(notes: PropertyNotes, sender: AmqpPublisher): Refusal |
   return detail === undefined ? undefined : refuse(Reply.PreconditionFailed, detail);
 }
 
-function keysOf(message: AmqpMessage): string[] | Refusal {
+function keysOf(message: AmqpMessage): string[] | AmqpRefusal {
   const headers = headersOf(message);
   const keys = [message.routingKey];
   for (const name of ["CC", "BCC"]) {

@@ -3,7 +3,7 @@ import type { LeasedJob, Worker, WorkerState } from "../../broker/channels/queue
 import type { Offer } from "../../storage/contract.ts";
 import { utf8Length } from "../../storage/record.ts";
 import type { AmqpMessage } from "../message.ts";
-import { type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import type { AmqpCounters } from "../counters.ts";
 import { keyOf } from "../crossing/names.ts";
 import { amqpProperties } from "../crossing/properties.ts";
@@ -11,7 +11,7 @@ import type { ResponseTopics } from "../crossing/response_topics.ts";
 import { composeMessage, LONGEST_SHORT_STRING, PERSISTENT } from "../wire/properties.ts";
 import { integerField, textField } from "../wire/table.ts";
 import { encodeText } from "../wire/text.ts";
-import type { ConsumerSource, QueueItem, Taker } from "./source.ts";
+import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
 
 /** One job with an AMQP consumer, from its delivery on. */
 class JobItem implements QueueItem {
@@ -39,7 +39,7 @@ class WorkerSlot implements Worker {
 
   constructor(
     private readonly queue: JobQueue,
-    readonly taker: Taker,
+    readonly taker: QueueConsumer,
   ) {}
 
   get held(): LeasedJob | undefined {
@@ -112,8 +112,8 @@ interface Slots {
 export class JobQueue implements ConsumerSource {
   readonly heldExclusively = false;
   readonly deleted = false;
-  readonly shared: Refusal;
-  readonly #slots = new Map<Taker, Slots>();
+  readonly shared: AmqpRefusal;
+  readonly #slots = new Map<QueueConsumer, Slots>();
 
   constructor(
     private readonly channel: QueueChannel,
@@ -151,18 +151,18 @@ export class JobQueue implements ConsumerSource {
     return this.channel.inFlight;
   }
 
-  get takers(): readonly Taker[] {
+  get takers(): readonly QueueConsumer[] {
     return [...this.#slots.keys()];
   }
 
   // ---------------------------------------------------------------------------------------- consumers
 
-  join(taker: Taker): void {
+  join(taker: QueueConsumer): void {
     this.#slots.set(taker, { free: new Set(), busy: new Set() });
     this.#haveFreeSlot(taker);
   }
 
-  leave(taker: Taker): void {
+  leave(taker: QueueConsumer): void {
     const slots = this.#slots.get(taker);
     if (slots === undefined) return;
     this.#slots.delete(taker);
@@ -198,11 +198,11 @@ export class JobQueue implements ConsumerSource {
   }
 
   /** @internal */
-  delivered(taker: Taker): void {
+  delivered(taker: QueueConsumer): void {
     this.#haveFreeSlot(taker);
   }
 
-  #haveFreeSlot(taker: Taker): void {
+  #haveFreeSlot(taker: QueueConsumer): void {
     const slots = this.#slots.get(taker);
     if (slots === undefined || slots.free.size > 0 || !taker.hasCapacity) return;
     const slot = new WorkerSlot(this, taker);

@@ -5,7 +5,7 @@ import { logAndWait } from "../../platform/retry.ts";
 import { type AmqpStore, DROPPED, type Fate, REMOVED } from "../../storage/amqp.ts";
 import type { AmqpCounters, DeathReason } from "../counters.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
-import { type Refusal, refuse, Reply } from "../reply.ts";
+import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import type { FieldTable } from "../wire/table.ts";
 import { policyOf, type QueuePolicy } from "./arguments.ts";
 import { Contents, fitsBatch, type Residence } from "./contents.ts";
@@ -14,7 +14,7 @@ import { Expiry } from "./expiry.ts";
 import { ReadyEntries } from "./ready_entries.ts";
 import type { Removals } from "./removals.ts";
 import { Ring } from "./ring.ts";
-import type { ConsumerSource, QueueItem, Taker } from "./source.ts";
+import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
 
 /** What memory alone may hold of one queue where `max_ready_bytes` sets no bound. */
 const UNSTORED_BYTES = 256 * 1024 * 1024;
@@ -118,11 +118,11 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     return this.#ring.size;
   }
 
-  get takers(): readonly Taker[] {
+  get takers(): readonly QueueConsumer[] {
     return this.#ring.all();
   }
 
-  get shared(): Refusal | undefined {
+  get shared(): AmqpRefusal | undefined {
     if (!this.policy.singleActiveConsumer) return undefined;
     const detail = `queue '${this.name}' has a single active consumer, and no exclusive one`;
     return refuse(Reply.AccessRefused, detail);
@@ -258,13 +258,13 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
 
   // ------------------------------------------------------------------------------------- delivery
 
-  join(taker: Taker): void {
+  join(taker: QueueConsumer): void {
     this.#ring.add(taker);
     this.used();
     this.wake();
   }
 
-  leave(taker: Taker): void {
+  leave(taker: QueueConsumer): void {
     if (!this.#ring.remove(taker)) return;
     if (this.#ring.size === 0 && this.autoDelete && !this.deleted) return this.host.unused(this);
     this.used();

@@ -1,8 +1,8 @@
-import type { Taker } from "./source.ts";
+import type { QueueConsumer } from "./source.ts";
 
 /** Consumers of one priority, who take turns. */
 interface Rank {
-  readonly takers: Taker[];
+  readonly takers: QueueConsumer[];
   cursor: number;
 }
 
@@ -11,7 +11,7 @@ export class Ring {
   /** The highest priority first. None is empty. */
   #ranks: Rank[] = [];
   /** With `single`, the one consumer that is served. */
-  #active: Taker | undefined;
+  #active: QueueConsumer | undefined;
   size = 0;
 
   constructor(private readonly single: boolean) {}
@@ -20,7 +20,7 @@ export class Ring {
     return this.size === 1 && this.#ranks[0].takers[0].exclusive;
   }
 
-  add(taker: Taker): void {
+  add(taker: QueueConsumer): void {
     const rank = this.#rankOf(taker);
     if (rank !== undefined) rank.takers.push(taker);
     else {
@@ -31,12 +31,12 @@ export class Ring {
     if (this.single) this.#active ??= taker;
   }
 
-  #rankOf({ priority }: Taker): Rank | undefined {
+  #rankOf({ priority }: QueueConsumer): Rank | undefined {
     return this.#ranks.find(({ takers }) => takers[0].priority === priority);
   }
 
   /** False when it was not there. */
-  remove(taker: Taker): boolean {
+  remove(taker: QueueConsumer): boolean {
     const rank = this.#rankOf(taker);
     const at = rank?.takers.indexOf(taker) ?? -1;
     if (rank === undefined || at < 0) return false;
@@ -49,7 +49,7 @@ export class Ring {
   }
 
   /** The next with capacity in the highest rank that has one; the turn moves behind it. */
-  next(): Taker | undefined {
+  next(): QueueConsumer | undefined {
     if (this.#active !== undefined) return this.#active.hasCapacity ? this.#active : undefined;
     for (const rank of this.#ranks) {
       const { takers } = rank;
@@ -73,11 +73,11 @@ export class Ring {
     return this.#active?.room ?? this.all().reduce((sum, { room }) => sum + room, 0);
   }
 
-  all(): Taker[] {
+  all(): QueueConsumer[] {
     return this.#ranks.flatMap(({ takers }) => takers);
   }
 
-  clear(): Taker[] {
+  clear(): QueueConsumer[] {
     const takers = this.all();
     this.#ranks = [];
     this.#active = undefined;

@@ -1,5 +1,5 @@
 import type { AmqpMessage } from "../message.ts";
-import type { Refusal } from "../reply.ts";
+import type { AmqpRefusal } from "../reply.ts";
 import type { QueuePolicy } from "./arguments.ts";
 
 /**
@@ -18,15 +18,15 @@ export interface ConsumerSource {
   /** Deliveries that are out. */
   readonly unackedCount: number;
   /** Its AMQP consumers, in a list of their own. */
-  readonly takers: readonly Taker[];
+  readonly takers: readonly QueueConsumer[];
   /** Why no consumer can have it to itself; undefined when one can. */
-  readonly shared: Refusal | undefined;
+  readonly shared: AmqpRefusal | undefined;
   /** Resolves once what was settled here is stored; undefined when it is, or `Removals` knows. */
   readonly settling?: Promise<void> | undefined;
   /** No further delivery to or from it. */
   readonly deleted: boolean;
-  join(taker: Taker): void;
-  leave(taker: Taker): void;
+  join(taker: QueueConsumer): void;
+  leave(taker: QueueConsumer): void;
   /** Somebody who had no capacity may have some now. */
   wake(): void;
   /** The next message for a basic.get, out from then on; undefined when none is ready. */
@@ -51,7 +51,7 @@ export interface QueueItem {
 }
 
 /** A consumer as a source sees it. */
-export interface Taker {
+export interface QueueConsumer {
   /** Its login, for operators; empty for none. */
   readonly user: string;
   readonly exclusive: boolean;

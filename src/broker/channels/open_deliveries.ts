@@ -7,7 +7,7 @@ import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 
 /** What `OpenDeliveries` needs of its consumer. */
-interface Consumer extends WindowSource {
+interface ChannelReader extends WindowSource {
   readonly session: Session;
   readonly channel: { readonly name: string };
   flush(priority: Priority): Promise<void>;
@@ -28,7 +28,7 @@ export class OpenDeliveries implements RowOrigin {
   #rows: ChannelRows | undefined;
   #withholding = false;
 
-  constructor(private readonly consumer: Consumer) {}
+  constructor(private readonly consumer: ChannelReader) {}
 
   get channel(): string {
     return this.consumer.channel.name;

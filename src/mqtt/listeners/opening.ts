@@ -1,11 +1,11 @@
 import type { Broker } from "../../broker/broker.ts";
 import { Reason, type ReasonCode, refusalName } from "../../broker/refusals/reason.ts";
-import type { Place } from "../../listeners/admission.ts";
+import type { AdmissionSlot } from "../../listeners/admission.ts";
 import { type AcceptedSocket, carry, type Layer } from "../../listeners/layers.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { ConnectRules } from "../connect.ts";
 import { MqttConnection } from "../connection.ts";
-import type { Arrival, Identify } from "../handshake.ts";
+import type { Identify, NewConnection } from "../handshake.ts";
 import { answerBusy } from "./busy.ts";
 
 /** How long a socket waits for a slot, and how long it may exist without one. */
@@ -38,7 +38,7 @@ export class OpeningConnection {
   constructor(
     private readonly context: OpeningContext,
     private readonly accepted: AcceptedSocket,
-    private readonly place: Place,
+    private readonly place: AdmissionSlot,
   ) {
     const { timers, limits } = context.broker.context;
     this.#timeout = timers.after(limits.connectTimeoutMs, () => this.#late());
@@ -140,15 +140,15 @@ export class OpeningConnection {
 }
 
 /** What a connection keeps of its opening: as little as it can, since it may idle for months. */
-class Arrived implements Arrival {
+class Arrived implements NewConnection {
   #opening: OpeningConnection | undefined;
 
   constructor(
     opening: OpeningConnection,
-    private readonly place: Place,
+    private readonly place: AdmissionSlot,
     readonly address: string,
     readonly proved: string | undefined,
-    readonly certificate: Arrival["certificate"],
+    readonly certificate: NewConnection["certificate"],
   ) {
     this.#opening = opening;
   }

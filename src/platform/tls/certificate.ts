@@ -4,7 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import { commonNames } from "./certificate_name.ts";
-import { expect, NotDer, SEQUENCE, type Value, valuesIn } from "./der.ts";
+import { type DerValue, expect, NotDer, SEQUENCE, valuesIn } from "./der.ts";
 
 const BOOLEAN = 0x01;
 const INTEGER = 0x02;
@@ -106,7 +106,7 @@ export class Certificate {
     this.notAfter = this.#time(notAfter);
     this.publicKey = der.subarray(subject.to, expect(key, SEQUENCE).to);
 
-    const extensions = new Map<string, Value>();
+    const extensions = new Map<string, DerValue>();
     const list = optional.find(({ tag }) => tag === EXTENSIONS);
     for (const extension of list ? this.#sequence(valuesIn(der, list)[0]) : []) {
       const [type, ...rest] = this.#sequence(extension);
@@ -143,7 +143,7 @@ export class Certificate {
     return this.issuer.equals(this.subject);
   }
 
-  #names(entries: readonly Value[]): Names {
+  #names(entries: readonly DerValue[]): Names {
     const all = (kind: number) =>
       entries.filter(({ tag }) => tag === kind).map((entry) => this.#content(entry, kind));
     return {
@@ -153,7 +153,7 @@ export class Certificate {
     };
   }
 
-  #time(value: Value | undefined): number {
+  #time(value: DerValue | undefined): number {
     let text = value ? this.der.toString("latin1", value.from, value.to) : "";
     if (value?.tag === UTC_TIME) text = (text < "50" ? "20" : "19") + text;
     const deps = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/.exec(text);
@@ -162,23 +162,23 @@ export class Certificate {
     return Date.UTC(year, month - 1, ...rest);
   }
 
-  #integer(value: Value | undefined): number {
+  #integer(value: DerValue | undefined): number {
     return this.#content(value, INTEGER).reduce((sum, byte) => sum * 256 + byte, 0);
   }
 
-  #isTrue(value: Value | undefined): boolean {
+  #isTrue(value: DerValue | undefined): boolean {
     return value?.tag === BOOLEAN && this.der[value.from] !== 0;
   }
 
-  #identifier(value: Value | undefined): string {
+  #identifier(value: DerValue | undefined): string {
     return this.#content(value, OBJECT_IDENTIFIER).toString("hex");
   }
 
-  #sequence(value: Value | undefined): Value[] {
+  #sequence(value: DerValue | undefined): DerValue[] {
     return valuesIn(this.der, expect(value, SEQUENCE));
   }
 
-  #content(value: Value | undefined, tag: number): Buffer {
+  #content(value: DerValue | undefined, tag: number): Buffer {
     const { from, to } = expect(value, tag);
     return this.der.subarray(from, to);
   }
@@ -202,7 +202,7 @@ export function certificatesIn(pem: string): Certificate[] {
 }
 
 /** The size of a value with its tag and the shortest form of its length. */
-function encodedLength({ from, to }: Value): number {
+function encodedLength({ from, to }: DerValue): number {
   const length = to - from;
   return length + (length < 0x80 ? 2 : length < 0x100 ? 3 : length < 0x10000 ? 4 : 5);
 }

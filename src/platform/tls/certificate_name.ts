@@ -3,7 +3,7 @@
  * certificate's own bytes, because text renderings of these fields can be made to say something else.
  * Decides nothing about whether the certificate is to be believed.
  */
-import { expect, NotDer, SEQUENCE, type Value, valuesIn } from "./der.ts";
+import { type DerValue, expect, NotDer, SEQUENCE, valuesIn } from "./der.ts";
 
 const SET = 0x31;
 const OBJECT_IDENTIFIER = 0x06;
@@ -34,7 +34,7 @@ const SUBJECT_ALT_NAME = "55 1d 11";
  */
 export function certificateName(der: Uint8Array): string | undefined {
   try {
-    return new Certificate(der).name();
+    return new SubjectReader(der).name();
   } catch (error) {
     if (error instanceof NotDer) return undefined;
     throw error;
@@ -44,14 +44,14 @@ export function certificateName(der: Uint8Array): string | undefined {
 /** All Common Names of a certificate. The list is empty if they cannot be read. */
 export function commonNames(der: Uint8Array): string[] {
   try {
-    return [...new Certificate(der).commonNames()];
+    return [...new SubjectReader(der).commonNames()];
   } catch (error) {
     if (error instanceof NotDer) return [];
     throw error;
   }
 }
 
-class Certificate {
+class SubjectReader {
   constructor(private readonly bytes: Uint8Array) {}
 
   name(): string | undefined {
@@ -59,7 +59,7 @@ class Certificate {
     return first ?? this.#dnsName(this.#fields().find(({ tag }) => tag === EXTENSIONS));
   }
 
-  #fields(): Value[] {
+  #fields(): DerValue[] {
     const [certificate] = valuesIn(this.bytes, { tag: SEQUENCE, from: 0, to: this.bytes.length });
     const [tbs] = valuesIn(this.bytes, expect(certificate, SEQUENCE));
     return valuesIn(this.bytes, expect(tbs, SEQUENCE));
@@ -79,7 +79,7 @@ class Certificate {
     }
   }
 
-  #dnsName(extensions: Value | undefined): string | undefined {
+  #dnsName(extensions: DerValue | undefined): string | undefined {
     if (extensions === undefined) return undefined;
     const [list] = valuesIn(this.bytes, extensions);
     for (const extension of valuesIn(this.bytes, expect(list, SEQUENCE))) {
@@ -96,13 +96,13 @@ class Certificate {
     return undefined;
   }
 
-  #identifier(value: Value | undefined): string {
+  #identifier(value: DerValue | undefined): string {
     const { from, to } = expect(value, OBJECT_IDENTIFIER);
     return [...this.bytes.subarray(from, to)].map((byte) => byte.toString(16).padStart(2, "0"))
       .join(" ");
   }
 
-  #text(value: Value | undefined): string {
+  #text(value: DerValue | undefined): string {
     if (value === undefined) throw new NotDer();
     const content = this.bytes.subarray(value.from, value.to);
     switch (value.tag) {

@@ -3,7 +3,7 @@
 export const SEQUENCE = 0x30;
 
 /** One value of DER: its tag and where its content lies. */
-export interface Value {
+export interface DerValue {
   readonly tag: number;
   readonly from: number;
   readonly to: number;
@@ -11,14 +11,14 @@ export interface Value {
 
 export class NotDer extends Error {}
 
-export function expect(value: Value | undefined, tag: number): Value {
+export function expect(value: DerValue | undefined, tag: number): DerValue {
   if (value?.tag !== tag) throw new NotDer();
   return value;
 }
 
 /** The values that lie in another one, whole. */
-export function valuesIn(bytes: Uint8Array, parent: Value): Value[] {
-  const values: Value[] = [];
+export function valuesIn(bytes: Uint8Array, parent: DerValue): DerValue[] {
+  const values: DerValue[] = [];
   for (let at = parent.from; at < parent.to;) {
     const value = valueAt(bytes, at, parent.to);
     values.push(value);
@@ -27,7 +27,7 @@ export function valuesIn(bytes: Uint8Array, parent: Value): Value[] {
   return values;
 }
 
-function valueAt(bytes: Uint8Array, at: number, end: number): Value {
+function valueAt(bytes: Uint8Array, at: number, end: number): DerValue {
   if (at + 2 > end) throw new NotDer();
   const tag = bytes[at];
   let length = bytes[at + 1];

@@ -4,7 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
-import { expect, NotDer, SEQUENCE, type Value, valuesIn } from "./der.ts";
+import { type DerValue, expect, NotDer, SEQUENCE, valuesIn } from "./der.ts";
 
 const INTEGER = 0x02;
 const BIT_STRING = 0x03;
@@ -167,7 +167,7 @@ function integerPair(der: Uint8Array): bigint[] {
   return entries.map(({ from, to }) => toNumber(der.subarray(from, to)));
 }
 
-function entriesOf(der: Uint8Array): Value[] {
+function entriesOf(der: Uint8Array): DerValue[] {
   const [whole] = valuesIn(der, { tag: SEQUENCE, from: 0, to: der.length });
   return valuesIn(der, expect(whole, SEQUENCE));
 }

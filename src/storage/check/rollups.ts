@@ -22,7 +22,7 @@ export interface CountedBucket {
   readonly groups: Map<string, number[]>;
 }
 
-interface Definition {
+interface RollupDefinition {
   readonly of: string;
   readonly every: string;
   readonly time_zone: string;
@@ -33,7 +33,7 @@ interface Definition {
 
 /** The caller gives `count` each row of `rowsSql`, and `compare` each bucket that this completes. */
 export class RollupCheck {
-  readonly #definition: Definition;
+  readonly #definition: RollupDefinition;
   readonly #buckets: Buckets;
   #current: CountedBucket | undefined;
   /** The bucket of the table's oldest row. */

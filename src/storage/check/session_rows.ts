@@ -81,7 +81,7 @@ export function checkSessionRows(
       "positions.offset AS cursor, EXISTS (SELECT 1 FROM records WHERE channel = ?1 " +
       "AND records.offset = session_inflight.offset) AS held FROM session_inflight " +
       "LEFT JOIN positions ON channel = ?1 AND reader = 'mqtt:' || client",
-    (row) => checkInFlight(row as unknown as InFlightRow, next, sessions),
+    (row) => checkInFlight(row as unknown as CheckedInFlightRow, next, sessions),
   );
   each(
     `SELECT client, offset FROM session_inflight WHERE ${IN_BROADCAST_LOG} ` +
@@ -117,7 +117,7 @@ export function checkSessionRows(
   return count;
 }
 
-interface InFlightRow {
+interface CheckedInFlightRow {
   readonly client: string;
   readonly packet: number;
   readonly offset: Offset;
@@ -128,7 +128,11 @@ interface InFlightRow {
   readonly held: 0 | 1;
 }
 
-function checkInFlight(row: InFlightRow, next: Offset | undefined, sessions: CheckFindings): void {
+function checkInFlight(
+  row: CheckedInFlightRow,
+  next: Offset | undefined,
+  sessions: CheckFindings,
+): void {
   const { client, packet, offset, qos, state, cursor } = row;
   const which = `packet ${packet} of ${client}, offset ${offset}`;
   if (packet < 1 || packet > 65_535 || (qos !== 1 && qos !== 2)) {

@@ -154,19 +154,19 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     sayUnclaimed(found.unclaimed, provider, log);
     const states = specs.map(({ channel, kind }, i) => new ChannelState(i, channel, kind));
     applyCounters(states, found.counters);
-    const upkeeps: TableMaintenance[] = [];
+    const maintenances: TableMaintenance[] = [];
     for (const table of options.ingest ?? []) {
-      upkeeps.push(await TableMaintenance.open(transactions, table));
+      maintenances.push(await TableMaintenance.open(transactions, table));
     }
     const counting = await countUsage(
       transactions,
       maxBytes !== undefined,
-      upkeeps.map(({ table }) => table.name),
+      maintenances.map(({ table }) => table.name),
     );
     const [[[used]]] = await transactions.atLength(counting, [[USED]]);
     const [segments, ages] = [new PostgresqlSegments(states, found.unsealed), this.#ages];
     await segments.catchUp(transactions);
-    const tables = new TableWrites(upkeeps, transactions);
+    const tables = new TableWrites(maintenances, transactions);
     const writer = new PostgresqlWriter({
       place,
       transactions,
@@ -198,9 +198,9 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       writer: reader,
       another: () => Promise.resolve(this.#readLink(statements)),
     });
-    const ingest = upkeeps.length === 0
+    const ingest = maintenances.length === 0
       ? undefined
-      : new PostgresqlIngest(upkeeps, writes, ownership, place, options.statementTimeoutMs);
+      : new PostgresqlIngest(maintenances, writes, ownership, place, options.statementTimeoutMs);
     log.info("this broker owns a PostgreSQL provider", {
       provider,
       place,

@@ -24,7 +24,7 @@ const SMALLEST_JOB = SMALLEST.record + 4 + 8 + 8;
 const SMALLEST_HOLD = SMALLEST.record - 8 + 4 + 2 + 8;
 
 /** A session without the log cursor, which stands in the log's own file. */
-export interface StoredSession {
+export interface DecodedSession {
   readonly record: SessionRecord;
   readonly inFlight: readonly InFlight[];
 }
@@ -59,7 +59,7 @@ export function decodeManifest(body: Uint8Array, format?: number): ManifestEntry
 export function decodeSessions(
   body: Uint8Array,
   format?: number,
-): { readonly sessions: readonly StoredSession[]; readonly groups: readonly GroupImage[] } {
+): { readonly sessions: readonly DecodedSession[]; readonly groups: readonly GroupImage[] } {
   const from = new ByteReader(body, format);
   const sessions = from.list(SMALLEST.session, () => session(from));
   const groups = from.list(SMALLEST.group, () => ({
@@ -115,7 +115,7 @@ function hold(from: ByteReader): Hold {
   };
 }
 
-function session(from: ByteReader): StoredSession {
+function session(from: ByteReader): DecodedSession {
   const record = {
     clientId: from.text(),
     expiry: from.u32(),

@@ -2,7 +2,7 @@ import { sessionReader } from "../contract.ts";
 import type { InFlight, Position, SessionImage } from "../contract.ts";
 import type { ChannelSnapshot } from "../memory/state.ts";
 import type { Offset, StoredRecord } from "../record.ts";
-import type { StoredSession } from "./decode.ts";
+import type { DecodedSession } from "./decode.ts";
 import { SnapshotFault } from "./format.ts";
 import { areValidRanges, rangesEnd, rangesField } from "../acknowledged_ranges.ts";
 
@@ -66,7 +66,7 @@ export interface LoadedLog {
  * @throws SnapshotFault for a table larger than its window, or an entry the log never had
  */
 export function joinSessions(
-  stored: readonly StoredSession[],
+  stored: readonly DecodedSession[],
   log: LoadedLog,
 ): { readonly sessions: readonly SessionImage[]; readonly ended: number } {
   onlyOnce(stored.map(({ record }) => record.clientId), (clientId) => {

@@ -3,7 +3,7 @@ import { quoted } from "../../../config/ingest_names.ts";
 import { beginsWith, type TableIndex } from "../../../config/ingest_table.ts";
 import { type IngestQuery, type IngestScan, LONGEST_CELL } from "../../ingest.ts";
 import type { Statement } from "../statement.ts";
-import { Where } from "./where.ts";
+import { PostgresqlWhere } from "./where.ts";
 
 /** Documents of one answer: what a query may cost the heap. */
 const MOST_BYTES = 4 * 1024 * 1024;
@@ -13,7 +13,11 @@ export function querySelect(
   table: string,
   { topic, from, to, before, conditions, limit }: IngestQuery,
 ): Statement {
-  const where = new Where().compare("_topic", "=", topic).compare("_received_at", ">=", from)
+  const where = new PostgresqlWhere().compare("_topic", "=", topic).compare(
+    "_received_at",
+    ">=",
+    from,
+  )
     .compare("_received_at", "<", to).conditions(conditions);
   if (before !== undefined) {
     where.add(`(_received_at, _id) < (${where.bind(before.receivedAt)}, ${where.bind(before.id)})`);
@@ -37,13 +41,13 @@ export function scanSelect(
   indexes: readonly TableIndex[],
 ): Statement {
   const [table, time] = [quoted(scan.table), quoted(scan.time)];
-  const where = new Where().add(`${time} IS NOT NULL`).compare(scan.time, ">=", scan.from)
+  const where = new PostgresqlWhere().add(`${time} IS NOT NULL`).compare(scan.time, ">=", scan.from)
     .compare(scan.time, "<", scan.to).conditions(scan.conditions).matching(scan.filter);
   for (const [column, values] of scan.among) where.among(column, values);
   if (scan.present !== undefined) where.add(`${quoted(scan.present)} IS NOT NULL`);
   if (scan.except !== undefined) {
     const { conditions, filter, among } = scan.except;
-    const except = new Where(where.values).conditions(conditions).matching(filter);
+    const except = new PostgresqlWhere(where.values).conditions(conditions).matching(filter);
     for (const [column, values] of among) except.among(column, values);
     where.add(`(${except}) IS NOT TRUE`);
   }
@@ -66,7 +70,7 @@ export function scanSelect(
     `SELECT DISTINCT ON (${own}) ${rows} AND (${test}) ORDER BY ${own}, ${newest}`;
   if (index === undefined) return [sorted("true"), ...where.values];
   // The server does not leap from group to group in an index by itself.
-  const wanted = new Where(where.values).matching(
+  const wanted = new PostgresqlWhere(where.values).matching(
     newestBy.includes("_topic") ? scan.filter : undefined,
   );
   for (const [column, values] of scan.among) {

@@ -32,13 +32,13 @@ export class PostgresqlIngest implements IngestStore, Runner {
   readonly #builder: PostgresqlReader;
 
   constructor(
-    private readonly upkeeps: readonly TableMaintenance[],
+    private readonly maintenances: readonly TableMaintenance[],
     private readonly writes: WriteQueue,
     ownership: Ownership,
     private readonly place: string,
     private readonly timeoutMs: number,
   ) {
-    this.tables = upkeeps.map(({ table }) => table);
+    this.tables = maintenances.map(({ table }) => table);
     const settings = {
       statement_timeout: timeoutMs,
       jit: "off",
@@ -76,19 +76,22 @@ export class PostgresqlIngest implements IngestStore, Runner {
   }
 
   get unfilled(): boolean {
-    return this.upkeeps.some(({ unfilled }) => unfilled.length > 0);
+    return this.maintenances.some(({ unfilled }) => unfilled.length > 0);
   }
 
   async buildIndexes(): Promise<IndexProgress | undefined> {
     if (this.unfilled) {
       return this.writes.write("maintenance", { op: "buildIndexes" });
     }
-    return await this.upkeeps.find(({ missingIndex }) => missingIndex)?.build(this.#builder, this)
+    return await this.maintenances.find(({ missingIndex }) => missingIndex)?.build(
+      this.#builder,
+      this,
+    )
       .catch(this.#fail);
   }
 
   async query(query: IngestQuery): Promise<IngestAnswer> {
-    const maintenance = this.upkeeps[query.table];
+    const maintenance = this.maintenances[query.table];
     this.#demandFilled(maintenance, query.conditions.map(({ column }) => column));
     const found = await rowsOf(this, ...querySelect(maintenance.table.name, query));
     const cut = cutAt(found);
@@ -107,7 +110,7 @@ export class PostgresqlIngest implements IngestStore, Runner {
 
   async *scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]> {
     const { time, columns, among, conditions, present, newestBy = [] } = scan;
-    const maintenance = this.upkeeps.find(({ table }) => table.name === scan.table);
+    const maintenance = this.maintenances.find(({ table }) => table.name === scan.table);
     const named = [
       time,
       ...columns,

@@ -4,7 +4,7 @@ import type { Scalar } from "../statement.ts";
 import { storable } from "./cells.ts";
 
 /** What stands after WHERE, with its parameters. */
-export class Where {
+export class PostgresqlWhere {
   readonly #tests: string[] = [];
 
   /** @param values shared by all the conditions of one statement */

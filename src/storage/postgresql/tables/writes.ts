@@ -12,7 +12,7 @@ import { counting, type Plan, plan } from "../writes/plan.ts";
 import type { PackedRow } from "../writes/publishes.ts";
 import { cellMaker, SQL_TYPES, storableGroup } from "./cells.ts";
 import type { TableMaintenance } from "./maintenance.ts";
-import { Where } from "./where.ts";
+import { PostgresqlWhere } from "./where.ts";
 
 const TRIM_ROWS = 1000;
 
@@ -23,10 +23,10 @@ export class TableWrites {
   readonly #inserts: readonly ((rows: PackedRow[]) => Statement)[];
 
   constructor(
-    private readonly upkeeps: readonly TableMaintenance[],
+    private readonly maintenances: readonly TableMaintenance[],
     private readonly runner: Runner,
   ) {
-    this.#inserts = upkeeps.map(inserter);
+    this.#inserts = maintenances.map(inserter);
   }
 
   async insert(rows: readonly PackedRow[]): Promise<Statement[]> {
@@ -41,7 +41,7 @@ export class TableWrites {
   async plan(write: Write): Promise<Plan | undefined> {
     switch (write.op) {
       case "trimIngested": {
-        const { table, highestId } = this.upkeeps[write.table];
+        const { table, highestId } = this.maintenances[write.table];
         const some = (test: string) =>
           `ARRAY(SELECT _id FROM ${
             quoted(table.name)
@@ -60,9 +60,9 @@ export class TableWrites {
       case "changeRollup":
         return this.#changeRollup(write.change);
       case "buildIndexes":
-        return this.upkeeps.find(({ unfilled }) => unfilled.length > 0)!.fill(this.runner);
+        return this.maintenances.find(({ unfilled }) => unfilled.length > 0)!.fill(this.runner);
       case "restampIngested": {
-        const { table, highestId } = this.upkeeps[write.table];
+        const { table, highestId } = this.maintenances[write.table];
         const { epoch, by, from } = write.step;
         const after = Math.max(write.at, highestId);
         const end = (await this.#before(epoch + 1n))[write.table];
@@ -81,7 +81,7 @@ export class TableWrites {
   async #before(epoch: bigint): Promise<number[]> {
     if (!this.#beforeEpoch.has(epoch)) {
       const ids = await this.runner.run(
-        this.upkeeps.map((
+        this.maintenances.map((
           { table },
         ) => [`SELECT coalesce(max(_id), 0) FROM ${quoted(table.name)}`]),
       );
@@ -91,7 +91,7 @@ export class TableWrites {
   }
 
   async #changeRollup({ rollup, rows, replace, state }: RollupChange): Promise<Plan> {
-    const { by, values } = this.upkeeps.flatMap(({ table }) => table.rollups ?? []).find((
+    const { by, values } = this.maintenances.flatMap(({ table }) => table.rollups ?? []).find((
       { name },
     ) => name === rollup)!;
     const table = quoted(rollup);
@@ -99,7 +99,10 @@ export class TableWrites {
     const named = [BUCKET, ...by];
     const keys = rows.map(({ bucket, group }) => [bucket, ...storableGroup(by, group)]);
     const stored = rows.length === 0 ? [] : await this.runner.run(keys.map((key) => {
-      const where = key.reduce((where, cell, i) => where.among(named[i], [cell]), new Where());
+      const where = key.reduce(
+        (where, cell, i) => where.among(named[i], [cell]),
+        new PostgresqlWhere(),
+      );
       return [`SELECT _id, ${columns} FROM ${table} WHERE ${where}`, ...where.values];
     }));
     const all = [...named.map(quoted), ...columns];

@@ -21,7 +21,7 @@ const CACHE_KIB = 16 * 1024;
 /** Rows of one INSERT. A statement sets up every column and index, which is half of what a lone row costs. */
 const ROWS_AT_ONCE = 32;
 
-type Published = Pick<Unpacker, "tag" | "topic" | "timestamp" | "messageId" | "payload">;
+type IngestedMessage = Pick<Unpacker, "tag" | "topic" | "timestamp" | "messageId" | "payload">;
 type Values = [topic: string, receivedAt: number, messageId: string | null, doc: string];
 
 const NANOSECONDS_PER_MS = 1_000_000n;
@@ -69,13 +69,13 @@ export class IngestRows {
   }
 
   /** Writes a row at once. */
-  publish(row: Published): void {
+  publish(row: IngestedMessage): void {
     const { doc, text } = documentOf(row.payload);
     this.#insert(row.tag, this.#valuesOf(row, doc), text === undefined);
   }
 
   /** Writes a row by the next `flush`, which comes before the commit. */
-  queue(row: Published): void {
+  queue(row: IngestedMessage): void {
     const { tag, payload } = row;
     if (this.tables[tag].unique !== undefined) return this.publish(row);
     const queued = this.#queued[tag];
@@ -94,7 +94,7 @@ export class IngestRows {
     for (const queued of this.#queued) queued.length = 0;
   }
 
-  #valuesOf({ topic, timestamp, messageId }: Published, doc: string): Values {
+  #valuesOf({ topic, timestamp, messageId }: IngestedMessage, doc: string): Values {
     if (epochOf(timestamp) !== this.#epoch) {
       // The ids tell which rows came before a step of the clock.
       this.flush();
