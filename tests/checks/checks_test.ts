@@ -5,6 +5,7 @@ import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
 import { layers } from "./layers.ts";
 import { links, paths } from "./links.ts";
 import { logMessages } from "./log_messages.ts";
+import { typeNames, vocabulary } from "./names.ts";
 import type { Check } from "./tree.ts";
 
 const RULES = "rfcs/rules/delivery.md";
@@ -41,6 +42,9 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [layers, LOW, 'await import("../broker.ts");', "imports src/broker/broker.ts"],
   [layers, "src/broker/ground.ts", 'export * from "./low/b.ts";', `imports ${LOW}`],
   [layers, "src/broker/new/c.ts", "", "is in no row"],
+  [vocabulary, LOW, 'const frontDoors = "a door"; // A door.', "frontDoors says door"],
+  [vocabulary, "src/log_keeper.ts", "", "says keeper; write checkpointer"],
+  [typeNames, LOW, "export class Twice {}\ntype Twice = 1;", "the type Twice is also declared"],
   [links, LOG, "[up](../README.md)", "leads to no file"],
   [links, LOG, "[down](#gone)", "leads to no heading"],
   [links, "rfcs/manual/new.md", "", "README.md has no link"],

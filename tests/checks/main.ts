@@ -8,9 +8,19 @@ import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
 import { layers } from "./layers.ts";
 import { links, paths } from "./links.ts";
 import { logMessages } from "./log_messages.ts";
+import { typeNames, vocabulary } from "./names.ts";
 import { readTree } from "./tree.ts";
 
-const CHECKS = [coverageOfRules, idsInComments, layers, links, paths, logMessages];
+const CHECKS = [
+  coverageOfRules,
+  idsInComments,
+  layers,
+  links,
+  paths,
+  logMessages,
+  vocabulary,
+  typeNames,
+];
 
 const tree = readTree(`${Deno.args[0] ?? "."}/`);
 const findings = CHECKS.flatMap((check) => check(tree));
