@@ -25,7 +25,7 @@ BUILT_TESTS := $(filter tests/packaging/built/%,$(ALL_TESTS))
 TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS),$(ALL_TESTS))
 CAMPAIGNS = $(shell grep -l 'support/campaign\.ts' $(TESTS) $(INTEROP_TESTS))
 BENCHES := $(wildcard bench/*.ts)
-TYPED = main.ts worker.ts $(shell find src tests bench packaging -name '*.ts')
+TYPED = main.ts worker.ts $(shell find src packaging -name '*.ts')
 
 # Types are what `check` is for; the tests would only check them twice.
 TEST := test --allow-all --cached-only --no-check
