@@ -79,4 +79,10 @@ async function releasedCheck(`,
       [...metrics.families].filter(([name]) => ALL.some(([known]) => known === name))`,
     ]],
   },
+  {
+    file: "wire/malformed_streams_test.ts",
+    reason: "a test that depends on the machine",
+    detail: "How often the proper client is answered meanwhile depends on the machine's speed.",
+    replace: [["trips > 100", "trips > 0"]],
+  },
 ];

@@ -11,11 +11,12 @@ const CHANGES_OF_THE_TESTS: readonly Exception[] = [
   fewer("bridge/bad_link_test.ts", "ROUNDS", "3", "1"),
   fewer("interop/postgresql/takeover_test.ts", "KILLS", "5", "2"),
   {
- file: "model/asking.ts",
- reason: "a settled difference between the releases",
- detail: "A group is served at QoS 2, which this model does not follow, so its members ask for QoS 1.",
- replace: [["shared && qos === 2 && readsLog(filter) ? 2 : granted", "granted"]],
- },
+    file: "model/asking.ts",
+    reason: "a settled difference between the releases",
+    detail:
+      "A group is served at QoS 2, which this model does not follow, so its members ask for QoS 1.",
+    replace: [["shared && qos === 2 && readsLog(filter) ? 2 : granted", "granted"]],
+  },
 ];
 
 export const RELEASE_6D4F713: Release = {

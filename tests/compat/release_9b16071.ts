@@ -260,8 +260,21 @@ const CHANGED_BY_6D4F713: readonly Exception[] = [
   {
     file: "interop/operations_test.ts",
     reason: "the releases disagree",
-    detail: "Release 6d4f713 has another page, and this test names the elements of the old one.",
-    replace: [switchOff("the page: loads without")],
+    detail: "Release 6d4f713 has another page, and these tests name the elements of the old one.",
+    replace: [switchOff("the page: loads without"), [
+      `await browser.until("#updated", "this operator may not read it");`,
+      "",
+    ], [`await browser.until("#sessions-table", "this operator may not read it");`, ""]],
+  },
+  {
+    file: "crash/migration_test.ts",
+    reason: "a settled difference between the releases",
+    detail: "A channel of this release gains the stored position at which new groups start.",
+    replace: [[
+      'assert.deepEqual(other.get("c0"), one.get("c0"));',
+      `const positions = other.get("c0").positions.filter(({ reader }) => reader !== "group:$start");
+    assert.deepEqual({ ...other.get("c0"), positions }, one.get("c0"));`,
+    ]],
   },
 ];
 
