@@ -51,7 +51,7 @@ async function releasedCheck(`,
   fewer("model/process_test.ts", "SEEDS", "2", "1"),
   fewer("wire/malformed_streams_test.ts", "STREAMS", "10_000", "2_000"),
   {
-    file: "mqtt/listeners/admission_listener_test.ts",
+    file: "mqtt/doors/admission_door_test.ts",
     reason: "a test that depends on the machine",
     detail: "A busy machine needs more than a third of the time for the first sixteen connections.",
     replace: [["assert.ok(times[15] < last / 3,", "// "]],
