@@ -1,6 +1,5 @@
 /** Whether what a client once proved still holds under the files that were read last. */
 import { createHash } from "node:crypto";
-import type { ClientTrust } from "../listeners/client_trust.ts";
 import type { Login } from "../storage/contract.ts";
 import type { ListenerAccess } from "./identity.ts";
 
@@ -8,6 +7,12 @@ export interface Lapse {
   readonly why: string;
   /** The user is still somebody here, and keeps its sessions for when it has the new password. */
   readonly userRemains: boolean;
+}
+
+/** The part of a listener's TLS settings that decides whether a client certificate is still trusted. */
+export interface CertificateTrust {
+  /** Returns the reason why the certificate is no longer accepted, or undefined if it still is. */
+  withdrawn(certificate: NonNullable<Login["certificate"]>): string | undefined;
 }
 
 export const USER_REMOVED: Lapse = { why: "the user was removed", userRemains: false };
@@ -25,7 +30,7 @@ export function passwordMark({ passwords }: ListenerAccess, user: string): strin
 export function lapseOf(
   { user, passwordMark: mark, certificate }: Pick<Login, "user" | "passwordMark" | "certificate">,
   listener: ListenerAccess,
-  trust: ClientTrust | undefined,
+  trust: CertificateTrust | undefined,
 ): Lapse | undefined {
   if (certificate !== undefined) {
     const why = trust === undefined ? "the listener has no TLS" : trust.withdrawn(certificate);
