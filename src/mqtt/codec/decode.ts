@@ -425,9 +425,12 @@ function readOptions(reader: PacketReader, filter: string): SubscriptionRequest 
   };
 }
 
-/** 3.1.1 3.8.3: the upper six bits are reserved, and QoS 3 is malformed. */
+/**
+ * Reads the requested QoS of a SUBSCRIBE below MQTT 5. The upper six bits must be zero in MQTT 3.1.1
+ * (section 3.8.3); MQTT 3.1 leaves them unused, so they are ignored there. QoS 3 is malformed in both.
+ */
 function readRequestedQoS(reader: PacketReader, filter: string): SubscriptionRequest {
-  const qos = reader.byte();
+  const qos = reader.level === 3 ? reader.byte() & 0x03 : reader.byte();
   if (qos > 2) reader.fail(Reason.MalformedPacket, "the requested QoS is not 0, 1 or 2");
   return {
     filter,

@@ -61,38 +61,48 @@ rules("habits of clients", { limits: "max_message_size: 256MiB\nmax_topic_levels
     await taken(again, "old", "kept");
   },
 
-  "MQTT 3.1 may set the unused bits of every first byte, and later versions may not": async (
-    house,
-  ) => {
-    const connect = (name: string, level: number) =>
-      packet(0x1b, text(name), [level, 0x02, 0, 0], text("bits"));
-    using old = await WireClient.open(house.port, 4);
-    await old.send(connect("MQIsdp", 3));
-    await old.expectConnack();
-    await old.send(packet(0x81, [0, 1], text("bits"), [2]));
-    await old.expectSuback(1, [2]);
-    await old.send(packet(0x38, text("bits"), [0x78]));
-    assert.equal((await old.expectPublish("bits", "x")).dup, false);
-    await old.publish({ topic: "nobody", payload: "y", qos: 2, packetId: 2 });
-    await old.expectPubrec(2);
-    await old.send(packet(0x60, [0, 2]));
-    await old.expectPubcomp(2);
-    using writer = await house.client();
-    await writer.publish({ topic: "bits", payload: "y", qos: 2, packetId: 1 });
-    await writer.expectPubrec(1);
-    await writer.pubrel(1);
-    const { packetId } = await old.expectPublish("bits", "y");
-    await old.send(packet(0x54, [packetId >> 8, packetId & 0xff]));
-    await old.expectPubrel(packetId);
-    await old.send(packet(0x74, [packetId >> 8, packetId & 0xff]));
-    await old.send(packet(0xa0, [0, 3], text("bits")));
-    await old.expectUnsuback(3);
-    await old.send(packet(0xc2));
-    await old.expectPingresp();
-    using strict = await WireClient.open(house.port, 4);
-    await strict.send(connect("MQTT", 4));
-    await strict.expectClose();
-  },
+  "MQTT 3.1 may set the unused bits of every first byte and of a requested QoS, and later versions may not":
+    async (
+      house,
+    ) => {
+      const connect = (name: string, level: number) =>
+        packet(0x1b, text(name), [level, 0x02, 0, 0], text("bits"));
+      using old = await WireClient.open(house.port, 4);
+      await old.send(connect("MQIsdp", 3));
+      await old.expectConnack();
+      await old.send(packet(0x81, [0, 1], text("bits"), [2]));
+      await old.expectSuback(1, [2]);
+      await old.send(packet(0x82, [0, 4], text("other"), [0x81], text("third"), [0xfc]));
+      await old.expectSuback(4, [1, 0]);
+      await old.send(packet(0x38, text("bits"), [0x78]));
+      assert.equal((await old.expectPublish("bits", "x")).dup, false);
+      await old.publish({ topic: "nobody", payload: "y", qos: 2, packetId: 2 });
+      await old.expectPubrec(2);
+      await old.send(packet(0x60, [0, 2]));
+      await old.expectPubcomp(2);
+      using writer = await house.client();
+      await writer.publish({ topic: "bits", payload: "y", qos: 2, packetId: 1 });
+      await writer.expectPubrec(1);
+      await writer.pubrel(1);
+      const { packetId } = await old.expectPublish("bits", "y");
+      await old.send(packet(0x54, [packetId >> 8, packetId & 0xff]));
+      await old.expectPubrel(packetId);
+      await old.send(packet(0x74, [packetId >> 8, packetId & 0xff]));
+      await old.send(packet(0xa0, [0, 3], text("bits")));
+      await old.expectUnsuback(3);
+      await old.send(packet(0xc2));
+      await old.expectPingresp();
+      using strict = await WireClient.open(house.port, 4);
+      await strict.send(connect("MQTT", 4));
+      await strict.expectClose();
+      using later = await WireClient.open(house.port, 4);
+      await later.send(packet(0x10, text("MQTT"), [4, 0x02, 0, 0], text("later")));
+      await later.expectConnack();
+      await later.send(packet(0x82, [0, 1], text("other"), [0x81]));
+      await later.expectClose();
+      await old.send(packet(0x82, [0, 5], text("other"), [0x83]));
+      await old.expectClose();
+    },
 
   "an invalid CONNECT of MQTT 3.1.1 is closed without an answer": async (house) => {
     const invalid: [number, ...string[]][] = [
