@@ -4,14 +4,17 @@ import type { PublishRates } from "../../auth/publish_rates.ts";
 import type { Routes } from "../routes.ts";
 
 /**
- * What an ACL file lets one session do, as it is whenever it is asked. Made for brokers that have
- * an ACL file; without one a session has none, and nothing is asked.
+ * The permissions that the ACL file gives one session. Every check uses the rules that are loaded
+ * at that moment. Without an ACL file, a session has no such object and nothing is checked.
  */
 export class SessionAccess {
   readonly #client: ClientAccess;
   #wasListed: boolean;
   #version = -1;
-  /** By queue; what is granted on a queue is not told from one look at a table. */
+  /**
+   * Caches the consume permission for each queue name, because computing it takes more than one
+   * table lookup.
+   */
   #consumes: Map<string, boolean> | undefined;
 
   constructor(
@@ -25,12 +28,17 @@ export class SessionAccess {
     this.#wasListed = this.rules.listed;
   }
 
-  /** A reload is noticed here. */
+  /**
+   * Returns the client's current rules. After a reload of the ACL file, it returns the new rules.
+   */
   get rules(): ClientRules {
     return this.#client.rules;
   }
 
-  /** An entry of the file was about the user when it connected, or was asked last, and none is now. */
+  /**
+   * True if the ACL file listed the user at connect time or at an earlier check, and no longer
+   * lists that user.
+   */
   get removed(): boolean {
     this.#wasListed ||= this.rules.listed;
     return this.#wasListed && !this.rules.listed;
@@ -40,7 +48,10 @@ export class SessionAccess {
     return this.#client.rates;
   }
 
-  /** Whether a message may be delivered, whatever holds its topic. */
+  /**
+   * Returns true if the client may receive a message on `topic`, whether or not the topic belongs
+   * to a channel.
+   */
   mayReceive(topic: string): boolean {
     return this.rules.mayRead(topic, this.routes.holder(topic)?.name);
   }

@@ -5,21 +5,32 @@ import type { Delivery } from "./link.ts";
 import type { Outbox } from "./outbox.ts";
 import type { WindowEntry, WindowSource } from "./window.ts";
 
-/** The offset in a row that refers to no record. After a restart its exchange is ended with PUBREL. */
+/**
+ * The offset of an in-flight row that refers to no record. After a restart, the broker ends the QoS
+ * 2 exchange of such a row with PUBREL.
+ */
 export const NO_RECORD: Offset = 0;
 
-/** The reader of a channel on whose behalf a delivery has an in-flight row. */
+/**
+ * Identifies the channel reader (a session or a consumer group) that an in-flight row belongs to.
+ */
 export interface RowOrigin {
   readonly channel: string;
-  /** The consumer group; empty if the session reads for itself. */
+  /** The name of the consumer group, or empty if the session reads the channel on its own. */
   readonly group: string;
-  /** Stores the reader's position. A row is removed only after that, or a restart would repeat its record. */
+  /**
+   * Stores the reader's position. An in-flight row is removed only after that, or a restart would
+   * deliver its record again.
+   */
   flush?(priority: Priority): Promise<void>;
-  /** The row is stored, and the PUBLISH leaves next. */
+  /** Called when the in-flight row has been stored, just before the PUBLISH is sent. */
   stored?(entry: WindowEntry): void;
 }
 
-/** The one writer of a session's in-flight rows. Channels and the broadcast log share its packet identifiers. */
+/**
+ * Writes a session's in-flight rows to storage. Each session has one writer, because deliveries
+ * from channels and from the broadcast log share the same packet identifiers.
+ */
 export interface RowWriter {
   put(row: InFlight): void;
   drop(packetId: number, offset: Offset, origin: RowOrigin): void;
@@ -36,14 +47,14 @@ interface InFlightRow {
 }
 
 /**
- * The in-flight rows of what a durable session gets from channels at QoS 2.
+ * The stored in-flight rows of the QoS 2 messages that channels deliver to a durable session.
  *
  * ```
  * store "sent" -> PUBLISH -> PUBREC -> store "received" -> PUBREL -> PUBCOMP -> store position -> remove row
  * ```
  *
- * The position may be in another provider than the rows. A crash between the last two steps therefore
- * leaves a row, which costs one more PUBREL.
+ * The reader's position and the rows may be in different storage providers. A crash between the
+ * last two steps therefore leaves a row behind, which only causes one extra PUBREL.
  */
 export class ChannelRows {
   readonly #rows = new TurnoverMap<number, InFlightRow>();
@@ -60,9 +71,10 @@ export class ChannelRows {
   }
 
   /**
-   * Like `Outbox.send`, but the PUBLISH leaves only after the rows that wait now are stored. A QoS 2
-   * delivery gets a row; a QoS 1 delivery only keeps its place in the order.
-   * @return undefined if the message is larger than the client takes
+   * Works like `Outbox.send`, but sends the PUBLISH only after all pending in-flight rows are
+   * stored. A QoS 2 delivery gets a row. A QoS 1 delivery gets none and waits only to keep the
+   * order.
+   * @return undefined if the message exceeds the client's Maximum Packet Size
    */
   send(
     source: WindowSource,
@@ -79,9 +91,10 @@ export class ChannelRows {
     return entry;
   }
 
-  /** Gives a row to a delivery that is in the window already. */
+  /** Stores an in-flight row for a delivery that is already in the session's window. */
   add(entry: WindowEntry, origin: RowOrigin): void {
-    // In a latest channel, the deletion of a topic that had no value lies between two offsets.
+    // In a latest channel, deleting a topic that had no value gives a fractional offset, which
+    // cannot be stored.
     const row = {
       entry,
       origin,
@@ -91,7 +104,7 @@ export class ChannelRows {
     this.writer.put(inFlight(row));
   }
 
-  /** At the start: the store has this row already. */
+  /** Registers an in-flight row that was loaded from storage at startup. Writes nothing. */
   restore(entry: WindowEntry, origin: RowOrigin): void {
     this.#rows.set(entry.packetId, { entry, origin, offset: entry.offset });
   }
@@ -101,7 +114,7 @@ export class ChannelRows {
     this.#rowOf(entry)?.origin.stored?.(entry);
   }
 
-  /** PUBREC arrived. Calls `proceed` once that is stored. */
+  /** Stores that the PUBREC for `entry` has arrived, and then calls `proceed`. */
   received(entry: WindowEntry, proceed: () => void): void {
     const row = this.#rowOf(entry);
     if (row === undefined) proceed();
@@ -117,8 +130,9 @@ export class ChannelRows {
   }
 
   /**
-   * The delivery no longer says anything about the reader's position. An open QoS 2 exchange keeps a row
-   * for its identifier, because the client would take another message under it for a repeat.
+   * Detaches a delivery from its record, so that its row no longer affects the reader's position.
+   * An unfinished QoS 2 exchange keeps a row that reserves its packet identifier, because the
+   * client would treat another message with that identifier as a duplicate.
    */
   disown(entry: WindowEntry): void {
     const row = this.#rowOf(entry);
@@ -130,7 +144,7 @@ export class ChannelRows {
     this.writer.put(inFlight(row));
   }
 
-  /** All rows as they would be stored now. */
+  /** Returns all in-flight rows in their stored form. */
   image(): InFlight[] {
     return [...this.#rows.values()].map(inFlight);
   }

@@ -13,7 +13,10 @@ export const ID_HEADER = "saguin-id";
 
 const NANOSECONDS_PER_SECOND = 1_000n * NANOSECONDS_PER_MS;
 
-/** Seconds left of the publisher's Message Expiry Interval: undefined without one, 0 when run out. */
+/**
+ * Returns the seconds that remain of the publisher's Message Expiry Interval. Returns 0 if it has
+ * run out, and undefined if the message has none.
+ */
 export function remainingExpiry(message: Message, now: Nanoseconds): number | undefined {
   const interval = message.properties.messageExpiry;
   if (interval === undefined) return undefined;
@@ -27,16 +30,20 @@ export function isExpired(message: Message, now: Nanoseconds): boolean {
   return message.properties.messageExpiry !== undefined && remainingExpiry(message, now) === 0;
 }
 
-/** The interval to send with a channel record: once run out it is omitted, the record goes. */
+/**
+ * Returns the Message Expiry Interval to send with a channel record. An expired record is still
+ * delivered, but without the interval.
+ */
 export function channelExpiry(message: Message, clock: Clock): number | undefined {
-  // Most records have none, and are spared the reading of the clock.
+  // Most records have no expiry, so avoid reading the clock for them.
   if (message.properties.messageExpiry === undefined) return undefined;
   return remainingExpiry(message, clock.wall()) || undefined;
 }
 
 /**
- * The broker's User Properties on a channel delivery: id, offset, receipt time,
- * expiry moment, and the channel where the consumer's filter reaches several.
+ * Builds the `saguin-*` User Properties of a channel delivery: message id, offset, time of receipt,
+ * expiry time and attempt number. The caller passes `channel` if the subscriber's filter covers
+ * several channels.
  */
 export function channelLabels(
   record: StoredRecord,
@@ -45,7 +52,7 @@ export function channelLabels(
 ): Headers {
   const { message } = record;
   const labels: [string, string][] = [[ID_HEADER, message.messageId]];
-  // A deletion of a value that is not there took no offset.
+  // Deleting a value that does not exist uses no offset.
   if (record.offset > 0) labels.push(["saguin-offset", String(record.offset)]);
   if (message.timestamp !== 0n) {
     const receivedMs = toMilliseconds(adjustForClockStep(message.timestamp));
@@ -60,11 +67,14 @@ export function channelLabels(
   return labels;
 }
 
-/** What a publish carries once its reserved names are taken out. */
+/** The User Properties of a publish, split into the publisher's own headers and its message id. */
 export interface PublishedHeaders {
-  /** Without any `saguin-*` name. */
+  /** The User Properties whose names do not begin with `saguin-`. */
   readonly headers: Headers;
-  /** The publisher's `saguin-id`: undefined when absent, empty, or given twice with two values. */
+  /**
+   * The publisher's `saguin-id`. It is undefined if the property is absent, empty, or given twice
+   * with different values.
+   */
   readonly messageId: string | undefined;
 }
 
@@ -94,7 +104,7 @@ export function publishedHeaders(userProperties: Headers | undefined): Published
 
 const NOTHING_PUBLISHED: PublishedHeaders = { headers: NO_HEADERS, messageId: undefined };
 
-/** The first User Property in the reserved space that `known` does not list. */
+/** Returns the name of the first `saguin-*` User Property that is not listed in `known`. */
 export function unreadProperty(
   userProperties: Headers | undefined,
   known: readonly string[],

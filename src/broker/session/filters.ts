@@ -5,53 +5,82 @@ import { inSlices } from "../../topics/partition.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { SessionAccess } from "./access.ts";
 
-/** What a session's subscriptions say of one topic: one copy, whatever number of them match. */
+/**
+ * The combined options of all of a session's subscriptions that match one topic. The session gets
+ * one copy of a message, however many subscriptions match.
+ */
 export interface SubscriptionGrant {
   readonly qos: QoS;
   readonly retainAsPublished: boolean;
   readonly identifiers: readonly number[];
-  /** A matching filter reaches more than one channel, so offsets need their channel's name. */
+  /**
+   * True if a matching filter covers more than one channel. Deliveries must then carry the
+   * channel's name beside the offset.
+   */
   readonly several: boolean;
 }
 
-/** What is granted of one topic. The same object twice unless a matching filter says No Local. */
+/**
+ * The combined subscription options for one topic, by publisher. Both fields hold the same object
+ * unless a matching subscription has No Local set.
+ */
 export interface TopicGrants {
-  /** For messages of other clients. */
+  /**
+   * The options for messages that other clients published. Undefined if no subscription matches.
+   */
   readonly others: SubscriptionGrant | undefined;
-  /** The grant for the session's own messages, from its subscriptions without No Local. */
+  /**
+   * The options for messages that the session itself published. Only subscriptions without No Local
+   * count.
+   */
   readonly own: SubscriptionGrant | undefined;
 }
 
-/** One for all, so that deliveries that are alike are seen to be. */
+/** A shared empty array, so that equal deliveries can be recognized by comparing references. */
 const NO_IDENTIFIERS: readonly number[] = [];
 
 const NO_SUBSCRIPTIONS: ReadonlyMap<string, StoredSubscription> = new Map();
 
-/** Topics whose grant is remembered; publishers repeat topics. */
+/**
+ * The maximum number of topics whose match result a connected session caches. Publishers tend to
+ * repeat topics.
+ */
 const CACHED_TOPICS = 1_024;
 
 /**
- * The same of a session that is away: it is asked about every broadcast, and there may be very many such
- * sessions.
+ * The maximum number of topics whose match result an offline session caches. It is small because
+ * every broadcast fills this cache, and there may be very many offline sessions.
  */
-const CACHED_WHILE_AWAY = 16;
+const CACHED_WHILE_OFFLINE = 16;
 
-/** Filters up to which a topic is held against each of them. */
+/**
+ * With up to this many filters, a topic is compared with each filter in turn. With more, a
+ * subscription tree is used.
+ */
 const SCANNED_FILTERS = 32;
 
-/** The filters one session holds, and what they grant together. */
+/** Holds one session's subscriptions, and computes their combined options for a topic. */
 export class SessionFilters {
-  /** Subscriptions with a declared slice. */
+  /** The number of subscriptions that declare partition slices. */
   partitioned = 0;
-  /** The slices that they declare, over all of them. */
+  /** The total number of partition slices that the subscriptions declare. */
   slices = 0;
-  /** Moves with every change: a read begun before it is read again. */
+  /**
+   * Increases whenever the subscriptions or permissions change. A reader repeats a storage read
+   * that began under an older version.
+   */
   version = 0;
-  /** Made when there is something to keep: many sessions only publish. */
+  /**
+   * The subscriptions by filter. These collections are created on first use, because many sessions
+   * only publish.
+   */
   #subscriptions: Map<string, StoredSubscription> | undefined;
   #several: Set<string> | undefined;
   #grants: Map<string, TopicGrants> | undefined;
-  /** Once they are many; shared filters and names of queues are in it and match no topic. */
+  /**
+   * An index of the filters, built once there are more than `SCANNED_FILTERS`. It also contains
+   * shared filters and queue names, which match no topic.
+   */
   #tree: SubscriptionTree<string, string> | undefined;
 
   constructor(private readonly session: { readonly access: SessionAccess | undefined }) {}
@@ -60,7 +89,9 @@ export class SessionFilters {
     return this.#subscriptions ?? NO_SUBSCRIPTIONS;
   }
 
-  /** `several`: the filter reaches more than one channel. */
+  /**
+   * Adds or replaces a subscription. `several` is true if its filter covers more than one channel.
+   */
   add(subscription: StoredSubscription, several: boolean): void {
     const { filter } = subscription;
     this.#forgetSlice(filter);
@@ -71,16 +102,16 @@ export class SessionFilters {
     (this.#subscriptions ??= new Map()).set(filter, subscription);
     if (several) (this.#several ??= new Set()).add(filter);
     this.#tree?.add(filter, filter, filter);
-    if (this.#tree === undefined && this.subscriptions.size > SCANNED_FILTERS) this.#plant();
+    if (this.#tree === undefined && this.subscriptions.size > SCANNED_FILTERS) this.#buildTree();
     this.changed();
   }
 
-  #plant(): void {
+  #buildTree(): void {
     this.#tree = new SubscriptionTree();
     for (const filter of this.subscriptions.keys()) this.#tree.add(filter, filter, filter);
   }
 
-  /** False: it was not held. */
+  /** Removes a subscription. Returns false if the session did not have it. */
   remove(filter: string): boolean {
     this.#forgetSlice(filter);
     if (!this.#subscriptions?.delete(filter)) return false;
@@ -97,23 +128,26 @@ export class SessionFilters {
     this.slices -= partitions.indices.length;
   }
 
-  /** What was granted is no longer to be relied on. */
+  /** Invalidates the cached match results after a change of subscriptions or permissions. */
   changed(): void {
     this.version++;
     this.#grants?.clear();
   }
 
-  /** Gives the memory back that answers were kept in. */
+  /** Frees the cache of match results. */
   forget(): void {
     this.#grants = undefined;
   }
 
-  /** What the filters grant of messages of `topic`. `away`: the session has no connection. */
-  grants(topic: string, away: boolean): TopicGrants {
+  /**
+   * Returns the combined options of the subscriptions that match `topic`. `offline` is true if the
+   * session is offline, which makes the cache smaller.
+   */
+  grants(topic: string, offline: boolean): TopicGrants {
     const known = this.#grants ??= new Map();
     let grants = known.get(topic);
     if (grants === undefined) {
-      if (known.size >= (away ? CACHED_WHILE_AWAY : CACHED_TOPICS)) known.clear();
+      if (known.size >= (offline ? CACHED_WHILE_OFFLINE : CACHED_TOPICS)) known.clear();
       const matching = this.#narrowedAway(topic) ? [] : this.#matching(topic);
       const others = this.#combine(matching, false);
       const alike = matching.every(({ noLocal }) => !noLocal);
@@ -123,13 +157,16 @@ export class SessionFilters {
     return grants;
   }
 
-  /** Whether the filters count as not matching `topic`, since the client may not read it. */
+  /**
+   * Returns true if the ACL file narrows the client's subscriptions to readable topics, and the
+   * client may not read `topic`. No filter then counts as matching.
+   */
   #narrowedAway(topic: string): boolean {
     const { access } = this.session;
     return access?.rules.narrows === true && !access.mayReceive(topic);
   }
 
-  /** Subscriptions whose filter and slice `topic` is in. */
+  /** Returns the subscriptions whose filter and partition slices match `topic`. */
   #matching(topic: string): StoredSubscription[] {
     const matching: StoredSubscription[] = [];
     const take = (subscription: StoredSubscription) => {

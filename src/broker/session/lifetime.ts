@@ -5,17 +5,20 @@ import type { Login } from "../../storage/contract.ts";
 
 const NOTHING_LEFT = Promise.resolve(true);
 
-/** What is told of a connection after it is gone; for operators alone. */
+/**
+ * Details of a session's last connection. They are kept after it closes, only to be shown to
+ * operators.
+ */
 export interface LastConnection {
   /** The listener's name. */
   readonly listener: string;
   readonly address: string;
-  /** Seconds, as in force. */
+  /** The effective Keep Alive, in seconds. */
   readonly keepAlive: number;
   readonly cleanStart: boolean;
 }
 
-/** Of a session that came back from the store. */
+/** The placeholder for a session that was restored from storage and has not connected since. */
 const NO_CONNECTION: LastConnection = {
   listener: "",
   address: "",
@@ -23,35 +26,54 @@ const NO_CONNECTION: LastConnection = {
   cleanStart: false,
 };
 
-/** How long a session is kept and where it stands in that. Only `lifecycle/` changes it. */
+/**
+ * A session's expiry settings and its state from creation to end. Only the code in `lifecycle/`
+ * changes these fields.
+ */
 export class Lifetime {
-  /** The last connection since the start of the broker. */
+  /** The session's most recent connection since the broker started. */
   lastConnection: LastConnection = NO_CONNECTION;
-  /** Granted Session Expiry Interval in seconds; 0 ends with the connection. */
+  /**
+   * The granted Session Expiry Interval in seconds. With 0, the session ends when its connection
+   * closes.
+   */
   expiry = 0;
   awaySince: Nanoseconds = 0n;
   expiryTimer: Timer | undefined;
-  /** Monotonic ms at which it ends unless it is resumed; undefined while connected. */
+  /**
+   * The time on the monotonic clock, in ms, at which the session expires unless it is resumed.
+   * Undefined while the client is connected.
+   */
   expiresAt: number | undefined;
   login: Login | undefined;
-  /** The store holds a record for the sake of its Will alone, without filters or deliveries. */
+  /**
+   * True if the session store holds a record only to keep the session's Will. That record has no
+   * subscriptions or deliveries.
+   */
   willStored = false;
-  /** The session store holds a record of it. */
+  /** True if the session store holds a record of this session. */
   stored = false;
   /**
-   * A CONNECT is replacing it and has not been answered: nothing of it is written, since the store
-   * may already hold its successor.
+   * True while a CONNECT that replaces this session awaits its CONNACK. Nothing is written for the
+   * session meanwhile, because the store may already hold the new session.
    */
   frozen = false;
-  /** Set once by the one path that ends sessions. */
+  /** True once the session has ended. Only `SessionTeardown` sets it. */
   ended = false;
-  /** It reads what its filters reach; false between a restart and its first connection. */
+  /**
+   * True if the session is attached to the channels that its filters cover. False from a broker
+   * restart until the session's first connection.
+   */
   joined = true;
   /**
-   * What the session it replaced left behind is dropped: nothing the client sends is looked at before.
-   * False: a store refused, and the connection ends.
+   * Resolves when the stored state of the session that this one replaced has been deleted. No
+   * packet from the client is processed before that. Resolves to false if a store failed, and the
+   * connection is then closed.
    */
   ready: Promise<boolean> = NOTHING_LEFT;
-  /** By channel, positions that the session it replaced held and that retention had not passed. */
+  /**
+   * The read positions taken over from the session that this one replaced, by channel name. It
+   * holds only positions whose records retention has not deleted.
+   */
   inherited: ReadonlyMap<string, Offset> | undefined;
 }

@@ -2,8 +2,8 @@ import type { Headers, Message, QoS } from "../../storage/record.ts";
 import type { ReasonCode } from "../refusals/reason.ts";
 
 /**
- * One PUBLISH towards a client, before a listener turns it into bytes. It is the same for all who are
- * owed it alike, and may be shared by them; what differs is the packet identifier.
+ * An outgoing PUBLISH before a listener encodes it. Subscribers with the same options may share one
+ * object, because the packet identifier is passed separately.
  */
 export interface Delivery {
   readonly message: Message;
@@ -13,40 +13,49 @@ export interface Delivery {
   readonly identifiers: readonly number[];
   /** The broker's own `saguin-*` User Properties, sent ahead of the publisher's. */
   readonly labels: Headers;
-  /** Replaces the publisher's Response Topic and Correlation Data on a queue offer. */
+  /**
+   * The values that replace the publisher's Response Topic and Correlation Data when a queue job is
+   * sent to a worker.
+   */
   readonly reply?: { readonly responseTopic: string; readonly correlationData: Uint8Array };
-  /** Remaining Message Expiry Interval in seconds; undefined sends none. */
+  /**
+   * The remaining Message Expiry Interval in seconds. If it is undefined, the property is not sent.
+   */
   readonly expiry: number | undefined;
 }
 
-/** Why the broker ends a connection; MQTT 5 carries both in DISCONNECT, 3.1.1 just closes. */
+/**
+ * The reason why the broker closes a connection. MQTT 5 sends both fields in a DISCONNECT, and MQTT
+ * 3.1.1 only closes the socket.
+ */
 export interface CloseReason {
   readonly code: ReasonCode;
   readonly reason: string;
 }
 
 /**
- * One connection as the broker core sees it: no socket, no bytes. All calls return at once; what is
- * sent is buffered by the listener and leaves in one write a turn. After `end`, and once the listener reported
- * the connection lost, every call is a no-op.
+ * The interface through which the broker core sends to one client connection, without handling
+ * sockets or bytes. No method blocks: the listener buffers the packets and writes them once per
+ * event-loop turn. Every method does nothing after `end`, or after the listener has reported the
+ * connection lost.
  */
 export interface ClientLink {
-  /** 4 is MQTT 3.1.1, 5 is MQTT 5. */
+  /** The protocol level: 4 is MQTT 3.1.1, and 5 is MQTT 5. */
   readonly level: 4 | 5;
-  /** The listener it came in by, for logs. */
+  /** The name of the listener that accepted the connection, for log lines. */
   readonly listener: string;
-  /** Peer address, for logs. */
+  /** The client's network address, for log lines. */
   readonly address: string;
-  /** Bytes sent and not yet taken by the socket. */
+  /** The number of bytes that are buffered and not yet written to the socket. */
   readonly buffered: number;
   /**
-   * Sends a PUBLISH; `packetId` is 0 at QoS 0. False, with nothing sent, when it is larger than the
-   * client's Maximum Packet Size.
+   * Sends a PUBLISH. `packetId` is 0 at QoS 0. Returns false and sends nothing if the packet
+   * exceeds the client's Maximum Packet Size.
    */
   deliver(delivery: Delivery, packetId: number, dup: boolean): boolean;
-  /** What `deliver` would answer, with nothing sent. */
+  /** Returns true if the delivery fits the client's Maximum Packet Size. Sends nothing. */
   takes(delivery: Delivery): boolean;
-  /** Sends a PUBREL; with a code when nothing is known of the exchange. */
+  /** Sends a PUBREL. The caller passes `code` if the broker does not know the packet identifier. */
   release(packetId: number, code?: ReasonCode): void;
   /** Sends DISCONNECT where the protocol has one, then closes. */
   end(closeReason: CloseReason): void;

@@ -5,31 +5,38 @@ import { pumpTurns } from "./pump_turns.ts";
 import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./window.ts";
 import type { Taker } from "../bursts.ts";
 
-/** A part of a session that delivers: an append consumer, a latest view, the log reader, ... */
+/**
+ * A source of messages for a session, such as an append channel consumer, a latest channel view or
+ * the broadcast log reader.
+ */
 export interface DeliverySource extends WindowSource {
   /**
-   * Sends what fits, at most about a quantum, and calls `outbox.wait(this)` when something is left.
-   * Runs within one turn.
+   * Sends pending messages while the outbox has capacity, at most about `QUANTUM` of them. Calls
+   * `outbox.wait(this)` if messages remain. Runs synchronously.
    */
   pump(): void;
-  /** The connection is gone; the session stays, and its `resume` comes next if it ever is served. */
+  /**
+   * Called when the connection closes and the session remains. If the client reconnects,
+   * `Outbox.resume` is called next.
+   */
   detached?(): void;
-  /** What the client may do has changed; `pump` comes next. */
+  /** Called when the client's permissions have changed. A call of `pump` follows. */
   permissionsChanged?(): void;
 }
 
-/** Deliveries one source sends before the next source of the session has its turn. */
+/** The number of messages that one source may send before the session's next source runs. */
 export const QUANTUM = 64;
 
 /**
- * Bytes buffered towards a socket above which nothing but control packets is added; half of
- * `limits.session_queue_bytes` where that is less.
+ * When this many bytes are buffered for a socket, only control packets are added to the buffer.
+ * Half of `limits.session_queue_bytes` is used if that is smaller.
  */
 const CONGESTED_BYTES = 256 * 1024;
 
 /**
- * The delivering half of a session: its connection, its window, and the sources that take turns to
- * fill both. It knows nothing of who the client is, what it subscribed to, or how long it is kept.
+ * The sending side of a session. It holds the connection, the window of in-flight messages, and the
+ * message sources, which it serves round-robin. It does not know the client's identity,
+ * subscriptions or session expiry.
  */
 export class Outbox implements Taker {
   readonly window: Window;
@@ -39,44 +46,64 @@ export class Outbox implements Taker {
   #sent = 0;
   #answers = 0;
   readonly #sources = new Set<DeliverySource>();
-  /** Made when it is needed, like `#askedPump`: most sessions of a fleet are idle. */
+  /**
+   * The sources that have messages to send. Like `#askedPump`, it is created on first use, because
+   * most sessions are idle.
+   */
   #waiting: Set<DeliverySource> | undefined;
   #pumpScheduled = false;
   #askedPump: (() => void) | undefined;
   readonly #congestedBytes: number;
-  /** What an earlier connection left unacknowledged and this one has no room for yet, last first. */
+  /**
+   * Unacknowledged deliveries from an earlier connection that wait for capacity on this one. They
+   * are in reverse order, so `pop` returns the oldest.
+   */
   #resends: WindowEntry[] = [];
   #pumping: DeliverySource | undefined;
-  /** `#pumping` asked for room and there was none: it goes on when room is made, not before. */
+  /**
+   * True if the source in `#pumping` found the window or the socket buffer full. That source runs
+   * again only when capacity is freed.
+   */
   #roomRefused = false;
 
-  /** `queueBytes` is `limits.session_queue_bytes`; half of it may be on the wire. */
+  /** `queueBytes` is `limits.session_queue_bytes`. At most half of that may be in flight. */
   constructor(readonly queueBytes: number) {
     this.window = new Window(queueBytes / 2);
     this.#congestedBytes = Math.min(CONGESTED_BYTES, queueBytes / 2);
   }
 
-  /** The owning connection; undefined while the client is away. */
+  /** The session's current connection, or undefined while the client is offline. */
   get link(): ClientLink | undefined {
     return this.#link;
   }
 
-  /** Protocol level of the last connection: what a 3.1.1 client cannot read is not sent. */
+  /**
+   * The MQTT protocol level of the last connection. Sources use it to avoid sending messages that
+   * an MQTT 3.1.1 client cannot read.
+   */
   get level(): 4 | 5 {
     return this.#level;
   }
 
-  /** Charged for deliveries that wait outside the window, over all of their sources. */
+  /**
+   * The total size in bytes of the deliveries that are queued in all sources and not yet in flight.
+   */
   get waitingBytes(): number {
     return this.#waitingBytes;
   }
 
-  /** A source keeps `bytes` more waiting, or fewer when the number is negative. */
+  /**
+   * Adds `bytes` to the size of the queued deliveries. A source passes a negative number when its
+   * queue shrinks.
+   */
   charge(bytes: number): void {
     this.#waitingBytes += bytes;
   }
 
-  /** By how much what waits and is on the wire exceeds `limits.session_queue_bytes`. */
+  /**
+   * The number of bytes by which queued and in-flight deliveries together exceed
+   * `limits.session_queue_bytes`. It is zero or negative within the limit.
+   */
   get excess(): number {
     return this.#waitingBytes + this.window.bytes - this.queueBytes;
   }
@@ -85,7 +112,10 @@ export class Outbox implements Taker {
     return this.#link !== undefined;
   }
 
-  /** Answers to deliveries so far: each proves that the client has read one. */
+  /**
+   * The number of acknowledgements received so far. Each one proves that the client has read a
+   * delivery.
+   */
   get answers(): number {
     return this.#answers;
   }
@@ -98,7 +128,10 @@ export class Outbox implements Taker {
     return this.#link !== undefined && (this.#answers > 0 || this.#link.buffered > 0);
   }
 
-  /** The ACL file was read again: whoever was held at a record asks once more. */
+  /**
+   * Wakes all sources after a reload of the ACL file, so that a source that stopped at a forbidden
+   * record checks the permission again.
+   */
   permissionsChanged(): void {
     if (this.#link === undefined) return;
     for (const source of this.#sources) {
@@ -119,19 +152,25 @@ export class Outbox implements Taker {
     this.#waiting?.delete(source);
   }
 
-  /** `source` has something to send and no room, or used its quantum. */
+  /**
+   * Registers `source` to run again, because it still has messages after running out of capacity or
+   * sending `QUANTUM` messages.
+   */
   wait(source: DeliverySource): void {
     (this.#waiting ??= new Set()).add(source);
     if (source !== this.#pumping && this.canSend()) this.#schedulePump();
   }
 
-  /** `source` waits for room to be made; nothing is asked of it before. */
+  /** Suspends `source` until capacity is freed in the window or the socket buffer. */
   park(source: DeliverySource): void {
     (this.#waiting ??= new Set()).add(source);
     if (source === this.#pumping) this.#roomRefused = true;
   }
 
-  /** Lets `source` send in a turn of its own, with what else becomes sendable meanwhile. */
+  /**
+   * Schedules `source` to send soon but not at once, so that messages that arrive meanwhile go in
+   * the same batch.
+   */
   wake(source: DeliverySource): void {
     if (this.#link === undefined) return;
     (this.#waiting ??= new Set()).add(source);
@@ -164,21 +203,26 @@ export class Outbox implements Taker {
     if (unfinished) this.#schedulePump();
   }
 
-  /** The socket took what was buffered. */
+  /**
+   * Called when the buffered bytes have been written to the socket. Schedules the waiting sources.
+   */
   drained(): void {
     if (this.#waiting?.size) this.#schedulePump();
   }
 
   // ------------------------------------------------------------------------------------ sending
 
-  /** Connected, and the socket keeps up. */
+  /** Returns true if the client is connected and its socket buffer is not congested. */
   canSend(): boolean {
     const can = this.#link !== undefined && this.#link.buffered < this.#congestedBytes;
     if (!can) this.#roomRefused = true;
     return can;
   }
 
-  /** Room in the window for one more delivery of `bytes` (message and overhead). */
+  /**
+   * Returns true if the in-flight window has space for one more delivery. `bytes` is the size of
+   * the message plus the source's overhead.
+   */
   fits(bytes: number): boolean {
     const fits = this.window.fits(bytes + ENTRY_BYTES);
     if (!fits) this.#roomRefused = true;
@@ -186,8 +230,9 @@ export class Outbox implements Taker {
   }
 
   /**
-   * What an earlier connection left unacknowledged has gone again. Until then a channel's deliveries wait
-   * at QoS 0 too, which asks for no room: a reader is not shown the later before the earlier.
+   * Returns true once all unacknowledged deliveries of an earlier connection have been resent.
+   * Channels hold back even QoS 0 deliveries until then, although those need no window space, so
+   * that a reader never gets a later record before an earlier one.
    */
   resent(): boolean {
     const resent = this.#resends.length === 0;
@@ -195,15 +240,17 @@ export class Outbox implements Taker {
     return resent;
   }
 
-  /** Sends at QoS 0. False: larger than the client takes. */
+  /** Sends a delivery at QoS 0. Returns false if it exceeds the client's Maximum Packet Size. */
   sendUnacknowledged(delivery: Delivery): boolean {
     this.#sent++;
     return this.#link === undefined || this.#link.deliver(delivery, 0, false);
   }
 
   /**
-   * Sends at QoS 1 or 2 and keeps the delivery until it is acknowledged. `undefined`: larger than the
-   * client takes; nothing was sent or kept. Called only when `fits` said so.
+   * Sends a delivery at QoS 1 or 2 and keeps it in the window until it is acknowledged. Call it
+   * only after `fits` returned true.
+   * @return undefined, with nothing sent or kept, if the delivery exceeds the client's Maximum
+   *   Packet Size
    */
   send(
     source: WindowSource,
@@ -235,7 +282,10 @@ export class Outbox implements Taker {
     return entry;
   }
 
-  /** As `send`, but nothing leaves before `sendStored`: the identifier is stored first. */
+  /**
+   * Adds a delivery to the window like `send`, but does not send it. The caller stores its packet
+   * identifier first and then calls `sendStored`.
+   */
   prepare(
     source: WindowSource,
     offset: Offset,
@@ -263,13 +313,15 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Sends what `prepare` made; without a connection the next one gets it as something that was never
-   * sent. False: larger than the client takes, still in the window, and for its source to drop.
+   * Sends an entry that `prepare` created. If the client is offline, its next connection gets the
+   * entry without the DUP flag.
+   * @return false if the entry exceeds the client's Maximum Packet Size; it then stays in the
+   *   window, and its source must drop it
    */
   sendStored(entry: WindowEntry): boolean {
     if (this.#link !== undefined) {
       if (!this.window.mayResend) {
-        // Prepared for a connection that took more at a time than this one.
+        // The entry was prepared for an earlier connection that had a larger Receive Maximum.
         entry.state = "sent";
         this.#resends.unshift(entry);
         return true;
@@ -289,14 +341,16 @@ export class Outbox implements Taker {
     this.#resendSome();
   }
 
-  /** Ends the connection, not the session. */
+  /** Closes the client's connection. The session is not ended. */
   hangUp(closeReason: CloseReason): void {
     this.#link?.end(closeReason);
   }
 
   // ------------------------------------------------------------------------------ acknowledgements
 
-  /** An identifier the connection has not issued is ignored. */
+  /**
+   * Handles a PUBACK. Ignores a packet identifier that was not sent at QoS 1 on this connection.
+   */
   onPuback(packetId: number): void {
     const entry = this.window.get(packetId);
     if (entry === undefined || !entry.onWire || entry.qos !== 1) return;
@@ -338,23 +392,23 @@ export class Outbox implements Taker {
     this.roomMade();
   }
 
-  /** A slot of the window came free: whoever waits may go on. */
+  /** Schedules the waiting sources after a slot in the in-flight window became free. */
   roomMade(): void {
     if (this.#waiting?.size) this.#schedulePump();
   }
 
   // ----------------------------------------------------------------------------------- resumption
 
-  /** The first connection of a new session, to which nothing is owed yet. */
+  /** Attaches the first connection of a new session, which has no pending messages yet. */
   attach(link: ClientLink): void {
     this.#link = link;
     this.#level = link.level;
   }
 
   /**
-   * The new connection owns the session: what is on the wire goes again under its identifiers
-   * (MQTT-4.4.0-1), as much at a time as its Receive Maximum lets (MQTT-3.3.4-9), then every source
-   * continues.
+   * Attaches a new connection to a resumed session. Resends the in-flight messages with their
+   * original packet identifiers (MQTT-4.4.0-1), within the client's Receive Maximum (MQTT-3.3.4-9),
+   * and then wakes every source.
    */
   resume(link: ClientLink): void {
     this.attach(link);
@@ -375,7 +429,10 @@ export class Outbox implements Taker {
     this.#schedulePump();
   }
 
-  /** The entries an earlier connection left behind, in their order, as far as the window lets. */
+  /**
+   * Resends the unacknowledged entries of an earlier connection in their original order, until the
+   * Receive Maximum is reached.
+   */
   #resendSome(): void {
     while (this.#resends.length > 0 && this.#link !== undefined && this.window.mayResend) {
       const entry = this.#resends.pop()!;
@@ -391,8 +448,9 @@ export class Outbox implements Taker {
   }
 
   /**
-   * What `source` sent on an earlier connection, and this one has had no room for yet, is given up: the
-   * reader moved away from it. The client may hold a QoS 2 identifier, so PUBREL ends that exchange.
+   * Drops the entries of `source` that still wait to be resent on this connection, because the
+   * reader has moved to another position. The client may remember the packet identifier of a QoS 2
+   * entry, so that exchange is ended with PUBREL.
    */
   dropUnsent(source: WindowSource): void {
     for (const entry of this.window.entries()) {
@@ -411,7 +469,10 @@ export class Outbox implements Taker {
     this.#link.release(entry.packetId);
   }
 
-  /** The record stays on the wire for a connection that takes it. */
+  /**
+   * Closes the connection because `entry` exceeds its Maximum Packet Size. The entry stays in
+   * flight for a later connection that accepts it.
+   */
   #tooLarge(entry: WindowEntry): void {
     this.hangUp({
       code: Reason.PacketTooLarge,
@@ -420,7 +481,10 @@ export class Outbox implements Taker {
     });
   }
 
-  /** The connection is gone; the session stays. */
+  /**
+   * Detaches the closed connection. In-flight messages stay in the window for the next connection,
+   * unless their source takes them back.
+   */
   detach(): void {
     this.#link = undefined;
     this.#resends = [];

@@ -1,19 +1,22 @@
 /**
- * How long sessions deliver before the loop looks at sockets, timers and the storage's answers again: no
- * other client waits longer than this and the longest single quantum, however many sessions have how much
- * to be sent.
+ * The time in ms that sessions may spend sending before the event loop gets to handle sockets,
+ * timers and storage results. However many messages are pending, other clients wait at most this
+ * long plus the time of one session's batch.
  */
 const BUDGET_MS = 10;
 
 /**
- * The deliveries of all sessions that wait for a turn, in the order they asked. They run at the end of the
- * turn in which the first of them asked, and where that takes long, in turns of their own.
+ * A FIFO queue of the sessions that have messages to send. The queue runs in a microtask. Work that
+ * does not fit in `BUDGET_MS` continues in later event-loop turns.
  */
 class PumpTurns {
   #waiting: (() => void)[] = [];
   #scheduled = false;
 
-  /** Runs `pump` soon, behind all that asked before. It may ask again while it runs. */
+  /**
+   * Schedules `pump` to run after the callbacks that are already queued. A running callback may
+   * schedule itself again.
+   */
   ask(pump: () => void): void {
     this.#waiting.push(pump);
     if (this.#scheduled) return;
@@ -21,7 +24,7 @@ class PumpTurns {
     queueMicrotask(() => this.#run());
   }
 
-  /** Some wait for a turn. */
+  /** True if callbacks are queued and have not run yet. */
   get due(): boolean {
     return this.#scheduled;
   }
@@ -39,5 +42,5 @@ class PumpTurns {
   }
 }
 
-/** One loop, one order of turns. */
+/** The single queue that all sessions share, because they share one event loop. */
 export const pumpTurns = new PumpTurns();

@@ -12,23 +12,26 @@ export type { SubscriptionGrant } from "./filters.ts";
 
 export interface SessionOptions {
   readonly clientId: string;
-  /** The proved identity; empty for none. */
+  /** The authenticated user name, or empty for an anonymous client. */
   readonly user: string;
-  /** `limits.session_queue_bytes`; half of it may be on the wire. */
+  /** The value of `limits.session_queue_bytes`. At most half of that may be in flight. */
   readonly queueBytes: number;
 }
 
 /**
- * A client's session: who it is, what it subscribed to, and its parts, each changed by one folder.
- * `lifetime` and `will` belong to `lifecycle/` and `outbox` to this folder. What `broadcast/` and
- * `publishing/` keep for it (waiting broadcasts, QoS 2 exchanges) is in slots that only they can read.
+ * An MQTT client's session: its identity, its subscriptions and its delivery state. Each part is
+ * changed by one folder only: `lifetime` and `will` by `lifecycle/`, and `outbox` by this folder.
+ * `broadcast/` and `publishing/` keep their own state for a session (queued broadcasts, QoS 2
+ * exchanges) in slots that only they can read.
  */
 export class Session {
   readonly clientId: string;
   readonly lifetime = new Lifetime();
   readonly will = new SessionWill();
   readonly outbox: Outbox;
-  /** Read and written through a `SessionSlot`. */
+  /**
+   * The state that other modules keep for this session. Use a `SessionSlot` to read or write it.
+   */
   readonly slots = emptySlots();
   readonly #filters = new SessionFilters(this);
   #user: string;
@@ -40,12 +43,12 @@ export class Session {
     this.outbox = new Outbox(options.queueBytes);
   }
 
-  /** The owning connection; undefined while the client is away. */
+  /** The session's current connection, or undefined while the client is offline. */
   get link(): ClientLink | undefined {
     return this.outbox.link;
   }
 
-  /** It outlives its connection. */
+  /** True if the session continues to exist after its connection closes. */
   get durable(): boolean {
     return this.lifetime.expiry > 0;
   }
@@ -54,7 +57,7 @@ export class Session {
     return this.lifetime.ended;
   }
 
-  /** The connection is gone; the session stays. */
+  /** Detaches the closed connection from the session, and frees the cache of topic matches. */
   detach(): void {
     this.#filters.forget();
     this.outbox.detach();
@@ -62,73 +65,95 @@ export class Session {
 
   // ------------------------------------------------------------------------------ subscriptions
 
-  /** By filter; changed by `subscribe` and `unsubscribe` alone. */
+  /**
+   * The session's subscriptions by topic filter. Only `subscribe` and `unsubscribe` change them.
+   */
   get subscriptions(): ReadonlyMap<string, StoredSubscription> {
     return this.#filters.subscriptions;
   }
 
-  /** Those of them with a declared slice. */
+  /** The number of subscriptions that declare partition slices. */
   get partitioned(): number {
     return this.#filters.partitioned;
   }
 
-  /** The slices that they declare, over all of them. */
+  /** The total number of partition slices that the subscriptions declare. */
   get slices(): number {
     return this.#filters.slices;
   }
 
-  /** Moves with every change of `subscriptions`: a read begun before it is read again. */
+  /**
+   * Increases whenever the subscriptions or permissions change. A reader repeats a storage read
+   * that began under an older version.
+   */
   get filterVersion(): number {
     return this.#filters.version;
   }
 
-  /** `several`: the filter reaches more than one channel. */
+  /**
+   * Adds or replaces a subscription. `several` is true if its filter covers more than one channel.
+   */
   subscribe(subscription: StoredSubscription, several: boolean): void {
     this.#filters.add(subscription, several);
   }
 
-  /** False: it was not held. */
+  /** Removes a subscription. Returns false if the session did not have it. */
   unsubscribe(filter: string): boolean {
     return this.#filters.remove(filter);
   }
 
-  /** What the session's own filters grant it of `message`, No Local applied; undefined for nothing. */
+  /**
+   * Returns the combined options of the subscriptions that match `message`, taking No Local into
+   * account. Returns undefined if none matches.
+   */
   grant(message: Message): SubscriptionGrant | undefined {
     const own = message.clientId === this.clientId && this.clientId !== "";
     const grants = this.grants(message.topic);
     return own ? grants.own : grants.others;
   }
 
-  /** What they grant it of messages of `topic`: its own, and those of others. */
+  /**
+   * Returns the combined options of the subscriptions that match `topic`, both for the session's
+   * own messages and for those of other clients.
+   */
   grants(topic: string): TopicGrants {
     return this.#filters.grants(topic, this.link === undefined);
   }
 
   // -------------------------------------------------------------------------------- permissions
 
-  /** The proved identity; empty for none. */
+  /** The authenticated user name, or empty for an anonymous client. */
   get user(): string {
     return this.#user;
   }
 
-  /** What an ACL file lets the client do; undefined without such a file: everything. */
+  /**
+   * The client's permissions from the ACL file. Undefined if there is no ACL file, and then
+   * everything is allowed.
+   */
   get access(): SessionAccess | undefined {
     return this.#access;
   }
 
-  /** A CONNECT has proved who the client is. */
+  /** Sets the user and the permissions after a CONNECT has been authenticated. */
   identify(user: string, access: SessionAccess | undefined): void {
     this.#user = user;
     this.#access = access;
     this.#filters.forget();
   }
 
-  /** Whether a message of `topic` may be delivered now; `channel` is the one that holds it, if any. */
+  /**
+   * Returns true if the client may currently receive a message on `topic`. `channel` is the name of
+   * the channel that the topic belongs to, if any.
+   */
   mayRead(topic: string, channel: string | undefined): boolean {
     return this.#access === undefined || this.#access.rules.mayRead(topic, channel);
   }
 
-  /** The ACL file was read again: whoever was held at a record asks once more. */
+  /**
+   * Called after a reload of the ACL file. Clears the cached topic matches, and lets readers that
+   * stopped at a forbidden record check the permission again.
+   */
   permissionsChanged(): void {
     this.#filters.changed();
     this.outbox.permissionsChanged();

@@ -1,25 +1,34 @@
-/** Deliveries that a session gives up for want of room: counted, and said where operators look. */
+/** Counts and logs the deliveries that a session drops because its queue is full. */
 import type { Context } from "../context.ts";
 import type { Session } from "./session.ts";
 
-/** How often one session is said to be full, however much it drops. */
-const SAID_EVERY_MS = 60_000;
+/** The minimum time in ms between two "queue full" warnings about the same session. */
+const WARN_EVERY_MS = 60_000;
 
-/** Monotonic ms of what was said of a session last; most sessions are never full. */
-const saidAt = new WeakMap<Session, number>();
+/**
+ * The time of the last warning about each session, in ms on the monotonic clock. It is kept outside
+ * `Session` because most sessions never fill their queue.
+ */
+const warnedAt = new WeakMap<Session, number>();
 
-/** The session's bound cost it a delivery at QoS 1 or 2. */
+/**
+ * Counts a QoS 1 or 2 delivery that was dropped at `limits.session_queue_bytes`, and logs a
+ * rate-limited warning.
+ */
 export function shedForRoom(session: Session, { counters, clock, log }: Context): void {
   counters.sessionDeliveriesDropped.add("session_queue_full");
   const now = clock.monotonic();
-  if (now - (saidAt.get(session) ?? -Infinity) < SAID_EVERY_MS) return;
-  saidAt.set(session, now);
+  if (now - (warnedAt.get(session) ?? -Infinity) < WARN_EVERY_MS) return;
+  warnedAt.set(session, now);
   log.warn("a session holds limits.session_queue_bytes: its oldest deliveries are dropped", {
     client: session.clientId,
   });
 }
 
-/** A delivery at QoS 0 found the outbound queue full: may happen for each, so only on request. */
+/**
+ * Counts a QoS 0 delivery that was dropped because the outbound queue was full. This can happen for
+ * every message, so it is logged only at debug level.
+ */
 export function shedAtOnce(session: Session, topic: string, { counters, log }: Context): void {
   counters.deliveriesDropped++;
   if (!log.enabled("debug")) return;

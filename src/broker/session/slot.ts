@@ -1,4 +1,7 @@
-/** Slots are declared as modules load, so all are known before the first session. */
+/**
+ * The number of slots. Modules declare their slots while they load, so the number is final before
+ * the first session is created.
+ */
 let declared = 0;
 
 interface HasSlots {
@@ -10,8 +13,8 @@ export function emptySlots(): unknown[] {
 }
 
 /**
- * A place in every session for something that a folder above this one keeps for it. It does what a
- * WeakMap by session would, without a hash lookup for every delivery of a fan-out.
+ * A field that a higher-level module adds to every session for its own state. It works like a
+ * WeakMap keyed by session, but avoids a hash lookup for every delivery of a fan-out.
  */
 export class SessionSlot<T> {
   readonly #index = declared++;

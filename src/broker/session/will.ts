@@ -2,16 +2,25 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Timer } from "../../platform/timers.ts";
 import type { StoredWill } from "../../storage/contract.ts";
 
-/** The Will of one session and what has become of it. `Wills` alone writes it. */
+/**
+ * A session's Will message and the state of its publication. Only the `Wills` class changes these
+ * fields.
+ */
 export class SessionWill {
   armed: StoredWill | undefined;
-  /** When it is published, while it waits out its delay; else 0. */
+  /** The time at which the Will is to be published while its delay is running, and 0 otherwise. */
   due: Nanoseconds = 0n;
-  /** Its connection ended with the last run of the broker: a client that returns has not failed. */
+  /**
+   * True if the connection was lost because the broker stopped. If the client reconnects in time,
+   * the Will is not published.
+   */
   cutByRestart = false;
-  /** It fell due at `due`, but storage has not taken it yet. The stored record keeps it until then. */
+  /**
+   * A Will that became due at `due` but could not be stored yet. The session's stored record keeps
+   * it until it is published.
+   */
   unpublished: { readonly will: StoredWill; readonly due: Nanoseconds } | undefined;
   timer: Timer | undefined;
-  /** Its publication, while that is under way. */
+  /** The promise of the Will's publication while that is in progress. */
   firing: Promise<void> | undefined;
 }

@@ -2,64 +2,99 @@ import type { InFlight } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Delivery } from "./link.ts";
 
-/** Where a QoS 1 or 2 delivery came from; hears of its end. All calls return within the turn. */
+/**
+ * The source of a QoS 1 or 2 delivery. The outbox calls these methods as the delivery progresses.
+ * All of them are synchronous.
+ */
 export interface WindowSource {
   /**
-   * A delivery that a resumed connection cannot take ends that connection; otherwise it is
-   * dropped.
+   * Decides what happens to a delivery that exceeds the Maximum Packet Size of a resumed
+   * connection. If true, the connection is closed. Otherwise the delivery is dropped.
    */
   readonly neverSkips?: boolean;
-  /** PUBACK, PUBCOMP, or a PUBREC that refused: the packet identifier is free again. */
+  /**
+   * Called on a PUBACK, a PUBCOMP, or a PUBREC with an error code. The packet identifier is then
+   * free again.
+   */
   acknowledged(entry: WindowEntry): void;
   /**
-   * PUBREC arrived. Calls `proceed` once PUBREL may leave: at once, or when the state is stored
+   * Called when a PUBREC arrives. Must call `proceed` when the PUBREL may be sent, either at once
+   * or after the new state is stored.
    */
   received(entry: WindowEntry, proceed: () => void): void;
   /**
-   * The session was resumed: true re-sends the entry under its identifier, false drops it.
+   * Called when the session is resumed. Returns true to resend the entry with its packet
+   * identifier, or false to drop it.
    */
   resend(entry: WindowEntry): boolean;
-  /** The connection is gone. True: the delivery goes to somebody else, and leaves this window. */
+  /**
+   * Called when the connection closes. Returns true to remove the entry from this window, because
+   * another client will get the message.
+   */
   takesBack?(entry: WindowEntry): boolean;
-  /** The session has ended with the delivery unfinished. */
+  /** Called if the session ends before the delivery is acknowledged. */
   sessionEnded?(entry: WindowEntry): void;
 }
 
-/** One QoS 1 or 2 delivery on the wire, from its PUBLISH to its PUBACK or PUBCOMP. */
+/** One QoS 1 or 2 delivery in flight, from its PUBLISH to its PUBACK or PUBCOMP. */
 export interface WindowEntry {
   readonly packetId: number;
   readonly qos: 1 | 2;
   /**
-   * `storing` is not sent yet: its identifier is being stored first. `sent` awaits PUBACK or PUBREC,
-   * `received` has PUBREC, `released` was sent PUBREL. `withheld` was sent on an earlier connection,
-   * and cannot be sent again until the client may read it.
+   * The stage of the delivery:
+   * - `storing`: not sent yet, because its packet identifier is being stored.
+   * - `sent`: waits for PUBACK or PUBREC.
+   * - `received`: the PUBREC has arrived.
+   * - `released`: the PUBREL was sent.
+   * - `withheld`: sent on an earlier connection, and not resent until the client may read it again.
    */
   state: "storing" | "sent" | "received" | "released" | "withheld";
-  /** Sent on the present connection; what is not is no packet that this connection can answer. */
+  /**
+   * True if the entry was sent on the current connection. The client can acknowledge only such
+   * entries.
+   */
   onWire: boolean;
-  /** The next time it is sent, it may have been sent before (MQTT-3.3.1-1). */
+  /**
+   * True if the next PUBLISH of this entry needs the DUP flag, because it may have been sent before
+   * (MQTT-3.3.1-1).
+   */
   dup: boolean;
-  /** It changes only at the start, when a consumer group takes over a restored entry. */
+  /**
+   * The source of the delivery. It changes only at startup, when a consumer group takes over a
+   * restored entry.
+   */
   source: WindowSource;
   readonly offset: Offset;
-  /** The source's era when it was sent; an acknowledgement from a closed one moves nothing. */
+  /**
+   * The source's epoch when the entry was sent. An acknowledgement from an earlier epoch does not
+   * advance the reader's position.
+   */
   epoch: number;
   delivery: Delivery;
-  /** Charged against `limits.session_queue_bytes`. */
+  /** The size that this entry counts towards `limits.session_queue_bytes`. */
   readonly bytes: number;
-  /** Place in the order of sending; the window's own. */
+  /** A sequence number that gives the order of sending. Only `Window` assigns it. */
   order: number;
-  /** Neighbours among what its source has on the wire; the source's own. */
+  /**
+   * `older` and `newer` link the in-flight entries of one source into a list, which that source
+   * maintains.
+   */
   older: WindowEntry | undefined;
   newer: WindowEntry | undefined;
 }
 
-/** Charged for an entry beside the size of its message. */
+/**
+ * The estimated memory overhead of a window entry in bytes. It is counted in addition to the size
+ * of the message.
+ */
 export const ENTRY_BYTES = 600;
 
 export const LARGEST_PACKET_ID = 65_535;
 
-/** The entry for a stored in-flight row. `bytes` is charged beside `ENTRY_BYTES`. */
+/**
+ * Builds the window entry for an in-flight row that was loaded from storage. `ENTRY_BYTES` is added
+ * to `bytes`.
+ */
 export function restoredEntry(
   { packetId, offset, qos, state }: InFlight,
   source: WindowSource,
@@ -83,9 +118,12 @@ export function restoredEntry(
   };
 }
 
-/** Places of a window that holds something; they grow with it, up to one for each identifier. */
+/**
+ * The initial number of slots in a window's table. The table grows as needed, up to one slot for
+ * each packet identifier.
+ */
 const FEWEST_PLACES = 8;
-/** A window that is empty again keeps no more places than this. */
+/** When a window becomes empty, its table is freed if it has more slots than this. */
 const KEPT_PLACES = 256;
 
 type Places = (WindowEntry | undefined)[];
@@ -93,17 +131,21 @@ type Places = (WindowEntry | undefined)[];
 const NOWHERE: Places = [undefined];
 
 /**
- * The window of one session: what is on the wire to it at QoS 1 and 2, bounded by the client's Receive
- * Maximum and by half of `limits.session_queue_bytes`. Outlives connections.
+ * The QoS 1 and 2 messages that are in flight to one session. The window is limited by the client's
+ * Receive Maximum and by half of `limits.session_queue_bytes`, and it is kept across connections.
  *
- * Each entry has the place of its identifier's low bits. Identifiers are given in order and come back
- * nearly so: a profile of a fan-out showed what a Map of them costs in garbage.
+ * Entries are held in an array that is indexed by the low bits of the packet identifier. That works
+ * because identifiers are assigned in order and acknowledged nearly in order. A Map would create
+ * much more garbage during a fan-out.
  */
 export class Window {
   #places = NOWHERE;
   #size = 0;
   #bytes = 0;
-  /** Withheld entries keep their identifiers, and leave their room to the session's other deliveries. */
+  /**
+   * The number of withheld entries. They keep their packet identifiers but do not count towards the
+   * window's limits, so other deliveries can continue.
+   */
   #withheld = 0;
   #withheldBytes = 0;
   #lastId = 0;
@@ -111,7 +153,7 @@ export class Window {
   #onWire = 0;
   #receiveMaximum = LARGEST_PACKET_ID;
 
-  /** `maximumBytes`: bytes that may be written and unacknowledged. */
+  /** `maximumBytes` limits the total size of the unacknowledged deliveries. */
   constructor(private readonly maximumBytes: number) {}
 
   get size(): number {
@@ -130,7 +172,10 @@ export class Window {
     this.#receiveMaximum = Math.min(value, LARGEST_PACKET_ID);
   }
 
-  /** Room for one more entry of `bytes`; one always fits an empty window, whatever its size. */
+  /**
+   * Returns true if there is space for one more entry of `bytes`. An entry of any size fits an
+   * empty window.
+   */
   fits(bytes: number): boolean {
     if (this.#size === 0) return true;
     return this.open &&
@@ -138,17 +183,22 @@ export class Window {
         this.#size === this.#withheld);
   }
 
-  /** False when the Receive Maximum is reached: no entry fits, however small. */
+  /** False if the Receive Maximum is reached, so that no entry of any size fits. */
   get open(): boolean {
     return this.#size - this.#withheld < this.#receiveMaximum && this.#size < LARGEST_PACKET_ID;
   }
 
-  /** The present connection may be sent one more of the entries that an earlier one left behind. */
+  /**
+   * True if the Receive Maximum of the current connection allows one more entry of an earlier
+   * connection to be resent.
+   */
   get mayResend(): boolean {
     return this.#onWire < this.#receiveMaximum;
   }
 
-  /** A free packet identifier, 1 to 65535. Called only when `fits` said so. */
+  /**
+   * Returns a free packet identifier between 1 and 65535. Call it only after `fits` returned true.
+   */
   nextId(): number {
     if (2 * this.#size >= this.#places.length && this.#places.length <= LARGEST_PACKET_ID) {
       this.#grow();
@@ -163,16 +213,16 @@ export class Window {
   }
 
   /**
-   * The packet identifier of a log message that can be told from its offset alone, so that a broker
-   * that was killed before it stored it uses the same again (MQTT-4.4.0-1); undefined while something
-   * else has it.
+   * Derives a packet identifier from a broadcast log offset. A broker that was killed before it
+   * stored the identifier then uses the same one after the restart (MQTT-4.4.0-1). Returns
+   * undefined if another entry is using that identifier.
    */
   idOf(offset: Offset): number | undefined {
     const id = 1 + offset % LARGEST_PACKET_ID;
     return this.get(id) === undefined ? id : undefined;
   }
 
-  /** The identifier is free. */
+  /** Adds an entry. Its packet identifier must not be in use. */
   add(entry: WindowEntry): void {
     while (this.#places === NOWHERE || this.#at(entry.packetId) !== undefined) this.#grow();
     this.#places[entry.packetId & (this.#places.length - 1)] = entry;
@@ -182,7 +232,10 @@ export class Window {
     if (entry.onWire) this.#onWire++;
   }
 
-  /** Twice the places, at most one for each identifier: no two entries share one. */
+  /**
+   * Doubles the table, so that no two entries share a slot. The table never has more than one slot
+   * for each packet identifier.
+   */
   #grow(): void {
     const old = this.#places;
     if (old.length > LARGEST_PACKET_ID) throw new Error("a packet identifier is used twice");
@@ -202,7 +255,7 @@ export class Window {
     return entry?.packetId === packetId ? entry : undefined;
   }
 
-  /** Frees the identifier. */
+  /** Removes an entry and frees its packet identifier. */
   remove(entry: WindowEntry): void {
     if (this.#at(entry.packetId) !== entry) return;
     this.readmit(entry);
@@ -214,7 +267,10 @@ export class Window {
     if (this.#size === 0 && this.#places.length > KEPT_PLACES) this.#places = NOWHERE;
   }
 
-  /** Sets aside an entry that is `sent` and not on the present connection. */
+  /**
+   * Marks an entry as withheld, so that it no longer counts towards the window's limits. The entry
+   * must be in the state `sent`, and must not have been sent on the current connection.
+   */
   withhold(entry: WindowEntry): void {
     entry.state = "withheld";
     this.#withheld++;
@@ -229,14 +285,17 @@ export class Window {
     this.#withheldBytes -= entry.bytes;
   }
 
-  /** The entry was sent on the present connection. */
+  /** Marks an entry as sent on the current connection. */
   sent(entry: WindowEntry): void {
     if (entry.onWire) return;
     entry.onWire = true;
     this.#onWire++;
   }
 
-  /** The connection is gone: what was on its wire goes with DUP on the next one. */
+  /**
+   * Called when the connection closes. Marks the entries that were sent on it, so that the next
+   * connection gets them with the DUP flag.
+   */
   detach(): void {
     this.#onWire = 0;
     for (const entry of this.#places) {
@@ -247,7 +306,7 @@ export class Window {
     if (this.#size === 0) this.#places = NOWHERE;
   }
 
-  /** Every entry, in the order sent. */
+  /** Returns all entries in the order in which they were sent. */
   entries(): WindowEntry[] {
     if (this.#size === 0) return [];
     const entries = this.#places.filter((entry) => entry !== undefined);
