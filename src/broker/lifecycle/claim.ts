@@ -4,39 +4,53 @@ import type { SessionAccess } from "../session/access.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 
-/** A CONNECT after every check that depends on the packet and the credentials alone. */
+/** A CONNECT that has passed every check that needs only the packet and the credentials. */
 export interface ConnectRequest {
-  /** Never empty: the listener assigned one if the client sent none. */
+  /** The client id. It is never empty, because the listener assigns one if the client sent none. */
   readonly clientId: string;
-  /** The proved identity; empty for none. */
+  /** The authenticated user name, or empty for an anonymous client. */
   readonly user: string;
-  /** How the user was proved; absent before that. */
+  /** How the user was authenticated. It is absent before authentication. */
   readonly login?: Login;
-  /** The client id as the CONNECT has it, maybe empty: `client_ids:` of an ACL file is about this one. */
+  /**
+   * The client id exactly as the CONNECT contained it, which may be empty. The `client_ids:` rules
+   * of an ACL file are checked against this value.
+   */
   readonly sentClientId: string;
-  /** What an ACL file lets the client do; undefined without such a file. */
+  /** The client's permissions from the ACL file, or undefined if there is no ACL file. */
   readonly access: SessionAccess | undefined;
   readonly level: 4 | 5;
   readonly cleanStart: boolean;
-  /** Seconds; for 3.1.1, 0 or "never" by its clean session flag. */
+  /**
+   * The requested session expiry in seconds. For MQTT 3.1.1 it is 0 with Clean Session, and "never"
+   * without.
+   */
   readonly expiry: number;
   readonly receiveMaximum: number;
   readonly will: StoredWill | undefined;
 }
 
-/** A CONNECT that may go on: CONNACK is written between the claim and its completion. */
+/**
+ * The result of an accepted CONNECT. The listener writes the CONNACK and then calls `complete`, or
+ * `abandon` if the write failed.
+ */
 export interface SessionClaim {
   readonly session: Session;
   readonly sessionPresent: boolean;
-  /** Granted expiry in seconds. */
+  /** The granted Session Expiry Interval in seconds. */
   readonly expiry: number;
-  /** CONNACK is written: the claim becomes ownership. */
+  /** Gives the session to the connection `link`. Call it after the CONNACK is written. */
   complete(link: ClientLink): void;
-  /** CONNACK could not be written: everything is as it was. */
+  /**
+   * Undoes the claim and restores the previous state. Call it if the CONNACK could not be written.
+   */
   abandon(): void;
 }
 
-/** A CONNECT that a newer one passed: CONNACK, then `0x8E`. */
+/**
+ * The result of a CONNECT that a newer CONNECT with the same client id superseded. The client gets
+ * a CONNACK and is then disconnected with `0x8E` (Session taken over).
+ */
 export interface PassedOver {
   readonly passedOver: true;
   readonly sessionPresent: boolean;
@@ -61,7 +75,7 @@ export function noteConnection(
   };
 }
 
-/** What a CONNECT hears when the session store refused. */
+/** Converts a failure of the session store into the refusal that the CONNACK reports. */
 export function storeRefusal(failure: StorageFailure, hasWill: boolean): Refusal {
   if (failure.kind === "full" && hasWill) {
     return {

@@ -6,15 +6,19 @@ import type { Routes } from "../routes.ts";
 import { SessionAccess } from "../session/access.ts";
 import type { ConnectRequest } from "./claim.ts";
 
-/** The same words as for a wrong password: which of the two it was, only the log says. */
+/**
+ * The refusal for a login that is not accepted. It has the same text as for a wrong password, so
+ * that only the log reveals the real cause.
+ */
 export const BAD_CREDENTIALS = {
   code: Reason.BadUserNameOrPassword,
   reason: "the user name and password are not accepted",
 } as const satisfies Refusal;
 
 /**
- * What an ACL file makes of a CONNECT whose user is known: refused for its client id, or with
- * what the client may do, and without a session that is kept where that is denied.
+ * Applies the ACL file to an authenticated CONNECT. Returns a refusal if the login is no longer
+ * valid or the user may not use the client id. Otherwise returns the request with the client's
+ * permissions, and with an expiry of 0 if persistent sessions are denied.
  */
 export function permit(
   request: ConnectRequest,
@@ -22,7 +26,8 @@ export function permit(
   routes: Routes,
   log: Log,
 ): ConnectRequest | Refusal {
-  // A reload may have come since the handshake, or while the password was checked.
+  // The configuration may have been reloaded since the handshake, or while the password was
+  // checked.
   const lapse = request.login && control.lapse(request.login);
   if (lapse !== undefined) return { ...BAD_CREDENTIALS, cause: lapse.why };
   if (control.acl === undefined) return request;
@@ -31,13 +36,13 @@ export function permit(
     return { ...BAD_CREDENTIALS, cause: "the user may not have this client id" };
   }
   const access = new SessionAccess(control, routes, user, clientId, login?.listener);
-  sayWithheld(access.rules, request, log);
+  logWithheld(access.rules, request, log);
   if (!access.rules.denies("persistent")) return { ...request, access };
   const cleanStart = request.cleanStart || request.level === 4;
   return { ...request, access, cleanStart, expiry: 0 };
 }
 
-function sayWithheld({ withheld }: ClientRules, request: ConnectRequest, log: Log): void {
+function logWithheld({ withheld }: ClientRules, request: ConnectRequest, log: Log): void {
   for (const { role, rule } of withheld) {
     const { file, line } = rule.place;
     log.warn("a rule grants this client nothing, for a name in it holds +, # or /", {

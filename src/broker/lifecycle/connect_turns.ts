@@ -1,29 +1,35 @@
-/** One CONNECT, from being read to being served or passed over. */
+/** A CONNECT that has been read, and has not yet been served or superseded by a newer one. */
 export interface WaitingConnect {
   readonly clientId: string;
-  /** It would resume: a newer one may pass it. Others always keep their turn. */
+  /**
+   * True if this CONNECT would resume a session, so that a newer CONNECT may supersede it. All
+   * other CONNECTs are always served in order.
+   */
   readonly passable: boolean;
 }
 
-/** Who owns the client id now, and what its CONNECT found. */
+/** The outcome of the CONNECT that obtained the client id: whether it found an existing session. */
 export interface Owned {
   readonly sessionPresent: boolean;
 }
 
 interface Queue {
-  /** Arrived and not yet served, in that order. */
+  /** The CONNECTs that have not been served yet, in order of arrival. */
   waiting: WaitingConnect[];
-  /** Passed over by a newer one that is not decided yet. */
+  /** The CONNECTs that stepped aside for a newer one and wait for its outcome. */
   passed: { readonly turn: WaitingConnect; readonly resolve: (outcome: Owned | "again") => void }[];
-  /** Order of arrival of each. */
+  /** The arrival sequence number of each CONNECT. */
   readonly order: Map<WaitingConnect, number>;
-  /** The newest that came to own the client id while others were under way. */
+  /**
+   * The most recent CONNECT that obtained the client id while other CONNECTs were still pending.
+   */
   owned: (Owned & { readonly order: number }) | undefined;
 }
 
 /**
- * The CONNECTs of each client id, in the order they were read. A lock serves them one after
- * another; this knows which of them a newer one makes pointless.
+ * Tracks the pending CONNECTs of each client id in order of arrival. A separate lock serves them
+ * one at a time. This class decides which of them can be skipped because a newer one will take over
+ * the session.
  */
 export class ConnectTurns {
   readonly #queues = new Map<string, Queue>();
@@ -40,8 +46,9 @@ export class ConnectTurns {
   }
 
   /**
-   * The lock is the turn's: `serve` it; or let the lock go and `pass` it, since a newer one waits; or
-   * it is passed already, by what it is told.
+   * Decides what to do with a CONNECT that has acquired the client id's lock.
+   * @return "serve" to process it; "pass" if a newer CONNECT is waiting, and the caller must call
+   *   `pass` and release the lock; or the outcome of a newer CONNECT that already has the session
    */
   begin(turn: WaitingConnect): "serve" | "pass" | Owned {
     const queue = this.#queues.get(turn.clientId)!;
@@ -55,13 +62,19 @@ export class ConnectTurns {
     return queue.waiting.length > 0 ? "pass" : "serve";
   }
 
-  /** Resolves once a newer CONNECT owns the client id; `again` when that failed to. */
+  /**
+   * Waits for the outcome of a newer CONNECT. Resolves once that one has the client id, or to
+   * "again" if it failed and `turn` must be served after all.
+   */
   pass(turn: WaitingConnect): Promise<Owned | "again"> {
     const queue = this.#queues.get(turn.clientId)!;
     return new Promise((resolve) => queue.passed.push({ turn, resolve }));
   }
 
-  /** A served turn ended, with ownership or without. */
+  /**
+   * Records that a CONNECT has been served, and wakes the older CONNECTs that stepped aside for it.
+   * `owned` is undefined if it did not obtain the client id.
+   */
   end(turn: WaitingConnect, owned: Owned | undefined): void {
     const queue = this.#queues.get(turn.clientId)!;
     const order = queue.order.get(turn)!;

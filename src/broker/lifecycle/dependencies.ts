@@ -11,7 +11,7 @@ import type { Routes } from "../routes.ts";
 import type { Broadcast } from "../broadcast/broadcast.ts";
 import type { Joins } from "../subscribing/joins.ts";
 
-/** The parts of the broker that the beginning and ending of a session touches. */
+/** The components of the broker that are needed to start and end a session. */
 export interface LifecycleDependencies {
   readonly appendChannels: readonly AppendChannel[];
   readonly queueChannels: readonly QueueChannel[];

@@ -15,14 +15,19 @@ import { sessionRecord } from "../broadcast/session_record.ts";
 
 /** How a connection ended. */
 export type DisconnectCause =
-  /** The link was lost, or the broker closed it. */
+  /** The connection was lost, or the broker closed it. */
   | { readonly kind: "lost" }
-  /** DISCONNECT: `expiry` when it changed it, `will` unless its code was 0x00 (MQTT-3.1.2-10). */
+  /**
+   * The client sent DISCONNECT. `expiry` is set if the packet changed the session expiry. `will` is
+   * true unless its reason code was 0x00 (MQTT-3.1.2-10).
+   */
   | { readonly kind: "clean"; readonly expiry: number | undefined; readonly will: boolean };
 
-/** What happens to a session when its connection ends, and while it is away. */
+/**
+ * Handles the end of a session's connection, and the expiry and Will timers of offline sessions.
+ */
 export class Disconnects {
-  /** Sessions whose departure the store has refused so far. */
+  /** The sessions whose disconnect could not be stored yet. */
   readonly #unwritten = new Set<Session>();
   #stopping = false;
 
@@ -36,8 +41,8 @@ export class Disconnects {
   ) {}
 
   /**
-   * A DISCONNECT was read. It withdraws the Will at once, since the client may be back before the publishes
-   * in front of it are stored.
+   * Called as soon as a DISCONNECT is read. Discards the Will at once, because the client may
+   * reconnect before its earlier publishes are stored.
    */
   announced(session: Session, link: ClientLink, how: DisconnectCause): void {
     if (session.link === link && how.kind === "clean" && !how.will) {
@@ -46,8 +51,8 @@ export class Disconnects {
   }
 
   /**
-   * The connection `link` ended. Resolves when what that changes is stored; a connection that
-   * no longer owns the session changes nothing.
+   * Handles the end of the connection `link`, and resolves when the changes to the session are
+   * stored. Does nothing if `link` is no longer the session's connection.
    */
   async disconnected(session: Session, link: ClientLink, how: DisconnectCause): Promise<void> {
     if (session.link !== link) return;
@@ -58,11 +63,13 @@ export class Disconnects {
       session.lifetime.expiry = this.grantedExpiry(how.expiry);
     }
     if (!session.durable) {
-      this.#sayShortenedDelay(session);
-      // Not with the end, which a CONNECT that is being served may take the cause from.
+      this.#logShortenedDelay(session);
+      // Publish the Will now and not at teardown, which a CONNECT in progress could do with another
+      // cause.
       if (session.will.armed?.delay === 0) void wills.publish(session, "immediate");
-      // In turn: a successor's record may be on its way to the store under the same client id. A CONNECT that
-      // found the session before its DISCONNECT let it end has resumed it by then.
+      // Take the client id's lock, because a new session with the same id may be storing its
+      // record. A CONNECT that found this session before the DISCONNECT set its expiry to 0 has
+      // resumed it by then.
       await this.registry.inTurn(session.clientId, async () => {
         if (session.ended || session.link !== undefined) return;
         await this.teardown.end(session, "immediate");
@@ -73,18 +80,21 @@ export class Disconnects {
     this.armExpiry(session, session.lifetime.expiry * 1_000);
     const delay = session.will.armed?.delay ?? 0;
     if (delay > 0) this.waitWill(session, Math.min(delay, session.lifetime.expiry) * 1_000);
-    // The Will is published before the record forgets it, so that a crash cannot lose it.
+    // Publish the Will before removing it from the stored record, so that a crash cannot lose it.
     else await wills.publish(session, "immediate");
     await this.#storeAfterWill(session);
   }
 
-  /** Stores the departure now, and once more when a Will that has to be retried is published. */
+  /**
+   * Stores the disconnect now. If the Will is waiting for a retry, stores it again after the Will
+   * is published.
+   */
   #storeAfterWill(session: Session): Promise<void> {
     void this.deps.wills.retries.done(session.clientId)?.then(() => this.#storeDisconnect(session));
     return this.#storeDisconnect(session);
   }
 
-  #sayShortenedDelay({ clientId: client, will: { armed: will } }: Session): void {
+  #logShortenedDelay({ clientId: client, will: { armed: will } }: Session): void {
     if (will === undefined || will.delay === 0) return;
     this.context.log.info(
       "a Will Delay was cut short because the session ends with its connection",
@@ -96,26 +106,34 @@ export class Disconnects {
     );
   }
 
-  /** The session has no connection any more; what its queues had handed it goes back. */
+  /**
+   * Detaches a session from its connection, drops its queued live broadcasts, and returns its
+   * unfinished jobs to their queues.
+   */
   detach(session: Session): void {
     session.detach();
     liveQueues.of(session)!.clear();
     for (const queue of this.deps.queueChannels) queue.connectionEnded(session);
   }
 
-  /** The Will is published after `delayMs`, unless the session is resumed before. */
+  /** Schedules the Will to be published after `delayMs`, unless the session is resumed first. */
   waitWill(session: Session, delayMs: number): void {
     this.deps.wills.wait(session, delayMs, () => void this.fireWill(session, "delayed"));
   }
 
-  /** Publishes a Will that was waiting; then its removal from the record is stored. */
+  /**
+   * Publishes a Will whose delay has ended, and then removes it from the session's stored record.
+   */
   async fireWill(session: Session, cause: WillCause): Promise<void> {
     if (session.link !== undefined || session.ended) return;
     await this.deps.wills.publish(session, cause);
     await this.#storeAfterWill(session);
   }
 
-  /** Takes a discarded Will out of the record, so that no restart publishes it. */
+  /**
+   * Removes a discarded Will from the session's stored record, so that a restart does not publish
+   * it.
+   */
   willWithdrawn(session: Session): Promise<void> {
     return this.registry.inTurn(session.clientId, async () => {
       const { lifetime } = session;
@@ -126,7 +144,7 @@ export class Disconnects {
     });
   }
 
-  /** The session ends after `delayMs`, unless it is resumed before. */
+  /** Schedules the session to end after `delayMs`, unless it is resumed first. */
   armExpiry(session: Session, delayMs: number): void {
     session.lifetime.expiryTimer?.cancel();
     session.lifetime.expiresAt = this.context.clock.monotonic() + delayMs;
@@ -142,7 +160,10 @@ export class Disconnects {
     });
   }
 
-  /** Its expiry passed; told by the monotonic clock, which no time server moves. */
+  /**
+   * Returns true if an offline session has expired. It uses the monotonic clock, so changes of the
+   * system time have no effect.
+   */
   hasExpired(session: Session): boolean {
     return session.link === undefined && !session.ended &&
       session.lifetime.expiresAt !== undefined &&
@@ -151,7 +172,7 @@ export class Disconnects {
 
   // --------------------------------------------------------------------------------------- storing
 
-  /** Stores that the client went, and tries again every second where that is refused. */
+  /** Stores that the client has disconnected. Retries every second if the write fails. */
   async #storeDisconnect(session: Session): Promise<void> {
     const release = await this.registry.acquire(session.clientId);
     try {
@@ -179,7 +200,7 @@ export class Disconnects {
     });
   }
 
-  /** What is on its wire, its positions, its record. */
+  /** Stores the session's in-flight messages, its read positions and its session record. */
   async #write(session: Session): Promise<void> {
     const writes: Promise<void>[] = [];
     const reader = logReaders.of(session);
@@ -197,8 +218,9 @@ export class Disconnects {
   // ------------------------------------------------------------------------------------------ stop
 
   /**
-   * Every connection is told, every session that is kept is stored, a disconnect that is still owed
-   * included. Sessions that end with their connection are ended at the next start.
+   * Disconnects every client at shutdown and stores every durable session, including those whose
+   * earlier disconnect could not be stored. Sessions that end with their connection are ended at
+   * the next start.
    */
   async stop(): Promise<void> {
     this.#stopping = true;

@@ -1,11 +1,15 @@
-/** Sessions and positions that an operator gives up. */
+/** Deletes sessions and read positions at an operator's request. */
 import { sessionReader, StorageFailure } from "../../storage/contract.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import type { AppendChannel } from "../channels/append.ts";
 import { Reason } from "../refusals/reason.ts";
 import type { Sessions } from "./sessions.ts";
 
-/** Ends a session as its expiry would, with its connection. False: there is none. @throws StorageFailure */
+/**
+ * Closes a session's connection and ends the session as if it had expired. Returns false if there
+ * is no such session.
+ * @throws StorageFailure if the deletion could not be stored yet
+ */
 export function forgetSession(sessions: Sessions, clientId: string): Promise<boolean> {
   return sessions.inTurn(clientId, async () => {
     const session = sessions.get(clientId);
@@ -21,8 +25,11 @@ export function forgetSession(sessions: Sessions, clientId: string): Promise<boo
 }
 
 /**
- * Drops a client's position in one channel. Its session stays, and begins there as a new reader.
- * False: there is none. @throws StorageFailure
+ * Deletes a client's read position in one channel. The session remains, and reads that channel like
+ * a new subscriber.
+ * @return false if there is no such position, or "connected" if the client is connected and nothing
+ *   was deleted
+ * @throws StorageFailure
  */
 export function forgetPosition(
   sessions: Sessions,
@@ -34,11 +41,12 @@ export function forgetPosition(
     const consumer = session && channel.consumer(session);
     if (session?.link !== undefined) return consumer !== undefined && "connected";
     if (consumer !== undefined) {
-      // The seek disowns what was on the wire.
+      // The seek detaches the in-flight deliveries from the position.
       consumer.seek(channel.start);
       channel.leave(consumer.session);
       consumer.session.lifetime.joined = false;
-      // A write of the position that is under way must not come after its removal.
+      // Wait for a write of the position that is in progress, so that it cannot follow the
+      // deletion.
       await consumer.flush("departed");
       await logReaders.of(consumer.session)?.window.flush("departed");
     }

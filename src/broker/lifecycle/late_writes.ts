@@ -1,4 +1,6 @@
-/** Writes of a session's record that the store refused at a CONNECT, and that are repeated every second. */
+/**
+ * Retries, every second, the writes of a session's record that failed while a CONNECT was handled.
+ */
 import { retryDelay, retryLater } from "../../platform/retry.ts";
 import { type SessionStore, StorageFailure } from "../../storage/contract.ts";
 import { sessionRecord } from "../broadcast/session_record.ts";
@@ -14,7 +16,10 @@ export class LateWrites {
     private readonly registry: SessionRegistry,
   ) {}
 
-  /** Stores a session that was resumed on a full disk. The end of `link` stores it anyway, and ends this. */
+  /**
+   * Retries storing a session that was resumed while the disk was full. Stops when `link` closes,
+   * because the disconnect stores the session anyway.
+   */
   storeResumed(session: Session, link: ClientLink): void {
     const attempt = async () => {
       if (session.link !== link) return;
@@ -29,7 +34,10 @@ export class LateWrites {
     retryLater(this.context.timers, () => void this.registry.inTurn(session.clientId, attempt));
   }
 
-  /** Undoes a CONNECT whose CONNACK was not written. Resolves when `write` has succeeded. */
+  /**
+   * Runs `write`, which undoes the stored effects of a CONNECT whose CONNACK could not be sent.
+   * Retries every second, and resolves when it has succeeded.
+   */
   async undoConnect(client: string, write: () => Promise<void>): Promise<void> {
     for (let failed = false;; failed = true) {
       try {

@@ -1,4 +1,4 @@
-/** Whose a session is, and whether its client could still connect as it did. */
+/** Checks which user owns a session, and whether the session's last login is still valid. */
 import type { AccessControl } from "../../auth/acl/access.ts";
 import { type Lapse, USER_REMOVED } from "../../auth/login.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
@@ -16,7 +16,10 @@ const ID_NARROWED: Lapse = {
   userRemains: false,
 };
 
-/** Why the last login to the session counts no more; undefined while it does. */
+/**
+ * Returns the reason why the session's last login is no longer valid, or undefined if it is still
+ * valid.
+ */
 export function sessionLapse(session: Session, control: AccessControl): Lapse | undefined {
   const { login } = session.lifetime;
   if (login === undefined) return undefined;
@@ -26,8 +29,9 @@ export function sessionLapse(session: Session, control: AccessControl): Lapse | 
 }
 
 /**
- * What `user` may do with the session that has the client id. One whose user is gone frees the id, but
- * what it was owed goes to nobody else.
+ * Returns whether `user` may resume the existing session `held`, may only replace it, or may not
+ * use its client id. If the session's owner has been removed, another user may take the client id
+ * but does not get the session's pending messages.
  */
 export function rightTo(
   held: Session | undefined,

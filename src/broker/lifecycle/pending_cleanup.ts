@@ -2,7 +2,10 @@ import { errorText } from "../../platform/log.ts";
 import { retryLater } from "../../platform/retry.ts";
 import type { Context } from "../context.ts";
 
-/** One write that an ended session still owes: a position, a hold, its record. */
+/**
+ * One pending deletion for an ended session: a read position, a held QoS 2 message or the session
+ * record.
+ */
 class Drop {
   #attempt: Promise<boolean> | undefined;
   done = false;
@@ -12,7 +15,10 @@ class Drop {
     private readonly refused: ErrorCallback,
   ) {}
 
-  /** True when it is done. An attempt under way is joined. */
+  /**
+   * Tries the write, or waits for an attempt that is in progress. Resolves to true if the write has
+   * succeeded.
+   */
   attempt(): Promise<boolean> {
     if (this.done) return Promise.resolve(true);
     return this.#attempt ??= this.write().then(() => this.done = true, (error) => {
@@ -25,22 +31,25 @@ class Drop {
 type ErrorCallback = (error: unknown) => void;
 
 /**
- * What ended sessions left behind in stores: dropped as they end, and again every second where a store
- * refuses. A CONNECT for the client id has it dropped first, or is refused, so that no
- * new session inherits anything.
+ * Deletes the stored state of ended sessions, and retries every second if a store fails. A CONNECT
+ * with the same client id must finish this cleanup first or is refused, so that a new session never
+ * inherits old state.
  */
 export class PendingCleanup {
   readonly #left = new Map<string, Set<Drop>>();
-  readonly #said = new Set<string>();
+  readonly #logged = new Set<string>();
 
   constructor(private readonly context: Context) {}
 
-  /** Client ids whose ended sessions left something that could not be dropped yet. */
+  /** The number of client ids whose ended sessions still have stored state to delete. */
   get size(): number {
     return this.#left.size;
   }
 
-  /** Carries out `writes`. Resolves when each was tried: true when nothing is left. */
+  /**
+   * Runs the cleanup `writes` of an ended session, and schedules retries for those that fail.
+   * Resolves after the first attempt, to true if all have succeeded.
+   */
   async leave(clientId: string, writes: readonly (() => Promise<void>)[]): Promise<boolean> {
     if (writes.length === 0) return true;
     let left = this.#left.get(clientId);
@@ -53,7 +62,7 @@ export class PendingCleanup {
     return settled;
   }
 
-  /** Tries now what is left of the client id. True when nothing is. */
+  /** Tries the pending cleanup writes of a client id now. Resolves to true if none remains. */
   async settle(clientId: string): Promise<boolean> {
     const left = this.#left.get(clientId);
     if (left === undefined) return true;
@@ -61,17 +70,20 @@ export class PendingCleanup {
       const tried = [...left];
       await Promise.all(tried.map((drop) => drop.attempt()));
       for (const drop of tried) if (drop.done) left.delete(drop);
-      // What was left meanwhile has not been refused: it is tried in its turn.
+      // Writes that were added meanwhile have not failed. The next iteration tries them.
       if (tried.some(({ done }) => !done)) return false;
     }
     if (this.#left.get(clientId) === left) this.#left.delete(clientId);
-    if (this.#said.delete(clientId)) {
+    if (this.#logged.delete(clientId)) {
       this.context.log.error("what an ended session left is dropped now", { client: clientId });
     }
     return true;
   }
 
-  /** A last attempt; what is left is dropped at the next start. */
+  /**
+   * Tries all pending writes once more at shutdown. State that still remains is deleted at the next
+   * start.
+   */
   async stop(): Promise<void> {
     await Promise.all([...this.#left.keys()].map((clientId) => this.settle(clientId)));
   }
@@ -85,8 +97,8 @@ export class PendingCleanup {
   }
 
   #refused(clientId: string, error: unknown): void {
-    if (this.#said.has(clientId)) return;
-    this.#said.add(clientId);
+    if (this.#logged.has(clientId)) return;
+    this.#logged.add(clientId);
     this.context.log.error("cannot drop what an ended session left; it is tried every second", {
       client: clientId,
       error: errorText(error),

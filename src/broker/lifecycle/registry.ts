@@ -3,7 +3,10 @@ import { LiveQueue, liveQueues } from "../broadcast/live_queue.ts";
 import { KeyedLocks } from "../locks.ts";
 import { Session } from "../session/session.ts";
 
-/** Every session, connected or away, by client id, and the order of what is done to one of them. */
+/**
+ * Holds all sessions, connected or offline, by client id. A lock for each client id serializes the
+ * changes to its session.
+ */
 export class SessionRegistry {
   readonly #held = new Map<string, Session>();
   readonly #locks = new KeyedLocks();
@@ -22,7 +25,7 @@ export class SessionRegistry {
     return this.#held.size;
   }
 
-  /** A session that nobody holds yet. */
+  /** Creates a session without adding it to the registry. */
   make(clientId: string, user: string): Session {
     const session = new Session({
       clientId,
@@ -41,12 +44,18 @@ export class SessionRegistry {
     if (this.#held.get(session.clientId) === session) this.#held.delete(session.clientId);
   }
 
-  /** Resolves, in order of calls, to the function that lets the next one of the client id in. */
+  /**
+   * Acquires the lock of a client id, in the order of the calls. Resolves to the function that
+   * releases the lock.
+   */
   acquire(clientId: string): Promise<() => void> {
     return this.#locks.acquire(clientId);
   }
 
-  /** Runs `work` in turn with every other change of the client's session. */
+  /**
+   * Runs `work` while holding the client id's lock, so that no other change of its session runs at
+   * the same time.
+   */
   async inTurn<T>(clientId: string, work: () => Promise<T>): Promise<T> {
     const release = await this.#locks.acquire(clientId);
     try {

@@ -5,26 +5,37 @@ import { handedAtEnd, type Returning } from "../share/handed.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 import { sessionRecord } from "../broadcast/session_record.ts";
 
-/** A client id that nobody has: what is written under it concerns no session. */
+/**
+ * The empty client id, which no session has. It is used for store writes that change only shared
+ * groups.
+ */
 const NO_SESSION = "";
 
 /**
- * A session whose successor is being stored and has no CONNACK yet: nothing of it is written, and
- * everything that the store forgets with it is known here, to be written back.
+ * Manages an old session from the moment its replacement is stored until the CONNACK is sent.
+ * Nothing is written for the old session meanwhile. This object keeps the state that the store
+ * deletes with it, to write that state back if the CONNACK fails.
  */
 export class Replacing {
   private constructor(
     private readonly old: Session,
     private readonly store: SessionStore,
     private readonly deps: LifecycleDependencies,
-    /** Deliveries of shared groups that were stored as returned before the record goes. */
+    /**
+     * The shared-subscription deliveries that were stored as requeued before the session's record
+     * is deleted.
+     */
     readonly rows: readonly Returning[],
-    /** Groups that end with it, as they are. */
+    /** Snapshots of the shared groups that end together with the old session. */
     private readonly groups: readonly GroupImage[],
     private readonly unlock: () => void,
   ) {}
 
-  /** @throws StorageFailure; the session is then as it was */
+  /**
+   * Locks the old session's shared groups, stores its deliveries from them as requeued, and stops
+   * further writes for it.
+   * @throws StorageFailure, and the session is then unchanged
+   */
   static async begin(
     old: Session,
     store: SessionStore,
@@ -33,10 +44,10 @@ export class Replacing {
     const { shares } = deps;
     const names = [...old.subscriptions.keys()].filter((filter) => filter.startsWith("$share/"));
     const unlock = await shares.lock(names);
-    const closeReason = old.lifetime.stored ? shares.lastOf(old, names) : [];
+    const endingGroups = old.lifetime.stored ? shares.lastOf(old, names) : [];
     try {
-      const rows = await storeReturns(old, store, closeReason);
-      const groups = closeReason.map((name) => shares.image(name));
+      const rows = await storeReturns(old, store, endingGroups);
+      const groups = endingGroups.map((name) => shares.image(name));
       old.lifetime.frozen = true;
       return new Replacing(old, store, deps, rows, groups, unlock);
     } catch (error) {
@@ -45,17 +56,20 @@ export class Replacing {
     }
   }
 
-  /** Groups whose last member that outlives its connection it is: they end with its record. */
+  /**
+   * The names of the shared groups whose last durable member is the old session. They are deleted
+   * together with its record.
+   */
   get ends(): readonly string[] {
     return this.groups.map(({ name }) => name);
   }
 
-  /** The successor owns the client id. */
+  /** Releases the group locks once the new session has the client id. */
   done(): void {
     this.unlock();
   }
 
-  /** The successor came to nothing: the session goes on. */
+  /** Cancels the replacement after the new session has failed. The old session continues. */
   undo(): Promise<void> {
     this.old.lifetime.frozen = false;
     for (const { group, offset } of this.rows) group.rowStale(offset);
@@ -63,7 +77,10 @@ export class Replacing {
     return Promise.resolve();
   }
 
-  /** Writes the session back whole: record, cursor, window, the cursors of its groups. */
+  /**
+   * Writes the old session back to the store: its record, its log cursor, its in-flight messages
+   * and the cursors of its shared groups.
+   */
   async restore(): Promise<void> {
     const { old, store } = this;
     const { clientId } = old;
@@ -82,23 +99,28 @@ export class Replacing {
   }
 }
 
-/** QoS 1 deliveries of groups that go on: theirs again, should the broker be killed in between. */
+/**
+ * Stores the session's unacknowledged QoS 1 deliveries as requeued in the shared groups that
+ * continue to exist. The groups then get them back even if the broker is killed during the
+ * replacement.
+ */
 async function storeReturns(
   old: Session,
   store: SessionStore,
-  closeReason: readonly string[],
+  endingGroups: readonly string[],
 ): Promise<readonly Returning[]> {
   const reader = logReaders.of(old);
   if (!old.lifetime.stored || reader === undefined) return [];
   const rows = handedAtEnd(reader.window).returning
-    .filter(({ group }) => group.kept && !closeReason.includes(group.name));
+    .filter(({ group }) => group.kept && !endingGroups.includes(group.name));
   if (rows.length === 0) return rows;
   const returned = rows.map(({ group, offset }) => ({ group: group.name, offset }));
   try {
     await store.end(NO_SESSION, "answering", { end: [], returned });
     return rows;
   } catch (error) {
-    // No room even in the reserve: they are dropped with the session, and counted.
+    // Storage is full, including its reserve. The deliveries are dropped with the session, and
+    // counted.
     if (isAtBound(error)) return [];
     throw error;
   }

@@ -18,14 +18,20 @@ import { rangesEnd } from "../../storage/acknowledged_ranges.ts";
 import { restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
 
-/** The default wait for a client after a restart follows its Keep Alive, within these bounds. */
+/**
+ * After a restart, the broker waits for a client to reconnect before it publishes the Will. The
+ * default wait follows the client's Keep Alive, between this minimum and the maximum below.
+ */
 const MIN_WILL_GRACE_MS = 5_000;
 const MAX_WILL_GRACE_MS = 60_000;
 
 const READ_RECORDS = 512;
 const READ_BYTES = 4 * 1024 * 1024;
 
-/** A client id that nobody has: what is written under it concerns no session. */
+/**
+ * The empty client id, which no session has. It is used for store writes that change only shared
+ * groups.
+ */
 const NO_SESSION = "";
 
 interface Restored {
@@ -40,12 +46,18 @@ interface RestoredGroup {
   readonly returned: ReadonlySet<Offset>;
 }
 
-/** Brings sessions, shared groups and what the log owes them back, once, before a listener opens. */
+/**
+ * Restores sessions, shared groups and their pending broadcast messages from storage. It runs once
+ * at startup, before any listener opens.
+ */
 export class Restoration {
   readonly #sessions = new Map<string, Restored>();
   readonly #groups: RestoredGroup[] = [];
   readonly #channelRows: SessionRow[] = [];
-  /** Known once `load` has ended. */
+  /**
+   * The restored in-flight deliveries that consumer groups had sent to their members. `load` sets
+   * this field.
+   */
   handedByGroups: readonly HandedByGroup[] = [];
 
   constructor(
@@ -59,7 +71,7 @@ export class Restoration {
     const before = this.context.clock.wall();
     const { sessions, groups } = await this.store.load();
     this.deps.shares.restore(groups);
-    // Whoever was connected when the broker was killed is away from this load on.
+    // A session that was connected when the broker was killed counts as offline since this load.
     for (const image of sessions) this.#restoreSession(image, image.record.awaySince >= before);
     for (const image of groups) {
       const group = this.deps.shares.get(image.name);
@@ -74,7 +86,10 @@ export class Restoration {
     );
   }
 
-  /** The first release stored a user with the Will only. Without one, the session is nobody's yet. */
+  /**
+   * Restores a session's user and permissions. The first release stored the user only as part of a
+   * Will, so its sessions without a Will have no owner yet.
+   */
   #identify(session: Session, record: SessionImage["record"]): void {
     const login = record.login ??
       (record.will && { user: record.will.user, listener: "", keepAlive: 0 });
@@ -83,14 +98,18 @@ export class Restoration {
     const { user, listener } = session.lifetime.login = login;
     session.identify(
       user,
-      // Which rules hold depends on the listener, so without one that is left to the next CONNECT.
+      // The rules depend on the listener. If no listener was stored, the next CONNECT sets the
+      // permissions.
       listener === ""
         ? undefined
         : access.acl && new SessionAccess(access, routes, user, record.clientId, listener),
     );
   }
 
-  /** `cut`: it was connected, so what it is owed may have been sent and not stored as that. */
+  /**
+   * Restores one session. `cut` is true if it was connected when the broker was killed. Its pending
+   * messages may then have been sent without being stored as in flight.
+   */
   #restoreSession(image: SessionImage, cut: boolean): void {
     const { record } = image;
     const session = this.sessions.registry.make(record.clientId, "");
@@ -127,9 +146,9 @@ export class Restoration {
   // ------------------------------------------------------------------------------------------- log
 
   /**
-   * Counts who is owed what of the broadcast log: every session that came back, and every
-   * group, is owed what its filters matched when it was published, beyond its cursor; what was on a
-   * wire goes again under its packet identifiers.
+   * Scans the broadcast log and rebuilds the pending messages of every restored session and shared
+   * group. A message is pending if it is after the reader's cursor and matched its filters when it
+   * was published. Messages that were in flight are resent with their packet identifiers.
    */
   async #readLog(): Promise<void> {
     const { broadcastLog } = this.deps;
@@ -182,13 +201,13 @@ export class Restoration {
       qos: row.qos,
       retain: false,
       identifiers: [],
-      // A channel's record keeps its identity through the log.
+      // A channel record that was copied into the broadcast log keeps its message id.
       labels: message.groupCopy ? channelLabels({ offset: 0, message }, undefined, undefined) : [],
       expiry: undefined,
     };
     const entry = restoredEntry(row, window, delivery, recordSize(message) + LOG_ENTRY_BYTES);
     session.outbox.window.add(entry);
-    // A retained value left before messages with lower offsets, and does so again.
+    // A retained message was sent before messages with lower offsets, so resend it before them too.
     if (message.onlyFor !== "") entry.order -= Number.MAX_SAFE_INTEGER;
     window.restore(entry, row.group === "" ? undefined : this.deps.shares.heir(row.group));
   }
@@ -212,7 +231,10 @@ export class Restoration {
 
   // --------------------------------------------------------------------------------------- settling
 
-  /** Ends what expired while the broker was stopped, or is refused now; arms the clocks of the rest. */
+  /**
+   * Ends the sessions that expired while the broker was stopped or hold a subscription that is no
+   * longer allowed. Starts the expiry and Will timers of the others.
+   */
   async settle(): Promise<void> {
     const { disconnects } = this.sessions;
     const now = this.context.clock.wall();
@@ -222,7 +244,7 @@ export class Restoration {
       if (session.ended) continue;
       const cut = session.will.armed !== undefined && session.will.due === 0n;
       if (cut) this.deps.wills.cutByRestart(session);
-      // One that ended with its connection stays for as long as its Will waits.
+      // A non-durable session is kept for as long as its Will is waiting.
       if (cut && !session.durable) continue;
       const cause = this.#endCause(session, leftMs);
       if (cause !== undefined) {
@@ -243,8 +265,9 @@ export class Restoration {
   }
 
   /**
-   * Clients that were connected when the last run ended have a while to return; then their Wills are
-   * published. Called last, so that a slow start does not use that while up.
+   * Starts the grace period in which clients that were connected when the broker stopped can
+   * reconnect. The Wills of those that do not are then published. Call it last, so that a slow
+   * startup does not use up the period.
    */
   awaitReturns(graceMs: number | undefined): void {
     const { disconnects } = this.sessions;
@@ -272,7 +295,7 @@ export class Restoration {
     return undefined;
   }
 
-  /** Ends the groups that no session holds any more. */
+  /** Deletes the shared groups that no longer have a member. */
   async #endGroups(): Promise<void> {
     const { shares } = this.deps;
     const end = shares.memberless();
@@ -293,7 +316,10 @@ function willGraceMs(configuredMs: number | undefined, keepAlive: number): numbe
   return Math.min(Math.max(silenceMs, MIN_WILL_GRACE_MS), MAX_WILL_GRACE_MS);
 }
 
-/** True when the session is owed the record beyond its wire. */
+/**
+ * Returns true if the session still has to be sent this broadcast log record. The caller handles
+ * records that are already in flight.
+ */
 function owed({ session, image }: Restored, { offset, message }: StoredRecord): boolean {
   if (offset < rangesEnd(image.cursor, image.acknowledgedRanges) || message.groupCopy) return false;
   if (message.onlyFor !== "") return message.onlyFor === session.clientId;

@@ -1,4 +1,6 @@
-/** Puts the deliveries that sessions had in flight from channels back into their windows. */
+/**
+ * At startup, puts the channel deliveries that were in flight back into their sessions' windows.
+ */
 import { type InFlight, sessionReader } from "../../storage/contract.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 import { groupReader } from "../../storage/readers.ts";
@@ -27,7 +29,7 @@ import { restoredEntry, type WindowEntry, type WindowSource } from "../session/w
 const READ_RECORDS = 256;
 const READ_BYTES = 1024 * 1024;
 
-/** Stands in for the message of an exchange in which no PUBLISH is sent any more. */
+/** A placeholder message for a QoS 2 exchange whose PUBLISH will not be sent again. */
 const NO_MESSAGE: Message = {
   messageId: "",
   topic: "",
@@ -48,7 +50,11 @@ export interface SessionRow extends InFlight {
   readonly channel: string;
 }
 
-/** Call it after the broadcast log is restored: writing a window also writes the session's log cursor. */
+/**
+ * Restores the in-flight channel deliveries of all sessions, and returns those that consumer groups
+ * had sent. Call it after the broadcast log is restored, because writing a window also writes the
+ * session's log cursor.
+ */
 export async function restoreChannelRows(
   all: readonly SessionRow[],
   routes: Routes<Channel>,
@@ -62,7 +68,8 @@ export async function restoreChannelRows(
       for (const row of ofChannel) abandon(row);
       continue;
     }
-    // The channel's provider may have lost more in a crash than that of the sessions.
+    // In a crash, the channel's storage provider may have lost more recent writes than the session
+    // store.
     const exists = ({ offset }: SessionRow) =>
       offset !== NO_RECORD && offset < channel.store.next();
     for (const row of ofChannel) if (!exists(row)) abandon(row);
@@ -119,7 +126,10 @@ async function readUnanswered(
 
 /** Restores the rows of one channel, session by session. */
 class ChannelRestoration {
-  /** The window entries of the rows that no reader of the session has taken. */
+  /**
+   * The restored window entries that do not belong to a session's own append consumer, by in-flight
+   * row.
+   */
   readonly entries = new Map<SessionRow, WindowEntry>();
 
   constructor(
@@ -153,15 +163,17 @@ class ChannelRestoration {
   }
 
   /**
-   * Every record below the highest row was sent before it, and had a row too if it was still open
-   * (`AppendConsumer`). So the rows say where the reader stood, however old its stored position is.
+   * Restores a session's append consumer from its in-flight rows. Every record before the highest
+   * row was sent earlier, and has a row too if it was unacknowledged (see `AppendConsumer`). The
+   * rows therefore give the reader's position even if the stored position is older.
    */
   async #restoreConsumer(channel: AppendChannel, session: Session, rows: readonly SessionRow[]) {
     const position = await channel.store.position(sessionReader(session.clientId));
     const consumer = channel.restore(session, position ?? { offset: 0 });
     const floor = channel.store.floor();
     const open = new Set(rows.filter(({ offset }) => consumer.isOpen(offset)));
-    // The position then stays below the floor, and the client is told by Session Present 0.
+    // If retention deleted an unacknowledged record, the position stays below the floor, and the
+    // client gets Session Present 0.
     const overtaken = [...open].some(({ state, offset }) => state === "sent" && offset < floor);
     for (const row of rows) {
       const counts = open.has(row) && !overtaken;
@@ -174,7 +186,10 @@ class ChannelRestoration {
     }
   }
 
-  /** The PUBLISH would have to be sent again, and the channel no longer has its message. */
+  /**
+   * Returns true if the row's PUBLISH would have to be resent but the channel no longer has the
+   * message.
+   */
   #isGone({ state, offset }: SessionRow): boolean {
     return state === "sent" && !this.messages.has(offset);
   }
@@ -195,7 +210,8 @@ class ChannelRestoration {
     return {
       message,
       qos,
-      // After a restart the values of a latest channel come as its state, with RETAIN.
+      // After a restart, the values of a latest channel are sent as current state, with the RETAIN
+      // flag.
       retain: asPublished || (channel.kind === "latest" && group === ""),
       identifiers: grant?.identifiers ??
         (shared?.identifier === undefined ? [] : [shared.identifier]),
@@ -215,7 +231,9 @@ class ChannelRestoration {
   }
 }
 
-/** The window entry of an exchange in which only PUBREL and PUBCOMP are left. */
+/**
+ * Adds a window entry for a QoS 2 exchange in which only PUBREL and PUBCOMP remain, and returns it.
+ */
 function released(row: SessionRow, source: WindowSource): WindowEntry {
   const { qos, session } = row;
   const delivery = {
@@ -235,7 +253,10 @@ function adopt({ session, channel, group }: SessionRow, entry: WindowEntry): voi
   logReaders.of(session)!.window.channelRows.restore(entry, { channel, group });
 }
 
-/** Gives up a delivery whose record is gone or acknowledged. At QoS 2 a PUBREL frees the identifier. */
+/**
+ * Drops a restored delivery whose record is deleted or already acknowledged. At QoS 2, a PUBREL is
+ * still sent to free the packet identifier.
+ */
 function abandon(row: SessionRow, origin: RowOrigin = row): void {
   const { session } = row;
   const { channelRows } = logReaders.of(session)!.window;

@@ -32,27 +32,33 @@ import {
 
 export type { DisconnectCause } from "./disconnects.ts";
 
-/** MQTT's "never expires" (3.1.2.11.2); capped like every other value. */
+/**
+ * The Session Expiry Interval that means "never expires" (MQTT 5 3.1.2.11.2).
+ * `limits.max_session_expiry` caps it like any other value.
+ */
 const NEVER_SECONDS = 0xffff_ffff;
 
 /**
- * Where sessions begin and change hands. A takeover follows these rules.
+ * Creates, resumes and takes over sessions for CONNECT packets, by these rules.
  *
- * 1. CONNECTs of one client id are served one after another, in the order they were read.
- * 2. A CONNECT that would resume, and has a newer one behind it, stores nothing. It is answered and
- *    told that it was taken over once the newer one owns the session, and served if that one fails.
- * 3. What an ended session of the id left in a store is dropped first, or the CONNECT is refused.
- * 4. A kept session is resumed unless the CONNECT asks for a clean start, the session has expired, or
- *    retention has passed one of its positions. Otherwise a new session replaces it.
- * 5. The new state is stored before the CONNACK. Until then the old connection goes on, and nothing
- *    is written of a session that is being replaced. Only on a full disk is a session resumed
- *    first and stored later, because draining it is what makes room.
- * 6. The session changes hands when the CONNACK is written, and the old connection hears 0x8E. If it
- *    cannot be written, the store is given back what it held and nothing has changed.
+ * 1. The CONNECTs of one client id are served one at a time, in the order in which they were read.
+ * 2. A CONNECT that would resume a session stores nothing if a newer CONNECT is waiting. Once the
+ *   newer one has the session, the older one gets a CONNACK and then "Session taken over". If the
+ *   newer one fails, the older one is served.
+ * 3. The stored state of an ended session with the same client id is deleted first. If that fails,
+ *   the CONNECT is refused.
+ * 4. An existing session is resumed unless the CONNECT asks for a clean start, the session has
+ *   expired, or retention has deleted records that it had not read. Otherwise a new session
+ *   replaces it.
+ * 5. The new state is stored before the CONNACK is sent. Until then the old connection continues,
+ *   and nothing is written for a session that is being replaced. Only on a full disk is a session
+ *   resumed first and stored later, because delivering its messages frees space.
+ * 6. The new connection gets the session when the CONNACK is written, and the old one is closed
+ *   with 0x8E. If the CONNACK cannot be written, the previous state is written back to the store.
  * 7. The old connection's Will is published, unless it has a delay and the session is resumed.
- * 8. Nothing that the new connection sends is looked at before the replaced session is dropped.
- * 9. A session belongs to the user who proved a name to it. Anybody else is refused with 0x85 and
- *    changes nothing, unless the ACL file shares the id or that user's right to it is gone.
+ * 8. No packet of the new connection is processed before the replaced session is deleted.
+ * 9. A session belongs to the user who authenticated for it. Other users are refused with 0x85 and
+ *   change nothing, unless the ACL file shares the client id or the owner has lost the right to it.
  */
 export class Sessions {
   readonly registry: SessionRegistry;
@@ -91,7 +97,10 @@ export class Sessions {
     return this.registry.size;
   }
 
-  /** Runs `work` in turn with every other change of the client's session. */
+  /**
+   * Runs `work` while holding the client id's lock, so that no other change of its session runs at
+   * the same time.
+   */
   inTurn<T>(clientId: string, work: () => Promise<T>): Promise<T> {
     return this.registry.inTurn(clientId, work);
   }
@@ -102,7 +111,10 @@ export class Sessions {
 
   // ------------------------------------------------------------------------------------ beginning
 
-  /** Serves CONNECTs of one client id in turn. The lock is held until the claim is settled. */
+  /**
+   * Creates or resumes the session for a CONNECT. The CONNECTs of one client id are served one at a
+   * time, and the lock is held until the returned claim is completed or abandoned.
+   */
   async claim(request: ConnectRequest): Promise<SessionClaim | PassedOver | Refusal> {
     const { clientId } = request;
     const expiry = this.grantedExpiry(request.expiry);
@@ -116,7 +128,7 @@ export class Sessions {
       const release = await this.registry.acquire(clientId);
       const step = this.#turns.begin(turn);
       if (step === "serve") return await this.#serve(request, expiry, turn, release);
-      // A newer one takes the session, and this one hears of it.
+      // A newer CONNECT takes the session. Wait for its outcome.
       const decided = step === "pass" ? this.#turns.pass(turn) : step;
       release();
       const owned = await decided;
@@ -131,7 +143,10 @@ export class Sessions {
     }
   }
 
-  /** As for a connection that was taken over: published, or dropped with its delay. */
+  /**
+   * Handles the Will of a superseded CONNECT as in a takeover. The Will is published, unless it has
+   * a delay and the session was resumed.
+   */
   #passedWill({ clientId, will, login }: ConnectRequest, sessionPresent: boolean): void {
     if (will === undefined || (sessionPresent && will.delay > 0)) return;
     void this.deps.wills.fire(
@@ -182,7 +197,7 @@ export class Sessions {
     if (right === "none") return ANOTHER_USERS;
     const retriedWill = this.deps.wills.retries.reconnecting(clientId);
     if (retriedWill !== undefined) await retriedWill;
-    // What an ended session of this id left goes first, or nothing is begun.
+    // Delete the stored state of an ended session with this client id first, or refuse the CONNECT.
     if (!await this.teardown.pendingCleanup.settle(clientId)) return CLEANUP_PENDING;
     await held?.will.firing;
     if (held !== undefined && held.durable && !request.cleanStart && right === "resume") {
@@ -207,10 +222,10 @@ export class Sessions {
     expiry: number,
     settle: Settle,
   ): Promise<SessionClaim | Refusal> {
-    // What is on the wire is not written any more once the session ends with its connection.
+    // Flush the in-flight messages now, because they are no longer stored once the expiry is 0.
     if (expiry === 0) await logReaders.of(session)?.window.flush("answering");
     const before = sessionRecord(session);
-    // Until it is told to go, the present connection is sent as much as it lets.
+    // The old connection is still sent messages up to its own Receive Maximum until it is closed.
     const { receiveMaximum } = session.link === undefined ? request : session.outbox.window;
     const record: SessionRecord = {
       ...before,
@@ -278,7 +293,9 @@ export class Sessions {
     };
   }
 
-  /** The session that is replaced loses its connection, which hears why. */
+  /**
+   * Closes the session's current connection, if it has one, with the reason "Session taken over".
+   */
   #handOver(session: Session): void {
     const old = session.link;
     if (old === undefined) return;
@@ -286,7 +303,11 @@ export class Sessions {
     old.end({ code: Reason.SessionTakenOver, reason: "the client id connected elsewhere" });
   }
 
-  /** `passed`: channels whose stored position of `old` fell below the floor; the others are kept. */
+  /**
+   * Stores a new session, which replaces `old` if that exists. If `passed` is set, it lists the
+   * channels in which retention deleted records that `old` had not read. The new session then keeps
+   * the positions in all other channels.
+   */
   async #begin(
     request: ConnectRequest,
     requestedExpiry: number,
@@ -336,7 +357,10 @@ export class Sessions {
     };
   }
 
-  /** Ends the session that `session` replaced; false when a store refused some of it. */
+  /**
+   * Ends the session `old`, which `session` has replaced. Resolves to false if some of its stored
+   * state could not be deleted.
+   */
   #retire(
     session: Session,
     old: Session,
@@ -350,7 +374,8 @@ export class Sessions {
         channel.passed(old, "session", channel.consumer(old)!.position, channel.store.floor());
       }
     }
-    // One that ends with its connection keeps what it inherits in memory: nothing stored outlives it.
+    // A non-durable session keeps its inherited positions in memory only, so that nothing stored
+    // outlives it.
     const channels = passed === undefined || !session.lifetime.stored
       ? appendChannels
       : appendChannels.filter((channel) => passed.has(channel));
@@ -361,7 +386,7 @@ export class Sessions {
     return ended;
   }
 
-  /** CONNACK could not be written: the store is told what it was told before. */
+  /** Restores the previous contents of the session store after the CONNACK could not be written. */
   async #giveBack(
     session: Session,
     old: Session | undefined,
@@ -379,8 +404,9 @@ export class Sessions {
   }
 
   /**
-   * Stores a new session, and with it the end of the one it replaces, in one write. `ends`: groups
-   * that end with that one; undefined where none is stored.
+   * Stores a new session and deletes the one that it replaces, in one write. `ends` names the
+   * shared groups that are deleted with the old session. It is undefined if no old session is
+   * stored.
    */
   async #store(session: Session, level: 4 | 5, ends: readonly string[] | undefined): Promise<void> {
     if (session.durable) {
@@ -391,9 +417,9 @@ export class Sessions {
       } catch (error) {
         const full = error instanceof StorageFailure && error.kind === "full";
         if (!full || session.will.armed !== undefined) throw error;
-        // MQTT 3.1.1 cannot be told that its session will not be kept.
+        // MQTT 3.1.1 has no way to tell the client that its session will not be kept.
         if (level === 4 && error instanceof DiskFull) throw error;
-        // No room for the record: the session is granted for the connection only.
+        // There is no space for the record, so the session lasts only as long as the connection.
         session.lifetime.expiry = 0;
         this.context.counters.sessionsDropped.add("storage_full");
       }
@@ -404,8 +430,9 @@ export class Sessions {
   }
 
   /**
-   * A Will outlives the broker even where its session does not outlive the connection. A store that
-   * refuses keeps no such client out: it asked for nothing to be kept.
+   * Stores the Will of a non-durable session, so that it survives a broker restart. Returns false
+   * if the store fails. The client is accepted anyway, because it did not ask for a persistent
+   * session.
    */
   async #storeWill(session: Session): Promise<boolean> {
     try {
@@ -423,7 +450,10 @@ export class Sessions {
 
   // -------------------------------------------------------------------------------- append readers
 
-  /** Reads the stored positions of a session that came back from the store, once. */
+  /**
+   * Loads the stored read positions of a session that was restored at startup. Does nothing after
+   * the session's first connection.
+   */
   async #joinStored(session: Session): Promise<void> {
     if (session.lifetime.joined) return;
     const reader = sessionReader(session.clientId);
@@ -466,7 +496,10 @@ export class Sessions {
     return kept;
   }
 
-  /** A resumed session goes on reading what its filters reach, new channels included. */
+  /**
+   * Attaches a restored session to every channel that its filters cover, including channels that
+   * were added since it was stored.
+   */
   #rejoin(session: Session): void {
     if (session.lifetime.joined) return;
     session.lifetime.joined = true;
@@ -490,7 +523,7 @@ const NO_ROOM_FOR_CURSOR: Refusal = {
   reason: "the session store has no room for the cursor of a shared group this session is in",
 };
 
-/** The shared filters a session holds: the names of its groups. */
+/** Returns the session's `$share/` filters, which are also the names of its shared groups. */
 export function sharedFilters(session: Session): string[] {
   return [...session.subscriptions.keys()].filter((filter) => filter.startsWith("$share/"));
 }

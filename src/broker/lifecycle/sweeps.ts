@@ -8,15 +8,15 @@ import type { AppendChannel } from "../channels/append.ts";
 import type { Context } from "../context.ts";
 import type { Channel } from "../channels/channel.ts";
 
-/** How often channels over `retention_bytes` are trimmed. */
+/** The interval in ms at which channels that exceed `retention_bytes` are trimmed. */
 const SIZE_SWEEP_MS = 1_000;
 
-/** The shortest period of the age sweep. */
+/** The minimum interval in ms between two sweeps that delete records by age. */
 const SHORTEST_AGE_SWEEP_MS = 1_000;
 
 /**
- * How often the retained store is looked through for values whose publisher's expiry has passed. They
- * are not served meanwhile; this only gives their room back.
+ * The interval in ms at which expired retained messages are deleted. An expired message is never
+ * delivered, so this sweep only frees its space.
  */
 const RETAINED_EXPIRY_SWEEP_MS = 60_000;
 
@@ -27,19 +27,28 @@ interface SweptChannel {
 
 interface AppendRetention {
   readonly channel: AppendChannel;
-  /** The records below it are those of earlier runs. */
+  /**
+   * The first offset written since the broker started. Records with lower offsets come from earlier
+   * runs.
+   */
   readonly firstOfRun: number;
   readonly periodMs: number | undefined;
   readonly bytes: number | undefined;
 }
 
-/** Removes what retention lets go of: never on the publish path, on two clocks of its own. */
+/**
+ * Enforces retention by deleting old records in the background, never on the publish path. Separate
+ * timers drive the sweeps by size and by age.
+ */
 export class Sweeps {
   readonly #appends: AppendRetention[] = [];
   readonly #ageSweepMs: number;
   readonly #retainedPeriodMs: number | undefined;
   readonly #startedAt: number;
-  /** Stores that have values of earlier runs, with their retention; each is looked through once. */
+  /**
+   * The stores that contain values from earlier runs, with their retention periods. Each is scanned
+   * once for values with timestamps in the future.
+   */
   readonly #inherited = new Map<
     LatestStore,
     { readonly periodMs: number; readonly of: SweptChannel }
@@ -60,7 +69,7 @@ export class Sweeps {
       const channel = byName.get(settings.name);
       if (settings.type === "append" && channel?.kind === "append") {
         const { retentionPeriodMs: periodMs, retentionBytes: bytes } = settings;
-        // A dead letter has the time of its job, which may be of any run.
+        // A dead letter has the timestamp of its job, which may come from any earlier run.
         const firstOfRun = settings.deadLetterOf === undefined ? channel.store.next() : Infinity;
         this.#appends.push({ channel, periodMs, bytes, firstOfRun });
         if (periodMs !== undefined) deadlines.push(periodMs);
@@ -87,7 +96,7 @@ export class Sweeps {
     if (periodMs !== undefined && store.size() > 0) this.#inherited.set(store, { periodMs, of });
   }
 
-  /** Runs both sweeps once, then each on its period. */
+  /** Runs the size sweep and the age sweep once, and then schedules all sweeps to repeat. */
   async start(): Promise<void> {
     await this.sizeSweep();
     await this.ageSweep();
@@ -121,7 +130,10 @@ export class Sweeps {
     arm();
   }
 
-  /** Trims what is over its `retention_bytes`; a channel under it reads nothing. */
+  /**
+   * Trims every channel that exceeds its `retention_bytes`. Channels within the limit cause no
+   * storage access.
+   */
   async sizeSweep(): Promise<void> {
     for (const { channel, bytes } of this.#appends) {
       if (bytes === undefined || channel.store.bytes() <= bytes) continue;
@@ -166,7 +178,7 @@ export class Sweeps {
     );
   }
 
-  /** Removes retained values that their publisher let expire. */
+  /** Deletes the retained messages whose Message Expiry Interval has run out. */
   async retainedExpirySweep(): Promise<void> {
     const now = this.context.clock.wall();
     await this.#guard(this.retained.channel, () => this.retained.removeExpired(now));
@@ -190,7 +202,7 @@ export class Sweeps {
     });
   }
 
-  /** A sweep that fails is said, and runs again at its next turn. */
+  /** Runs one step of a sweep and logs a failure. The next sweep tries again. */
   async #guard(channel: string, work: () => Promise<unknown>): Promise<void> {
     if (this.#stopped) return;
     try {

@@ -18,16 +18,22 @@ import { logReaders } from "../broadcast/log_reader.ts";
 
 const NOTHING_HANDED: HandedAtEnd = { returning: [], dropped: [], delivered: [] };
 
-/** What of an ended session is still to be written, and what it had from shared groups. */
+/**
+ * A session that has ended in memory, with the state that is needed to finish its teardown in
+ * storage and in its shared groups.
+ */
 interface Retired {
   readonly session: Session;
-  /** Resolves once its Will is stored, or refused. */
+  /** Resolves once the first attempt to publish the session's Will has succeeded or failed. */
   readonly will: Promise<void>;
   readonly groups: readonly string[];
   readonly handed: HandedAtEnd;
 }
 
-/** The one way a session ends: its Will first, then everything kept for it. */
+/**
+ * Ends sessions, whatever the cause. It publishes the Will first and then deletes all of the
+ * session's state.
+ */
 export class SessionTeardown {
   readonly pendingCleanup: PendingCleanup;
 
@@ -41,8 +47,8 @@ export class SessionTeardown {
   }
 
   /**
-   * Ends a session and removes its record. In this turn it stops being anything; resolves when the
-   * stores were told, true when all of them took it.
+   * Ends a session and deletes its stored state. The session is removed from memory at once.
+   * Resolves after every storage write has been tried, to true if all of them succeeded.
    */
   end(session: Session, cause: WillCause = "session_ended"): Promise<boolean> {
     if (session.ended) return Promise.resolve(true);
@@ -61,8 +67,9 @@ export class SessionTeardown {
   }
 
   /**
-   * Ends a session whose record a new one has replaced already. `channels`: those in which its
-   * position goes too. `rows`: returns to groups that were stored beforehand.
+   * Ends a session whose stored record a new session has already replaced.
+   * @param channels the channels in which its read position is deleted too
+   * @param rows its shared-subscription deliveries that are already stored as requeued
    */
   replaced(
     session: Session,
@@ -71,13 +78,16 @@ export class SessionTeardown {
   ): Promise<boolean> {
     const retired = this.#retire(session, "session_ended");
     const writes = this.#cleanupOf(session, session.lifetime.stored ? channels : []);
-    // Its record is gone, and with it the groups it was the last member of.
+    // The session's record is already deleted, together with the groups whose last member it was.
     const ended = this.deps.shares.lastOf(session, retired.groups);
     this.#finishGroups(retired, ended, rows);
     return this.pendingCleanup.leave(session.clientId, writes);
   }
 
-  /** What must happen in one turn: nothing is delivered to it, published for it or owed to it. */
+  /**
+   * Does the synchronous part of ending a session. Afterwards no message is delivered to it or
+   * queued for it, and its Will is being published.
+   */
   #retire(session: Session, cause: WillCause): Retired {
     session.lifetime.ended = true;
     this.registry.release(session);
@@ -94,8 +104,9 @@ export class SessionTeardown {
   }
 
   /**
-   * Out of every group, so that none of them chooses it for what it gives back. That includes what it has
-   * on its wire of groups that it left before by UNSUBSCRIBE.
+   * Removes a session from all of its shared groups, so that they do not choose it again for the
+   * messages that it returns. Also collects its in-flight group deliveries, including those from
+   * groups that it has unsubscribed from.
    */
   #leaveGroups(session: Session) {
     const groups: string[] = [];
@@ -117,8 +128,9 @@ export class SessionTeardown {
   }
 
   /**
-   * The Will is published before the record goes, so that a crash cannot lose it.
-   * @throws StorageFailure while the Will is being retried, which makes the deletion be retried too
+   * Waits until the Will is published. The session record is deleted only afterwards, so that a
+   * crash cannot lose the Will.
+   * @throws StorageFailure while the Will is being retried, so that the deletion is retried too
    */
   async #willPublished({ session, will }: Retired): Promise<void> {
     await will;
@@ -136,7 +148,10 @@ export class SessionTeardown {
 
   // --------------------------------------------------------------------------------- shared groups
 
-  /** The record, the window, the cursors of groups it was the last of, what it gives back. */
+  /**
+   * Deletes the session's stored record, its in-flight messages and the cursors of the shared
+   * groups whose last member it was. Requeues its unacknowledged deliveries in the other groups.
+   */
   async #endRecord(retired: Retired): Promise<void> {
     const { session, groups, handed } = retired;
     const { shares } = this.deps;
@@ -152,7 +167,10 @@ export class SessionTeardown {
     }
   }
 
-  /** Which returns were stored: all, or none where there was no room for them even in the reserve. */
+  /**
+   * Deletes the session from the store and requeues its shared-subscription deliveries. Returns the
+   * requeued deliveries, which are none if storage is full, including its reserve.
+   */
   async #storeEnd(
     clientId: string,
     end: readonly string[],
@@ -170,7 +188,10 @@ export class SessionTeardown {
     }
   }
 
-  /** `rows`: what the store has returns of. */
+  /**
+   * Updates the shared groups in memory after a session has ended: requeues or drops its deliveries
+   * and removes it as a member. `rows` are the deliveries that are stored as requeued.
+   */
   #finishGroups(
     { session, groups, handed }: Retired,
     ended: readonly string[],

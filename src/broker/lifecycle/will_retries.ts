@@ -4,10 +4,13 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 /** The memory that all waiting Wills may take together. A Will that does not fit is not retried. */
 const MAX_BYTES = 64 * 1024 * 1024;
 
-/** A Will that fell due while its storage could not be written. */
+/** A Will that became due while its storage could not be written. */
 export interface RetriedWill {
   readonly clientId: string;
-  /** Wills with the same destination fail and succeed together, so only one of them probes it. */
+  /**
+   * A key for the store that the Will is written to. Wills with the same key fail and succeed
+   * together, so each round tries only one of them until it succeeds.
+   */
   readonly destination: string;
   readonly bytes: number;
   /** Tries to publish it. Resolves to true when it needs no further attempt. */
@@ -18,11 +21,13 @@ interface RetryEntry {
   readonly will: RetriedWill;
   readonly done: PromiseWithResolvers<void>;
   attempt: Promise<boolean> | undefined;
-  /** Its session's stored record has to stay, so that a restart publishes the Will. */
+  /** True if the session's stored record must be kept, so that a restart publishes the Will. */
   pinsRecord: boolean;
 }
 
-/** Retries Wills every second until storage takes them. It holds at most one for each client id. */
+/**
+ * Retries Wills every second until they are stored. It holds at most one Will for each client id.
+ */
 export class WillRetries {
   readonly #entries = new Map<string, RetryEntry>();
   #bytes = 0;
@@ -31,7 +36,10 @@ export class WillRetries {
 
   constructor(private readonly timers: Timers) {}
 
-  /** Returns false if there is no room, or if an earlier Will of the client is still waiting. */
+  /**
+   * Queues a Will for retries. Returns false if the memory limit is reached, or if an earlier Will
+   * of the same client is still waiting.
+   */
   add(will: RetriedWill): boolean {
     if (this.#entries.has(will.clientId) || this.#bytes + will.bytes > MAX_BYTES) return false;
     this.#bytes += will.bytes;
@@ -52,8 +60,9 @@ export class WillRetries {
   }
 
   /**
-   * The client is connecting again. Its Will is tried at once, so that it comes before anything that the
-   * client publishes. Whatever the outcome, the Will no longer keeps the client from a new session.
+   * Tries the Will of a reconnecting client at once, so that it comes before anything that the
+   * client publishes. Even if this attempt fails, the Will no longer blocks a new session. Returns
+   * undefined if no Will is waiting.
    */
   reconnecting(clientId: string): Promise<unknown> | undefined {
     const entry = this.#entries.get(clientId);

@@ -11,7 +11,7 @@ import { Reason, type Refusal } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
 import { WillRetries } from "./will_retries.ts";
 
-/** An estimate of the objects that hold a Will while it is retried. */
+/** The estimated memory overhead, in bytes, of a Will that waits for a retry. */
 const RETRY_ENTRY_BYTES = 1_024;
 
 const CLIENT_IS_BACK: Refusal = {
@@ -20,7 +20,8 @@ const CLIENT_IS_BACK: Refusal = {
 };
 
 /**
- * Publishes Wills through the ordinary pipeline and says when one failed.
+ * Publishes Will messages through the normal publish path, and logs those that fail. A Will has
+ * these states:
  *
  * ```
  * armed --connection ends, delay > 0--> waiting --due | session ends--> published
@@ -29,7 +30,7 @@ const CLIENT_IS_BACK: Refusal = {
  * ```
  */
 export class Wills {
-  /** Sessions whose Will waits out its delay. */
+  /** The number of sessions whose Will Delay Interval is running. */
   waiting = 0;
   readonly retries: WillRetries;
 
@@ -43,8 +44,8 @@ export class Wills {
   }
 
   /**
-   * Why a CONNECT with this Will is refused; undefined when it may be armed. `rules`: what an ACL
-   * file lets the client do.
+   * Returns the refusal for a CONNECT with this Will, or undefined if the Will is acceptable.
+   * `rules` are the client's permissions from the ACL file.
    */
   refusal(will: StoredWill, rules: ClientRules | undefined): Refusal | undefined {
     const route = this.publisher.destinations.routes.route(will.topic);
@@ -52,12 +53,15 @@ export class Wills {
     if (denied !== undefined) return denied;
     const refusal = this.publisher.refusal(request(will), route, rules);
     if (refusal === undefined) return undefined;
-    // A CONNECT has one code for whatever is wrong with the topic itself.
+    // The CONNACK reports every problem with the topic itself as Topic Name invalid.
     const code = route.kind === "refused" ? Reason.TopicNameInvalid : refusal.code;
     return { ...refusal, code, reason: `the Will is refused: ${refusal.reason}` };
   }
 
-  /** `due`: of one that waited out its delay when the broker stopped. */
+  /**
+   * Sets the session's Will. `due` is the time of publication of a restored Will whose delay was
+   * running when the broker stopped.
+   */
   arm(session: Session, will: StoredWill | undefined, due: Nanoseconds = 0n): void {
     session.will.armed = will;
     session.will.due = due;
@@ -65,17 +69,20 @@ export class Wills {
     session.will.unpublished = undefined;
   }
 
-  /** The client was connected when the last run ended. */
+  /** Records that the session's client was connected when the broker last stopped. */
   cutByRestart(session: Session): void {
     session.will.cutByRestart = true;
   }
 
-  /** The client is back with a new session. Only the broker had gone, so there is nothing to announce. */
+  /**
+   * Called when a client reconnects with a new session. Discards the Will of the `old` session if
+   * only a broker restart had ended its connection.
+   */
   returned(old: Session): void {
     if (old.will.cutByRestart) this.resumed(old, false);
   }
 
-  /** The connection ended and the session goes on: `due` runs when the delay is over. */
+  /** Starts the Will delay of a session whose connection has ended. Calls `due` after `delayMs`. */
   wait(session: Session, delayMs: number, due: () => void): void {
     session.will.due = this.context.clock.wall() + fromMilliseconds(delayMs);
     session.will.timer = this.context.timers.after(delayMs, due);
@@ -111,8 +118,9 @@ export class Wills {
   }
 
   /**
-   * Publishes a Will that no session holds, if its client may still publish there. Resolves after the
-   * first attempt. If storage is away, the Will is retried until it is stored or its client is back.
+   * Publishes a Will independently of any session, if its client still has permission for the
+   * topic. Resolves after the first attempt. If storage is unavailable, the Will is retried until
+   * it is stored or its client reconnects.
    */
   async fire(
     clientId: string,
@@ -176,9 +184,9 @@ export class Wills {
   }
 
   /**
-   * The session is resumed. `takenOver`: from a connection, whose Will is published with delay 0 and
-   * dropped with any other. A Will that waits is cancelled; one that was armed when the broker stopped
-   * gives way to the new CONNECT's.
+   * Handles the previous Will of a resumed session. `takenOver` is true if another connection still
+   * had the session. That connection's Will is published if its delay is 0. In all other cases the
+   * Will is discarded, including one that is delayed or was restored at startup.
    */
   resumed(session: Session, takenOver: boolean): void {
     if (session.will.armed === undefined) return;

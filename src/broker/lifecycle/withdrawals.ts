@@ -8,15 +8,19 @@ import { sessionLapse } from "./ownership.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import { type Sessions, sharedFilters } from "./sessions.ts";
 
-/** What one review has ended, and the writes that it waits for. */
+/**
+ * Counts the connections, sessions, shared subscriptions and Wills that one permission review has
+ * ended, and collects its pending storage writes.
+ */
 class WithdrawalCounts {
   readonly counts = { connections: 0, sessions: 0, shared_subscriptions: 0, wills: 0 };
   readonly writes: Promise<unknown>[] = [];
 }
 
 /**
- * Ends what leans on a right that was taken away. Rights to read and write are not its matter: they
- * are asked at every delivery and publish.
+ * Ends the connections, sessions, shared subscriptions and Wills that depend on a revoked
+ * permission. Read and write permissions are not handled here, because they are checked at every
+ * delivery and publish.
  */
 export class Withdrawals {
   constructor(
@@ -25,14 +29,20 @@ export class Withdrawals {
     private readonly deps: LifecycleDependencies,
   ) {}
 
-  /** Looks at every session, after a reload and at the start. Resolves when the stores were told. */
+  /**
+   * Checks the permissions of every session, at startup and after a reload. Resolves when the
+   * resulting storage writes have finished.
+   */
   async review(): Promise<void> {
     const ended = new WithdrawalCounts();
     await inSlices(this.#checkAll(ended));
     await this.#finish(ended);
   }
 
-  /** A reload may have come while the CONNECT was stored, and a resumed session may be older than it. */
+  /**
+   * Checks the permissions of a session that has just connected. A reload may have happened while
+   * its CONNECT was being stored, and a resumed session may be older than the last reload.
+   */
   connected(session: Session): void {
     const ended = new WithdrawalCounts();
     this.#check(session, ended);
@@ -51,7 +61,7 @@ export class Withdrawals {
       writes.push(sessions.inTurn(session.clientId, async () => session.ended || await work()));
     const lapse = sessionLapse(session, access);
     const will = session.will.armed;
-    // The Will goes first, or the end of the connection would publish it.
+    // Discard the Will first, or closing the connection would publish it.
     if (will !== undefined && (lapse !== undefined || (rules && wills.refusal(will, rules)))) {
       wills.discard(session);
       counts.wills++;
@@ -84,7 +94,10 @@ export class Withdrawals {
   }
 }
 
-/** It has deliveries that other members of a group get only when the session ends. */
+/**
+ * Returns true if the session holds shared-subscription deliveries that other members of the group
+ * can get only after the session ends.
+ */
 function holdsUpGroup(session: Session): boolean {
   const handed = logReaders.of(session)?.window.handed() ?? [];
   return handed.some(({ group }) => group.size > 1);
