@@ -47,8 +47,9 @@ import { SystemTopics } from "./broadcast/system_topics.ts";
 import { OPERATIONS_NOTES } from "../storage/notes.ts";
 
 /**
- * The broker core: what listeners talk to. It knows sessions, channels and stores, and no socket.
- * Made from a configuration and its providers; `open` before the first listener, `close` after the last.
+ * The broker core, which the listeners call. It manages sessions, channels and stores, and does not
+ * handle sockets. Call `open` before the first listener starts, and `close` after the last one has
+ * stopped.
  */
 export class Broker {
   readonly routes: Routes<Channel>;
@@ -172,7 +173,10 @@ export class Broker {
     this.#sweeps = new Sweeps(context, configuration, this.#channels, retained);
   }
 
-  /** Messages of the broadcast log that somebody is owed. */
+  /**
+   * The number of messages in the broadcast log that a session or shared group still has to
+   * receive.
+   */
   get logLength(): number {
     return this.#broadcastLog.owed;
   }
@@ -182,10 +186,11 @@ export class Broker {
   }
 
   /**
-   * Opens every provider and brings back what it keeps. `access`: what an ACL file grants; without it,
-   * everybody may do everything. `join`: whoever takes part in publishing brings back what it keeps, before
-   * the first Will; the providers are open.
-   * @throws StorageFailure; every provider opened before it is closed again
+   * Opens every storage provider, creates the broker and restores the stored state.
+   * @param access the permissions from the ACL file; by default everything is allowed
+   * @param join lets other components that take part in publishing restore their state; it is
+   *   called after the providers are open and before the first Will is published
+   * @throws StorageFailure, after closing the providers that were already open
    */
   static async open(
     context: Context,
@@ -236,7 +241,10 @@ export class Broker {
     restoration.awaitReturns(willGraceMs);
   }
 
-  /** Holds come back with their sessions; the others are dropped and counted. */
+  /**
+   * Restores the incoming QoS 2 messages that wait for a PUBREL. Those whose session no longer
+   * exists are dropped and counted.
+   */
   async #restoreHolds(): Promise<void> {
     for (const provider of this.#providers.values()) {
       const { kept, abandoned } = await provider.recoverHolds((_channel, { clientId }) =>
@@ -262,12 +270,18 @@ export class Broker {
 
   // ------------------------------------------------------------------------- what listeners ask for
 
-  /** What the permissions make of a CONNECT whose user is known: it goes to `connect` next. */
+  /**
+   * Applies the ACL file to an authenticated CONNECT. Returns a refusal, or the request to pass to
+   * `connect`.
+   */
   permit(request: ConnectRequest): ConnectRequest | Refusal {
     return permit(request, this.access, this.routes, this.context.log);
   }
 
-  /** Serves a CONNECT whose own checks passed: a claim, or why it is refused. */
+  /**
+   * Checks the Will of a validated CONNECT, and creates or resumes its session. Resolves to the
+   * claim on the session, or to the reason why the CONNECT does not get it.
+   */
   async connect(request: ConnectRequest): Promise<SessionClaim | PassedOver | Refusal> {
     if (request.will !== undefined) {
       const refusal = this.#wills.refusal(request.will, request.access?.rules);
@@ -280,7 +294,7 @@ export class Broker {
     await Promise.all([this.groups.flush(session), this.sessions.disconnected(session, link, how)]);
   }
 
-  /** `answer` is called once, in the turn in which the SUBACK is due. */
+  /** Handles a SUBSCRIBE. Calls `answer` once, at the moment when the SUBACK must be sent. */
   async subscribe(
     session: Session,
     request: SubscribeRequest,
@@ -293,7 +307,9 @@ export class Broker {
     return this.#changing(session, () => this.#subscriptions.unsubscribe(session, filters));
   }
 
-  /** A request to a control topic; replies have left when it resolves. */
+  /**
+   * Handles a publish to a `$saguin/` control topic. Any replies have been sent when it resolves.
+   */
   request(
     session: Session,
     link: ClientLink,
@@ -302,11 +318,14 @@ export class Broker {
     const route = this.routes.route(publish.topic);
     if (route.kind !== "control") throw new Error("not a control topic");
     const handle = () => this.#control.handle(session, link, route.request, publish);
-    // The answer to a job waits for no write of its session.
+    // A worker's response to a job does not wait for any write of its session.
     return route.request.verb === "response" ? handle() : this.#answering(session, handle);
   }
 
-  /** While a packet of the client waits for the store, its writes are answering ones. */
+  /**
+   * Runs `work` with the session's storage writes raised to the "answering" priority, because the
+   * client is waiting for a reply.
+   */
   async #answering<T>(session: Session, work: () => Promise<T>): Promise<T> {
     const store = this.#sessionProvider.sessions();
     store.mark(session.clientId);
@@ -317,12 +336,18 @@ export class Broker {
     }
   }
 
-  /** As `#answering`, for what changes the session's record: in turn with a takeover of it. */
+  /**
+   * Runs `work` like `#answering`, and also holds the client id's lock. It is used for changes to
+   * the session's record, which must not overlap with a takeover.
+   */
   #changing<T>(session: Session, work: () => Promise<T>): Promise<T> {
     return this.#answering(session, () => this.sessions.inTurn(session.clientId, work));
   }
 
-  /** Ends a client's connection, not its session. False when it is not connected. */
+  /**
+   * Closes a client's connection without ending its session. Returns false if the client is not
+   * connected.
+   */
   hangUp(clientId: string, closeReason: { code: ReasonCode; reason: string } = HUNG_UP): boolean {
     const link = this.sessions.get(clientId)?.link;
     link?.end(closeReason);
@@ -331,12 +356,12 @@ export class Broker {
 
   // ------------------------------------------------------------------------ what operations asks for
 
-  /** Every channel, in no order that means anything. */
+  /** All channels, in no particular order. */
   get channels(): readonly Channel[] {
     return this.#channels;
   }
 
-  /** By name; those that something is kept in. */
+  /** The storage providers that are in use, by name. */
   get providers(): ReadonlyMap<string, Provider> {
     return this.#providers;
   }
@@ -350,19 +375,23 @@ export class Broker {
   }
 
   /**
-   * Resolves once every publish that was there before has been taken into the pipeline: the turn of
-   * the event loop is the one place that all of them pass, and nothing holds it across a disk.
+   * Resolves in the next event-loop turn, when every publish that was read earlier has entered the
+   * publish pipeline. It does not wait for any disk write.
    */
   publishTurn(): Promise<void> {
     return new Promise((resolve) => setTimeout(resolve, 0));
   }
 
-  /** Tells every connected client, and stores every session. Listeners have stopped accepting. */
+  /**
+   * Disconnects every client and stores every session at shutdown. Call it after the listeners have
+   * stopped accepting connections.
+   */
   async stopSessions(): Promise<void> {
     this.#sweeps.stop();
     await this.#stopQueues();
     await this.sessions.disconnects.stop();
-    // What the ending connections gave back is written before the providers close.
+    // Store the jobs that the closed connections returned to their queues, before the providers
+    // close.
     await this.#stopQueues();
   }
 
@@ -371,8 +400,9 @@ export class Broker {
   }
 
   /**
-   * Stores what is still owed and closes the providers. Every connection is gone.
-   * @return false when a provider did not keep everything, which was logged
+   * Flushes all pending writes and closes the storage providers. Call it after every connection has
+   * closed.
+   * @return false if a provider could not store everything, which has been logged
    */
   async close(): Promise<boolean> {
     let whole = true;
@@ -397,7 +427,10 @@ export class Broker {
 
 const HUNG_UP = { code: 0x98 as ReasonCode, reason: "hung up by an administrator" };
 
-/** Every channel of the configuration as an object at work on its store. */
+/**
+ * Creates the object of every configured channel on its store, and returns each with its topic
+ * filters.
+ */
 function placeChannels(
   configuration: Configuration,
   provider: (name: string) => Provider,
@@ -451,7 +484,7 @@ function placeChannels(
   return placements;
 }
 
-/** What provider `name` is opened with. */
+/** Returns the stores that the storage provider `name` must open. */
 function storesOf(configuration: Configuration, name: string): StoreSpec[] {
   const stores: StoreSpec[] = configuration.channels
     .filter((channel) => channel.storage === name)
@@ -471,7 +504,10 @@ function storesOf(configuration: Configuration, name: string): StoreSpec[] {
   return stores;
 }
 
-/** Names of the providers that something is kept in; the others are inert. */
+/**
+ * Returns the names of the storage providers in which the configuration keeps any data. The other
+ * providers are not opened.
+ */
 export function providersInUse(configuration: Configuration): Set<string> {
   return new Set([
     ...configuration.channels.map(({ storage }) => storage),

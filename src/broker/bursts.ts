@@ -4,52 +4,78 @@ import type { Timer, Timers } from "../platform/timers.ts";
 import type { Message, Offset } from "../storage/record.ts";
 
 /**
- * What a reader may have to take out of the system's socket buffers before the broker sees any of it:
- * Linux lets them grow to 4 MiB and reports room only when a third is free.
+ * The number of bytes that a client may have to read from the kernel's socket buffers before the
+ * broker notices any progress. Linux lets these buffers grow to 4 MiB and reports them writable
+ * only when a third is free.
  */
 export const UNSEEN_BYTES = 2 * 1024 * 1024;
 
-/** The time that `limits.slowest_reader` needs for `bytes` which the system has taken. */
+/**
+ * Returns the time in ms that a client reading at `limits.slowest_reader` needs for `bytes` in the
+ * kernel's socket buffers.
+ */
 export function readingMs(bytes: number, slowestReader: number | undefined): number {
   return slowestReader === undefined ? 0 : 1_000 * Math.min(bytes, UNSEEN_BYTES) / slowestReader;
 }
 
-/** A borrower is looked at this often, or every `limits.write_timeout` where that is shorter. */
-const LOOK_MS = 5_000;
+/**
+ * The interval in ms at which the broker checks that the reader of a queue with borrowed memory
+ * makes progress. `limits.write_timeout` is used if that is shorter.
+ */
+const CHECK_MS = 5_000;
 
-/** Memory of a waiting message beside its size, and of each place in a list that it has. */
+/**
+ * The estimated memory overhead of a queued message, in bytes. `PLACE_BYTES` is the overhead of
+ * each queue entry that refers to it.
+ */
 const MESSAGE_BYTES = 256;
 const PLACE_BYTES = 80;
 
-/** What may be borrowed between two signs of reading; less where no allowance is made for slow readers. */
+/**
+ * Returns how many bytes a queue may borrow without a new sign that its client is reading. The
+ * amount is smaller if `limits.slowest_reader` is off.
+ */
 function trustedBytes({ burstBytes, slowestReader }: Limits): number {
   return Math.max(8 * 1024 * 1024, burstBytes / (slowestReader === undefined ? 8 : 2));
 }
 
-/** A message in memory, or its offset in the broadcast log. */
+/**
+ * Identifies a queued message: either the message object in memory, or its offset in the broadcast
+ * log.
+ */
 type BurstKey = Message | Offset;
 
-/** Who takes deliveries: a session, or the members of a group together. */
+/** The reader of a delivery queue: one session, or all members of a shared group together. */
 export interface Taker {
   readonly connected: boolean;
-  /** Changes whenever a delivery leaves or is acknowledged. */
+  /** A counter that changes whenever a delivery is sent or acknowledged. */
   readonly progress: number;
-  /** It may be reading without the broker seeing it: it has acknowledged before, or its socket is full. */
+  /**
+   * True if the client may be reading although the broker sees no progress, because it has
+   * acknowledged a message before or its socket buffer is full.
+   */
   readonly mayBeReading: boolean;
 }
 
-/** A list of waiting deliveries that `limits.session_queue_bytes` bounds. */
+/**
+ * A queue of pending deliveries that is limited by `limits.session_queue_bytes` and may borrow
+ * burst memory above that limit.
+ */
 export interface Borrower {
   readonly length: number;
-  /** Bytes above the bound; zero or less within it. */
+  /**
+   * The number of bytes by which the queue exceeds its limit. It is zero or negative within the
+   * limit.
+   */
   readonly excess: number;
-  /** Gives up its first delivery, counts it, and calls `Loan.taken`. */
+  /** Drops the oldest delivery, counts the drop, and calls `Loan.taken`. */
   dropOldest(): void;
 }
 
 /**
- * `limits.burst_bytes`: room that all sessions and groups share, for what waits above their own bounds
- * while they read. A message counts once, however many wait for it. No publisher is ever held back.
+ * The memory pool of `limits.burst_bytes`. Sessions and shared groups borrow from it to queue
+ * deliveries above their own limits while their clients keep reading. A message counts once,
+ * however many queues hold it. Publishers are never slowed down.
  */
 export class Bursts {
   readonly loans = new Set<Loan>();
@@ -62,7 +88,10 @@ export class Bursts {
     return this.#bytes;
   }
 
-  /** One list more, or one less, has the message above its bound. */
+  /**
+   * Updates the pool's usage when one more queue (`by` is 1) or one queue fewer (`by` is -1) holds
+   * the message above its limit.
+   */
   count(key: BurstKey, bytes: number, by: 1 | -1): void {
     const before = this.#waiters.get(key) ?? 0;
     if (before + by === 0) this.#waiters.delete(key);
@@ -71,7 +100,10 @@ export class Bursts {
     this.#bytes += by * (PLACE_BYTES + (alone ? bytes + MESSAGE_BYTES : 0));
   }
 
-  /** Whoever is furthest behind loses first, a sixteenth at a time, so that the search is rare. */
+  /**
+   * Drops deliveries until the pool is within `limits.burst_bytes`. The queues that have borrowed
+   * most shrink first, by a sixteenth at a time, so that the search for them is rarely needed.
+   */
   makeRoom(): void {
     while (this.#bytes > this.limits.burstBytes) {
       let largest = 0;
@@ -81,20 +113,29 @@ export class Bursts {
   }
 }
 
-/** Keeps one list within its bound, or borrows for its newest deliveries while its taker reads. */
+/**
+ * Enforces the size limit of one delivery queue. While the queue's client keeps reading, the newest
+ * deliveries may borrow from the burst pool instead of forcing old ones out.
+ */
 export class Loan {
   readonly #keys = new Fifo<BurstKey>();
   readonly #sizes = new Fifo<number>();
   #lent = 0;
   #largest = 0;
-  #look: Timer | undefined;
-  /** The taker's progress when it was found to have stopped. */
+  #checkTimer: Timer | undefined;
+  /** The value of `taker.progress` when the reader was found to have stopped reading. */
   #stoppedAt = -1;
-  /** The taker's progress when the list last grew, and what has been added since it was another. */
+  /**
+   * The value of `taker.progress` when the queue last grew. `#onTrust` counts the bytes added since
+   * that value last changed.
+   */
   #seenAt = -1;
   #onTrust = 0;
 
-  /** `overhead` is what the bound charges for a delivery beside its size. */
+  /**
+   * `overhead` is the number of bytes that each delivery counts towards the queue's limit, in
+   * addition to its size.
+   */
   constructor(
     private readonly bursts: Bursts,
     private readonly list: Borrower,
@@ -106,7 +147,10 @@ export class Loan {
     return this.#lent;
   }
 
-  /** The list may grow above its bound. A link that breaks in a burst has until the next look. */
+  /**
+   * True if the queue may grow above its limit. If the connection breaks during a burst, the queue
+   * keeps its borrowed memory until the next progress check.
+   */
   get granted(): boolean {
     const { taker, bursts: { limits } } = this;
     if (this.#lent > 0) {
@@ -117,10 +161,13 @@ export class Loan {
       taker.progress !== this.#stoppedAt;
   }
 
-  /** A delivery of `bytes` was added to the list, which is above its bound. */
+  /**
+   * Called when a delivery of `bytes` was added to a queue that is above its limit. Borrows memory
+   * for it, or drops the oldest deliveries.
+   */
   added(key: BurstKey, bytes: number): void {
     const { bursts, granted, lent, taker: { progress } } = this;
-    if (!granted && lent === 0) return this.#bound();
+    if (!granted && lent === 0) return this.#enforceLimit();
     if (progress !== this.#seenAt) this.#onTrust = 0;
     this.#seenAt = progress;
     this.#onTrust += bytes + PLACE_BYTES;
@@ -129,7 +176,7 @@ export class Loan {
     this.#lent += bytes + this.overhead;
     this.#largest = Math.max(this.#largest, bytes);
     bursts.count(key, bytes, 1);
-    if (this.#look === undefined) {
+    if (this.#checkTimer === undefined) {
       bursts.loans.add(this);
       this.#watch(0);
     }
@@ -137,7 +184,10 @@ export class Loan {
     bursts.makeRoom();
   }
 
-  /** The list is shorter: what has moved within the bound is paid back. */
+  /**
+   * Called when the queue has become shorter. Returns to the pool the memory of the deliveries that
+   * now fit within the queue's limit.
+   */
   taken(): void {
     const { list } = this;
     while (this.#lent > 0) {
@@ -147,7 +197,10 @@ export class Loan {
     }
   }
 
-  /** Drops the oldest deliveries until no more than `most` is lent; the newest one always stays. */
+  /**
+   * Drops the oldest deliveries until at most `most` bytes are borrowed. The newest delivery is
+   * never dropped.
+   */
   shrink(most: number): void {
     while (this.#lent > most) {
       if (this.list.length > 1 && this.list.excess > 0) this.list.dropOldest();
@@ -161,26 +214,30 @@ export class Loan {
     this.bursts.count(this.#keys.shift()!, bytes, -1);
     if (this.#lent > 0) return;
     this.bursts.loans.delete(this);
-    this.#look?.cancel();
-    this.#look = undefined;
+    this.#checkTimer?.cancel();
+    this.#checkTimer = undefined;
     this.#largest = 0;
   }
 
-  #bound(): void {
+  #enforceLimit(): void {
     const { list } = this;
     while (list.excess > 0 && list.length > 1) list.dropOldest();
   }
 
-  /** Looks are counted and not timed: time in which the broker stood still is not the taker's. */
-  #watch(stoodMs: number): void {
+  /**
+   * Checks the reader's progress periodically, and takes back the borrowed memory if it has
+   * stopped. `stalledMs` adds up check intervals and not clock time, so that a pause of the broker
+   * itself does not count against the reader.
+   */
+  #watch(stalledMs: number): void {
     const { taker, bursts: { limits, timers } } = this;
-    const lookMs = Math.min(LOOK_MS, limits.writeTimeoutMs ?? LOOK_MS);
+    const checkMs = Math.min(CHECK_MS, limits.writeTimeoutMs ?? CHECK_MS);
     const { progress } = taker;
-    this.#look = timers.after(lookMs, () => {
+    this.#checkTimer = timers.after(checkMs, () => {
       if (taker.progress !== progress) return this.#watch(0);
       const unseen = taker.mayBeReading ? UNSEEN_BYTES : this.#largest;
-      if (taker.connected && stoodMs < readingMs(unseen, limits.slowestReader)) {
-        return this.#watch(stoodMs + lookMs);
+      if (taker.connected && stalledMs < readingMs(unseen, limits.slowestReader)) {
+        return this.#watch(stalledMs + checkMs);
       }
       this.#stoppedAt = progress;
       this.shrink(0);

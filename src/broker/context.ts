@@ -7,7 +7,7 @@ import type { Counters } from "./counters.ts";
 import type { AckDrain } from "./drain.ts";
 import type { Bursts } from "./bursts.ts";
 
-/** What every part of the broker core is given. */
+/** The services and settings that all components of the broker core share. */
 export interface Context {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -15,7 +15,10 @@ export interface Context {
   readonly ids: Ids;
   readonly limits: Limits;
   readonly counters: Counters;
-  /** `broker.session.ack_commit_interval`: how long acknowledgements may wait to be written. */
+  /**
+   * The value of `broker.session.ack_commit_interval`: the longest time, in ms, that an
+   * acknowledgement waits before it is written to storage.
+   */
   readonly ackCommitIntervalMs: number;
   readonly drain: AckDrain;
   readonly bursts: Bursts;

@@ -1,21 +1,27 @@
 import type { AppendStore, LatestStore, Provider, QueueStore } from "../storage/contract.ts";
 import type { Message, Offset } from "../storage/record.ts";
 
-/** A channel as a publish sees it: where the record is stored, and whom to tell when it is. */
+/**
+ * The part of a channel that the publish path uses: the store to write a record to, and the
+ * callback for a stored record.
+ */
 export type Destination = AppendDestination | LatestDestination | QueueDestination;
 
 interface AnyDestination {
   readonly name: string;
   readonly provider: Provider;
   published: number;
-  /** The record is stored, and may be shown to readers. */
+  /** Called when a record has been stored and may be delivered to readers. */
   recorded(offset: Offset, message: Message): void;
 }
 
 interface AppendDestination extends AnyDestination {
   readonly kind: "append";
   readonly store: AppendStore;
-  /** What a record of the topic costs after its answer, as `PublishEntry.reach` counts it. */
+  /**
+   * Returns the fan-out cost of delivering a record on `topic` after it is acknowledged, in the
+   * unit of `PublishEntry.reach`.
+   */
   reach(topic: string): number;
 }
 
@@ -23,7 +29,7 @@ export interface LatestDestination extends AnyDestination {
   readonly kind: "latest";
   readonly store: LatestStore;
   reach(topic: string): number;
-  /** A deletion found no value, and took no offset. */
+  /** Called when a publish deleted a topic that had no value. Such a deletion uses no offset. */
   deletedNothing(message: Message): void;
 }
 

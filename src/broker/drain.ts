@@ -2,19 +2,26 @@ import { errorText, type Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
 import { type Priority, StorageFailure } from "../storage/contract.ts";
 
-/** Something that acknowledgements change and that is written late: a position, a window, removals. */
+/**
+ * State that acknowledgements change and that is written to storage after a delay, such as a read
+ * position, an in-flight window or a list of deletions.
+ */
 export interface Flushable {
-  /** Client and place, for the log. */
+  /** Names the client and the channel or store, for log lines. */
   readonly label: string;
-  /** True when something waits to be written. */
+  /** True if there are changes that have not been written yet. */
   readonly dirty: boolean;
-  /** Writes it. Rejects when the store refuses; it is then dirty again. */
+  /**
+   * Writes the changes to storage. If the write fails, the promise rejects and `dirty` is true
+   * again.
+   */
   flush(priority: Priority): Promise<void>;
 }
 
 /**
- * Writes acknowledgements `broker.session.ack_commit_interval` after the first of them arrived, off
- * the read path. Armed only while something is dirty: an idle broker writes nothing.
+ * Batches the storage writes for acknowledgements. It flushes them
+ * `broker.session.ack_commit_interval` after the first one arrived, outside the code that reads
+ * packets. The timer runs only while there are changes, so an idle broker writes nothing.
  */
 export class AckDrain {
   #dirty = new Set<Flushable>();
@@ -41,7 +48,7 @@ export class AckDrain {
     this.#dirty.delete(flushable);
   }
 
-  /** Writes all that is dirty now; resolves when each is stored or refused. */
+  /** Writes all pending changes now. Resolves when every write has succeeded or failed. */
   async flush(priority: Priority): Promise<void> {
     const dirty = this.#dirty;
     this.#dirty = new Set();
@@ -52,7 +59,10 @@ export class AckDrain {
     await Promise.all(writes);
   }
 
-  /** Writes one now. Never rejects: what is refused is tried again after the interval. */
+  /**
+   * Writes the changes of one `flushable` now. Never rejects: a failed write is retried after the
+   * commit interval.
+   */
   async write(flushable: Flushable, priority: Priority): Promise<void> {
     try {
       await flushable.flush(priority);

@@ -1,10 +1,13 @@
 import { Serial } from "../platform/serial.ts";
 
-/** One first-in-first-out lock per key. A key costs nothing while nobody holds it. */
+/** Provides one FIFO lock for each key. A key uses no memory while its lock is free. */
 export class KeyedLocks {
   readonly #locks = new Map<string, Serial>();
 
-  /** Resolves, in order of calls, to the function that lets the next one in. */
+  /**
+   * Acquires the lock of `key`, in the order of the calls. Resolves to the function that releases
+   * the lock.
+   */
   acquire(key: string): Promise<() => void> {
     const lock = this.#locks.get(key) ?? new Serial();
     this.#locks.set(key, lock);

@@ -2,45 +2,53 @@ import type { Nanoseconds } from "../platform/clock.ts";
 import type { Offset } from "../storage/record.ts";
 import { cutToBytes } from "./refusals/refused_clients.ts";
 
-/** Readers that are remembered; the log is the durable record. */
+/**
+ * The maximum number of readers whose losses are kept in memory. The log has the complete history.
+ */
 export const MOST_LOSSES = 1_000;
 
-/** One time that retention passed a reader's position. */
+/** An event in which retention deleted records that a reader had not read yet. */
 export interface Passing {
-  /** `mqtt:<client id>`, `bridge:<rule>` or `group:<name>`. */
+  /** The reader's name: `mqtt:<client id>`, `bridge:<rule>` or `group:<name>`. */
   readonly reader: string;
   readonly channel: string;
-  /** A connected consumer, a session that came back, an outbound rule, or a group. */
+  /**
+   * The type of reader: a connected consumer, a session that reconnected, an outbound bridge rule,
+   * or a consumer group.
+   */
   readonly kind: "consumer" | "session" | "bridge" | "group";
-  /** The reader was told. */
+  /** True if the reader was notified of the loss. */
   readonly reported: boolean;
   readonly position: Offset;
   readonly floor: Offset;
   readonly at: Nanoseconds;
 }
 
-/** A reader and what it lost in one channel. */
+/** A summary of the records that one reader has lost to retention in one channel. */
 export interface PositionLoss {
   readonly reader: string;
   readonly channel: string;
-  /** These four are of the latest passing. */
+  /** This field and the next three describe the last time that retention overtook the reader. */
   kind: Passing["kind"];
   lastPosition: Offset;
   lastFloor: Offset;
   lastSeen: Nanoseconds;
-  /** Every passing was told to the reader. */
+  /** True if the reader was notified of every loss. */
   reported: boolean;
   count: number;
   recordsMissed: number;
 }
 
 /**
- * Who was passed by retention, bounded: a newcomer to a full record takes the place of whoever lost
- * least, if it lost more itself.
+ * A table of the readers that lost unread records to retention. When the table is full, a new
+ * reader replaces the one that lost the fewest records, but only if it has lost more.
  */
 export class PositionLosses {
   readonly #losses = new Map<string, PositionLoss>();
-  /** Passings of readers that are not, or no more, among the rows. */
+  /**
+   * The number of losses that were not added to the full table or that evicted another reader from
+   * it.
+   */
   untracked = 0;
 
   constructor(private readonly most = MOST_LOSSES) {}
@@ -53,7 +61,7 @@ export class PositionLosses {
     return this.#losses.values();
   }
 
-  /** `longest`: bytes of a reader's name that are kept. */
+  /** Records a loss. The reader's name is truncated to `longest` bytes. */
   add(passing: Passing, longest: number): void {
     const { channel, kind, reported, position, floor, at } = passing;
     const reader = cutToBytes(passing.reader, longest);
@@ -84,7 +92,10 @@ export class PositionLosses {
     });
   }
 
-  /** False: the newcomer lost no more than whoever lost least. */
+  /**
+   * Evicts the reader that lost the fewest records. Returns false and evicts none if every reader
+   * has lost at least `missed` records.
+   */
   #makeRoom(missed: number): boolean {
     this.untracked++;
     let least: string | undefined;

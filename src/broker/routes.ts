@@ -5,7 +5,10 @@ import type { Limits } from "../config/configuration.ts";
 import { Reason, type Refusal } from "./refusals/reason.ts";
 import type { Destination } from "./destination.ts";
 
-/** Where a publish to a topic goes; the same for every publish to it while the broker runs. */
+/**
+ * The destination of a publish. It depends only on the topic, and does not change while the broker
+ * runs.
+ */
 export type Route =
   | { readonly kind: "channel"; readonly channel: Destination }
   | { readonly kind: "broadcast" }
@@ -20,30 +23,30 @@ export type ControlTopic =
   | { readonly verb: "response"; readonly queue: string }
   | { readonly verb: "disconnect" };
 
-/** A channel with the plain filters it claims topics by. */
+/** A channel together with the topic filters that decide which topics it stores. */
 export interface Placement<Channel extends Destination> {
   readonly channel: Channel;
   readonly filters: readonly string[];
-  /** A derived `<queue>__dlq`, which no client publishes into. */
+  /** True for the dead-letter channel of a queue (`<queue>__dlq`). Clients cannot publish to it. */
   readonly deadLetter: boolean;
 }
 
-/** Topics whose route is remembered; publishers repeat topics. */
+/** The maximum number of topics in the route cache. Publishers tend to repeat topics. */
 const CACHED_TOPICS = 8_192;
 
 const RESERVED = "$saguin/";
 const NOT_DEFINED = "this is not a topic saguin defines";
 
 /**
- * The answer to a publish under `$SYS`. Bridges write their state there unasked and nobody can read it,
- * so it ends no connection and is counted as nobody's fault.
+ * The refusal for a publish under `$SYS`. Bridges publish their state there by default and no
+ * client can read it, so this refusal does not close the connection and is not counted as an error.
  */
 export const DROPPED: Refusal = {
   code: Reason.NotAuthorized,
   reason: "what is published under $SYS is dropped",
 };
 
-/** Resolves topics to channels, broadcast, or a refusal that depends on the topic alone. */
+/** Resolves a topic to its route: a channel, a plain broadcast, a control request or a refusal. */
 export class Routes<Channel extends Destination = Destination> {
   readonly #holders: TopicHolders<Placement<Channel>>;
   readonly #byName = new Map<string, Placement<Channel>>();
@@ -70,23 +73,26 @@ export class Routes<Channel extends Destination = Destination> {
     return this.#byName.get(name);
   }
 
-  /** The channel that holds `topic`, dead-letter channels included. */
+  /** Returns the channel that `topic` belongs to, which may be a dead-letter channel. */
   holder(topic: string): Channel | undefined {
     return this.#holders.holder(topic)?.channel;
   }
 
-  /** Channels that a subscription to `filter` is served from or crosses. */
+  /** Returns the channels that hold any topic that `filter` can match. */
   touched(filter: string): Channel[] {
     return this.#holders.touched(filter).map((placement) => placement.channel);
   }
 
-  /** The queue that `filter` lies wholly inside of, unless a more exact channel holds it. */
+  /**
+   * Returns the queue that contains every topic that `filter` matches. Returns undefined if there
+   * is none, or if a more specific channel contains them.
+   */
   insideQueue(filter: string): Channel | undefined {
     const channel = this.#holders.inside(filter)?.value.channel;
     return channel?.kind === "queue" ? channel : undefined;
   }
 
-  /** Where a client's publish to `topic` goes. */
+  /** Returns the route of a client's publish to `topic`. */
   route(topic: string): Route {
     let route = this.#cache.get(topic);
     if (route === undefined) {
@@ -112,7 +118,10 @@ export class Routes<Channel extends Destination = Destination> {
     return { kind: "channel", channel: placement.channel };
   }
 
-  /** What is wrong with `topic` as the destination of any publish, a Will included. */
+  /**
+   * Returns a refusal if no message may be published to `topic`, or undefined if the topic is
+   * valid. This also applies to Wills.
+   */
   topicRefusal(topic: string): Refusal | undefined {
     if (isSystem(topic)) return DROPPED;
     if (utf8Length(topic) > this.limits.maxTopicLength) {
@@ -122,7 +131,8 @@ export class Routes<Channel extends Destination = Destination> {
         limit: "max_topic_length",
       };
     }
-    // The broker's own topics have the levels they have: a queue whose answers are refused is none.
+    // The level limit does not apply to `$saguin/` topics, or a low limit would refuse the
+    // responses of queue workers.
     if (!topic.startsWith(RESERVED) && levels(topic) > this.limits.maxTopicLevels) {
       return {
         code: Reason.TopicNameInvalid,

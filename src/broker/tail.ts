@@ -7,13 +7,16 @@ import {
 } from "../storage/record.ts";
 import { Fifo } from "../platform/fifo.ts";
 
-/** Records and bytes a channel keeps in hand for consumers that are nearly caught up. */
+/**
+ * The maximum number of recent records that a channel caches for consumers that are nearly caught
+ * up. `TAIL_BYTES` limits their total size.
+ */
 export const TAIL_RECORDS = 256;
 const TAIL_BYTES = 1024 * 1024;
 
 /**
- * The newest records of a channel, contiguous, so that a consumer waiting only for its window does not
- * read a disk. Empty while nobody consumes: a channel without readers pays nothing.
+ * Caches a channel's newest records without gaps, so that a consumer that is only slightly behind
+ * needs no disk read. The cache stays empty while the channel has no consumers.
  */
 export class Tail {
   readonly #records = new Fifo<StoredRecord>();
@@ -21,8 +24,9 @@ export class Tail {
   #bytes = 0;
 
   /**
-   * Appends the record just committed and returns it with a payload of its own. A gap (nobody listened
-   * meanwhile) starts the tail afresh.
+   * Appends a record that was just committed, and returns it with its own copy of the payload. If
+   * its offset does not follow the previous one, because the channel had no consumers meanwhile,
+   * the cache is cleared first.
    */
   push(offset: Offset, message: Message): StoredRecord {
     const record = { offset, message: ownedMessage(message) };
@@ -38,7 +42,7 @@ export class Tail {
     return record;
   }
 
-  /** The record at `offset` if it is in hand. */
+  /** Returns the record at `offset`, or undefined if it is not cached. */
   at(offset: Offset): StoredRecord | undefined {
     const place = offset - (this.#records.peek()?.offset ?? Infinity);
     return place < 0 ? undefined : this.#records.at(place);

@@ -1,6 +1,6 @@
 /**
- * MQTT 5 reason codes (MQTT 5 2.4), the vocabulary in which the core refuses. The MQTT 3.1.1 listener
- * translates them; other listeners do likewise.
+ * The MQTT 5 reason codes (MQTT 5 2.4). The broker core reports every refusal with one of them, and
+ * the listeners translate them for MQTT 3.1.1 and other protocols.
  */
 export const Reason = {
   Success: 0x00,
@@ -40,15 +40,18 @@ export const Reason = {
 
 export type ReasonCode = typeof Reason[keyof typeof Reason];
 
-/** A request turned away: a value, not an exception. `reason` becomes the Reason String. */
+/**
+ * Describes why a request was refused. It is returned as a value and never thrown. `reason` is sent
+ * as the MQTT Reason String.
+ */
 export interface Refusal {
   readonly code: ReasonCode;
   readonly reason: string;
-  /** What it is counted as, where the name of its code says too little. */
+  /** The metric label for this refusal, if the name of its reason code is not specific enough. */
   readonly counted?: string;
-  /** What the log says in place of `reason`, where the client must not be told. */
+  /** The text to log instead of `reason`, if the real cause must be hidden from the client. */
   readonly cause?: string;
-  /** The key of the limit that refused; `reason` has its value. */
+  /** The configuration key of the limit that was exceeded. `reason` contains the limit's value. */
   readonly limit?: string;
   /** The storage has failed or its disk is full, so the same publish may succeed later. */
   readonly storageAway?: true;
@@ -56,7 +59,7 @@ export interface Refusal {
   readonly passedOn?: true;
 }
 
-/** The names that MQTT 5 gives its codes of refusal, in lower case: what refusals are counted as. */
+/** The MQTT 5 names of the error reason codes, in lower case. They are used as metric labels. */
 const NAMES: Readonly<Partial<Record<ReasonCode, string>>> = {
   [Reason.UnspecifiedError]: "unspecified error",
   [Reason.MalformedPacket]: "malformed packet",
@@ -88,7 +91,10 @@ const NAMES: Readonly<Partial<Record<ReasonCode, string>>> = {
   [Reason.MaximumConnectTime]: "maximum connect time",
 };
 
-/** What a refusal is counted and listed as: one of a closed set, never its Reason String. */
+/**
+ * Returns the label under which a refusal is counted and listed. The label comes from a fixed set,
+ * and is never the free-form Reason String.
+ */
 export function refusalName({ code, counted }: Pick<Refusal, "code" | "counted">): string {
   return counted ?? NAMES[code] ?? "rejected";
 }

@@ -2,27 +2,30 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 
 export const MOST_RECENT = 100;
 
-/** What somebody was refused. */
+/** The details of one refused operation, kept for operators to inspect. */
 export interface RefusalTrace {
-  /** A request is any other method of AMQP. */
+  /** The type of the refused operation. "request" stands for any other AMQP method. */
   readonly what: "connection" | "publish" | "subscription" | "request";
   readonly clientId: string;
   readonly user: string;
-  /** The topic or the filter; empty where there is none. */
+  /** The topic or topic filter, or empty if the operation has none. */
   readonly topic: string;
-  /** What it is counted as. */
+  /** The metric label under which the refusal is counted. */
   readonly reason: string;
-  /** The sentence of the log. */
+  /** The full explanation, as it appears in the log. */
   readonly detail: string;
   readonly lastSeen: Nanoseconds;
 }
 
 type CountedRefusal = RefusalTrace & { readonly count: number };
 
-/** The last hundred refusals. One that is repeated is counted in one row, so that it hides no others. */
+/**
+ * Keeps the last hundred distinct refusals. A repeated refusal only increases the count of its row,
+ * so that it does not push out the others.
+ */
 export class RecentRefusals {
   readonly #rows = new Map<string, CountedRefusal>();
-  /** Since the start. */
+  /** The number of refusals since the broker started. */
   total = 0;
 
   add(trace: RefusalTrace): void {

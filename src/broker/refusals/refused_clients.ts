@@ -1,28 +1,31 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 
-/** Clients that are remembered to have been refused. */
+/** The maximum number of clients in the table of refused clients. */
 export const MOST_REFUSED = 1_000;
 
 /** A client and how often it was refused. */
 export interface RefusedClient {
-  /** Empty where it was refused before its id was known. */
+  /** The client id, or empty if the client was refused before its id was known. */
   readonly clientId: string;
   count: number;
-  /** These three are of the latest refusal. */
+  /** This field and the next two describe the client's most recent refusal. */
   user: string;
   reason: string;
   lastSeen: Nanoseconds;
 }
 
 /**
- * Whose connections were refused or ended by a refusal, bounded: a newcomer to a full record takes the
- * place of a client refused exactly once, if there is one.
+ * Counts refusals for each client, in a table of limited size. When the table is full, a new client
+ * replaces one that was refused exactly once. If there is no such client, the new one is not added.
  */
 export class RefusedClients {
   readonly #clients = new Map<string, RefusedClient>();
-  /** Those refused exactly once. */
+  /** The ids of the clients that were refused exactly once. */
   readonly #once = new Set<string>();
-  /** Refusals of clients that are not, or no more, among the rows. */
+  /**
+   * The number of refusals that were not added to the full table or that evicted another client
+   * from it.
+   */
   untracked = 0;
 
   constructor(private readonly most = MOST_REFUSED) {}
@@ -35,7 +38,9 @@ export class RefusedClients {
     return this.#clients.values();
   }
 
-  /** `longest`: bytes of a client id or a user name that are kept. */
+  /**
+   * Counts a refusal of a client. The client id and the user name are truncated to `longest` bytes.
+   */
   add(clientId: string, user: string, reason: string, at: Nanoseconds, longest: number): void {
     const id = cutToBytes(clientId, longest);
     const known = this.#clients.get(id);
@@ -63,7 +68,7 @@ export class RefusedClients {
   }
 }
 
-/** The beginning of `text` that takes at most `longest` bytes as UTF-8. */
+/** Truncates `text` so that its UTF-8 encoding has at most `longest` bytes. */
 export function cutToBytes(text: string, longest: number): string {
   if (text.length * 3 <= longest) return text;
   const bytes = new Uint8Array(longest);

@@ -1,4 +1,7 @@
-/** What a refusal leaves behind: a count by reason, a count by client, a row among the recent ones. */
+/**
+ * Records refusals in the counters by reason, in the tables by client, and in the list of recent
+ * refusals.
+ */
 import type { OverRate, Spender } from "../../auth/publish_rates.ts";
 import type { Log } from "../../platform/log.ts";
 import type { Context } from "../context.ts";
@@ -6,10 +9,16 @@ import { Reason, type ReasonCode, type Refusal, refusalName } from "./reason.ts"
 import type { RefusalTrace } from "./recent_refusals.ts";
 import { cutToBytes } from "./refused_clients.ts";
 
-/** Bytes that are kept of each text, since clients choose them. */
+/**
+ * The maximum length in bytes of each recorded text. Clients choose these texts, so their length
+ * must be limited.
+ */
 const LONGEST_TEXT_BYTES = 512;
 
-/** Endings that refuse nothing that the client did. */
+/**
+ * The reason codes for closing a connection that are not counted as refusals, because they reject
+ * no request of the client.
+ */
 const NO_REFUSALS: ReadonlySet<ReasonCode> = new Set([
   Reason.ServerShuttingDown,
   Reason.KeepAliveTimeout,
@@ -23,7 +32,10 @@ interface RefusalSubject {
   readonly topic?: string;
 }
 
-/** A connection was refused at its CONNECT, or ended for a refusal. Its listener writes the log. */
+/**
+ * Records that a CONNECT was refused, or that a connection was closed because of a refusal. The
+ * listener writes the log line.
+ */
 export function refusedConnection(context: Context, who: RefusalSubject, refusal: Refusal): void {
   if (NO_REFUSALS.has(refusal.code)) return;
   const { counters, limits } = context;
@@ -47,7 +59,7 @@ export function refusedPublish(context: Context, who: RefusalSubject, refusal: R
   });
 }
 
-/** Keeps a refusal among the recent ones. */
+/** Adds an MQTT refusal to the list of recent refusals, and returns its entry. */
 export function traceRefusal(
   context: Context,
   what: RefusalTrace["what"],
@@ -65,7 +77,7 @@ export function traceRefusal(
   });
 }
 
-/** The same in the words of any protocol. */
+/** Adds a refusal of any protocol to the list of recent refusals, and returns its entry. */
 export function keepRefusal(
   { counters, clock }: Context,
   { what, clientId, user, topic, reason, detail }: Omit<RefusalTrace, "lastSeen">,
@@ -83,7 +95,10 @@ export function keepRefusal(
   return trace;
 }
 
-/** The refusal of a publish that cannot wait for its client's rate. */
+/**
+ * Builds the refusal for a publish whose client is too far over its rate limit to be slowed down
+ * instead.
+ */
 export function rateRefusal({ limit, perSecond }: OverRate): Refusal {
   return {
     code: Reason.QuotaExceeded,
