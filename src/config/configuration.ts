@@ -5,23 +5,19 @@
  */
 import type { PostgresqlUrl } from "./postgresql_url.ts";
 import type { IngestTable } from "./ingest_table.ts";
-import type { LogLevel } from "../platform/log.ts";
 import type { Address } from "./address.ts";
+import type { Fields } from "./fields.ts";
 import type { Place } from "./finding.ts";
 import type { BridgeConfiguration } from "./bridges.ts";
 import type { NamedFiles } from "./named_files.ts";
 
 export type { Address, Place };
 
-export interface Configuration {
+export interface Configuration extends Fields<"broker"> {
   /** The path given on the command line. */
   readonly file: string;
   /** For messages about a file that the configuration names. */
   readonly files: NamedFiles;
-  readonly brokerId: string;
-  readonly logLevel: LogLevel;
-  readonly pidFile: string | undefined;
-  readonly standby: boolean;
   readonly mqtt: MqttConfiguration;
   /** Undefined: nothing of operations listens. */
   readonly operations: OperationsConfiguration | undefined;
@@ -45,14 +41,11 @@ export interface Configuration {
 
 // ------------------------------------------------------------------------------------------- listeners
 
-export interface MqttConfiguration {
+export interface MqttConfiguration extends Fields<"broker.mqtt"> {
   /** At least one; with no listener written, the plain default on port 1883. */
   readonly listeners: readonly MqttListenerConfiguration[];
   /** Protocol level: 4 is MQTT 3.1.1, 5 is MQTT 5. */
   readonly minProtocolVersion: 3 | 4 | 5;
-  /** How often the `$SYS` topics are brought up to date; undefined: there are none. */
-  readonly sysIntervalMs: number | undefined;
-  readonly aclFile: string | undefined;
 }
 
 export type MqttListenerConfiguration =
@@ -99,13 +92,9 @@ export interface UnixListenerConfiguration extends ListenerBase {
   readonly proxyProtocol: boolean;
 }
 
-export interface OperationsConfiguration {
+export interface OperationsConfiguration extends Fields<"broker.operations"> {
   /** At least one. */
   readonly listeners: readonly OperationsListenerConfiguration[];
-  /** At least a minute. */
-  readonly minScrapeIntervalMs: number;
-  /** Operators may change things. Some listener has a password file then. */
-  readonly actions: boolean;
 }
 
 export type OperationsListenerConfiguration =
@@ -143,35 +132,14 @@ export interface TlsConfiguration {
   readonly requireCertificate: boolean;
 }
 
-export interface AmqpConfiguration {
+export interface AmqpConfiguration extends Fields<"broker.amqp"> {
   /** At least one. */
   readonly listeners: readonly TcpListenerConfiguration[];
-  /** A sqlite provider. */
-  readonly storage: string;
-  readonly vhost: string;
-  readonly channelMax: number;
-  readonly frameMax: number;
-  /** A whole number of seconds, in milliseconds; undefined: none is offered. */
-  readonly heartbeatMs: number | undefined;
-  readonly handshakeTimeoutMs: number;
-  readonly maxReady: number;
-  readonly maxReadyBytes: number | undefined;
-  /** No more than its provider holds. */
+  /** The largest message body in bytes. It is never more than `max_bytes` of the provider. */
   readonly maxMessageSize: number;
-  readonly maxUnacked: number;
-  readonly maxObjects: number;
-  readonly publishBatch: number;
-  readonly outboundHighWater: number;
-  readonly crossing: boolean;
-  /** What happens to an MQTT publish whose copy a durable queue has no room for. */
-  readonly whenFull: "refuse" | "skip";
-  readonly requeueCountsAttempt: boolean;
 }
 
-export interface IngestConfiguration {
-  /** A sqlite provider. */
-  readonly storage: string;
-  readonly includeAmqp: boolean;
+export interface IngestConfiguration extends Fields<"ingest"> {
   /** At least one, in the order of the file. */
   readonly routes: readonly IngestRoute[];
   /** Every table that a route names, in the order of the first one that does. */
@@ -192,9 +160,7 @@ export interface IngestTableConfiguration extends IngestTable {
 
 // ----------------------------------------------------------------------------------------- storage
 
-export interface StorageConfiguration {
-  /** The provider of everything that names none. */
-  readonly default: string;
+export interface StorageConfiguration extends Fields<"broker.storage"> {
   /** By name; every provider written, also those that nothing uses. */
   readonly providers: ReadonlyMap<string, ProviderConfiguration>;
 }
@@ -204,45 +170,32 @@ export type ProviderConfiguration =
   | SqliteProviderConfiguration
   | PostgresqlProviderConfiguration;
 
-interface ProviderBase {
+/** The fields that a provider of the given type has without any conversion. */
+type ProviderBase<Type extends string> = Fields<"broker.storage.providers.*", Type> & {
   readonly name: string;
   readonly place: Place;
-  readonly maxBytes: number | undefined;
-}
+};
 
-export interface MemoryProviderConfiguration extends ProviderBase {
+export interface MemoryProviderConfiguration extends ProviderBase<"memory"> {
   readonly type: "memory";
-  /** Absolute; undefined for `none`. */
+  /** The absolute path of the snapshot directory, or undefined for `none`. */
   readonly snapshotDir: string | undefined;
 }
 
-export interface PostgresqlProviderConfiguration extends ProviderBase {
+export interface PostgresqlProviderConfiguration extends ProviderBase<"postgresql"> {
   readonly type: "postgresql";
   readonly url: PostgresqlUrl;
-  readonly passwordFile: string | undefined;
-  readonly schema: string;
-  readonly acknowledge: "committed" | "synced" | "replicated";
-  readonly poolSize: number;
-  readonly leaseMs: number;
-  readonly waitMs: number;
-  readonly statementTimeoutMs: number;
 }
 
-export interface SqliteProviderConfiguration extends ProviderBase {
+export interface SqliteProviderConfiguration extends ProviderBase<"sqlite"> {
   readonly type: "sqlite";
-  /** Absolute, cleaned of `.`, `..` and doubled slashes. */
+  /** The absolute path of the database, without `.`, `..` or doubled slashes. */
   readonly filePath: string;
-  /** `synced`: a publish is answered after the fsync of its group. */
+  /** With `synced`, a publish is acknowledged only after the fsync of its transaction. */
   readonly acknowledge: "committed" | "synced";
   readonly publishCommit: PublishCommit;
-  /** 0 to 8; 0 puts reads on the write connection. */
-  readonly readConnections: number;
-  readonly flushIntervalMs: number;
-  /** Of a file that is created; one that exists keeps its own. */
+  /** The page size in bytes for a new database file. An existing file keeps its page size. */
   readonly pageSize?: number;
-  readonly lockTimeoutMs: number;
-  readonly fileMode?: number;
-  readonly fileGroup?: string;
 }
 
 /**
@@ -257,63 +210,11 @@ export type PublishCommit =
   | { readonly kind: "each" }
   | { readonly kind: "interval"; readonly intervalMs: number; readonly maxRecords: number };
 
-export interface RetainedConfiguration {
-  readonly storage: string;
-  readonly retentionPeriodMs: number | undefined;
-}
-
-export interface ExactlyOnceConfiguration {
-  readonly maxInflightPerClient: number;
-  readonly expiresAfterMs: number;
-}
-
-export interface ShareConfiguration {
-  /** Undefined: a group's backlog lives as long as a member session that could collect it. */
-  readonly expiresAfterMs: number | undefined;
-  /** Groups get the records of append channels however old they are. */
-  readonly deliverExpired: boolean;
-}
-
-export interface SessionConfiguration {
-  readonly storage: string;
-  readonly ackCommitIntervalMs: number;
-  readonly willGraceMs: number | undefined;
-}
-
-// ------------------------------------------------------------------------------------------ limits
-
-export interface Limits {
-  /** Bytes of one whole MQTT packet. */
-  readonly maxMessageSize: number;
-  /** UTF-8 bytes. */
-  readonly maxTopicLength: number;
-  readonly maxTopicLevels: number;
-  /** UTF-8 bytes. */
-  readonly maxClientIdLength: number;
-  readonly maxHeaderCount: number;
-  readonly maxHeaderBytes: number;
-  readonly maxConnections: number;
-  readonly maxSubscriptions: number;
-  /** A whole number of seconds, in milliseconds. */
-  readonly maxSessionExpiryMs: number;
-  /** A whole number of seconds, in milliseconds; undefined: no ceiling. */
-  readonly maxKeepaliveMs: number | undefined;
-  /** Messages a second for one client id; undefined: no bound. */
-  readonly publishRate: number | undefined;
-  /** Bytes a second for one client id; undefined: no bound. */
-  readonly publishBytes: number | undefined;
-  /** Undefined: no deadline. */
-  readonly writeTimeoutMs: number | undefined;
-  readonly connectTimeoutMs: number;
-  readonly maxConnectSize: number;
-  /** Connections a second for one MQTT listener; undefined: no bound. */
-  readonly maxConnectRate: number | undefined;
-  readonly sessionQueueBytes: number;
-  /** 0: nothing waits above `sessionQueueBytes`. */
-  readonly burstBytes: number;
-  /** Bytes a second. */
-  readonly slowestReader: number | undefined;
-}
+export type RetainedConfiguration = Fields<"broker.retained">;
+export type ExactlyOnceConfiguration = Fields<"broker.qos2">;
+export type ShareConfiguration = Fields<"broker.share">;
+export type SessionConfiguration = Fields<"broker.session">;
+export type Limits = Fields<"broker.limits">;
 
 // ---------------------------------------------------------------------------------------- channels
 

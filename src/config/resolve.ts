@@ -3,7 +3,6 @@ import { type PostgresqlUrl, readUrl } from "./postgresql_url.ts";
 import { expandBraces } from "../topics/braces.ts";
 import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../topics/dead_letter.ts";
 import { isFault } from "../topics/filter.ts";
-import type { LogLevel } from "../platform/log.ts";
 import { parseAddress } from "./address.ts";
 import { resolveBridge } from "./bridges.ts";
 import { type ListenerBlock, listenersOf } from "./checks/listeners.ts";
@@ -17,7 +16,6 @@ import type {
   Configuration,
   IngestConfiguration,
   IngestRoute,
-  Limits,
   MqttConfiguration,
   MqttListenerConfiguration,
   OperationsConfiguration,
@@ -27,6 +25,7 @@ import type {
   QueueChannelConfiguration,
   TlsConfiguration,
 } from "./configuration.ts";
+import { fieldsOf } from "./fields.ts";
 import { NamedFiles } from "./named_files.ts";
 import type { Block, Settings } from "./settings.ts";
 import { DEFAULT_MQTT_ADDRESS } from "./table/listeners.ts";
@@ -35,42 +34,23 @@ import { DEFAULT_MQTT_ADDRESS } from "./table/listeners.ts";
 export function resolve(settings: Settings, file: string): Configuration {
   const broker = settings.block("broker");
   const storage = broker.block("storage");
-  const retained = broker.block("retained");
-  const qos2 = broker.block("qos2");
-  const session = broker.block("session");
   return {
     file,
     files: new NamedFiles(settings),
-    brokerId: text(broker, "id"),
-    logLevel: text(broker, "log_level") as LogLevel,
-    standby: broker.flag("standby") === true,
-    pidFile: broker.text("pid_file"),
+    ...fieldsOf(broker, "broker"),
     mqtt: resolveMqtt(broker.block("mqtt")),
     operations: resolveOperations(broker.blocks.get("operations")),
     storage: {
-      default: text(storage, "default"),
+      ...fieldsOf(storage, "broker.storage"),
       providers: new Map(
         storage.list("providers").map((block) => [block.name, resolveProvider(block)]),
       ),
     },
-    retained: {
-      storage: text(retained, "storage"),
-      retentionPeriodMs: retained.number("retention_period"),
-    },
-    qos2: {
-      maxInflightPerClient: number(qos2, "max_inflight_per_client"),
-      expiresAfterMs: number(qos2, "expires_after"),
-    },
-    share: {
-      expiresAfterMs: broker.blocks.get("share")?.number("expires_after"),
-      deliverExpired: broker.blocks.get("share")?.flag("deliver_expired") === true,
-    },
-    session: {
-      storage: text(session, "storage"),
-      willGraceMs: session.number("will_grace"),
-      ackCommitIntervalMs: number(session, "ack_commit_interval"),
-    },
-    limits: resolveLimits(broker.block("limits")),
+    retained: fieldsOf(broker.block("retained"), "broker.retained"),
+    qos2: fieldsOf(broker.block("qos2"), "broker.qos2"),
+    share: fieldsOf(broker.block("share"), "broker.share"),
+    session: fieldsOf(broker.block("session"), "broker.session"),
+    limits: fieldsOf(broker.block("limits"), "broker.limits"),
     amqp: resolveAmqp(broker),
     ingest: resolveIngest(settings.blocks.get("ingest")),
     bridges: settings.list("bridges").map(resolveBridge),
@@ -83,6 +63,7 @@ function resolveMqtt(mqtt: Block): MqttConfiguration {
     resolveListener(listener, mqtt)
   );
   return {
+    ...fieldsOf(mqtt, "broker.mqtt"),
     listeners: listeners.length > 0 ? listeners : [{
       kind: "tcp",
       name: "tcp",
@@ -92,8 +73,6 @@ function resolveMqtt(mqtt: Block): MqttConfiguration {
       ...credentials(undefined, mqtt),
     }],
     minProtocolVersion: protocolLevel(mqtt.text("min_protocol_version")),
-    sysIntervalMs: mqtt.number("sys_interval"),
-    aclFile: mqtt.text("acl_file"),
   };
 }
 
@@ -146,27 +125,11 @@ function resolveAmqp(broker: Block): AmqpConfiguration | undefined {
   const listeners = listenersOf(amqp.blocks.get("listen")).map((listener) =>
     resolveListener(listener, mqtt)
   );
+  const fields = fieldsOf(amqp, "broker.amqp");
   return {
+    ...fields,
     listeners: listeners.filter((listener) => listener.kind === "tcp"),
-    storage: text(amqp, "storage"),
-    vhost: text(amqp, "vhost"),
-    channelMax: number(amqp, "channel_max"),
-    frameMax: number(amqp, "frame_max"),
-    heartbeatMs: amqp.number("heartbeat"),
-    handshakeTimeoutMs: number(amqp, "handshake_timeout"),
-    maxReady: number(amqp, "max_ready"),
-    maxReadyBytes: amqp.number("max_ready_bytes"),
-    maxMessageSize: Math.min(
-      number(amqp, "max_message_size"),
-      provider?.number("max_bytes") ?? Infinity,
-    ),
-    maxUnacked: number(amqp, "max_unacked"),
-    maxObjects: number(amqp, "max_objects"),
-    publishBatch: number(amqp, "publish_batch"),
-    outboundHighWater: number(amqp, "outbound_high_water"),
-    crossing: amqp.flag("crossing") === true,
-    whenFull: text(amqp, "when_full") === "skip" ? "skip" : "refuse",
-    requeueCountsAttempt: amqp.flag("requeue_counts_attempt") === true,
+    maxMessageSize: Math.min(fields.maxMessageSize, provider?.number("max_bytes") ?? Infinity),
   };
 }
 
@@ -182,8 +145,7 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
   }));
   const names = new Set(routes.map(({ table }) => table));
   return {
-    storage: text(ingest, "storage"),
-    includeAmqp: ingest.flag("include_amqp") === true,
+    ...fieldsOf(ingest, "ingest"),
     routes,
     tables: [...names].map((name) => {
       const of = blocks.filter((block) => block.text("table") === name);
@@ -219,11 +181,10 @@ function credentials(
 function resolveOperations(operations: Block | undefined): OperationsConfiguration | undefined {
   if (operations === undefined) return undefined;
   return {
+    ...fieldsOf(operations, "broker.operations"),
     listeners: listenersOf(operations.blocks.get("listen")).map((listener) =>
       resolveOperationsListener(listener, operations)
     ),
-    minScrapeIntervalMs: number(operations, "min_scrape_interval"),
-    actions: operations.flag("actions") === true,
   };
 }
 
@@ -264,41 +225,26 @@ function tlsOf(listener: Block): TlsConfiguration | undefined {
 }
 
 function resolveProvider(block: Block): ProviderConfiguration {
-  const base = { name: block.name, place: block.place, maxBytes: block.number("max_bytes") };
-  if (text(block, "type") === "postgresql") {
-    return {
-      ...base,
-      type: "postgresql",
-      url: readUrl(String(block.value("url"))) as PostgresqlUrl,
-      passwordFile: block.text("password_file"),
-      schema: text(block, "schema"),
-      acknowledge: text(block, "acknowledge") as "committed" | "synced" | "replicated",
-      poolSize: number(block, "pool_size"),
-      leaseMs: number(block, "lease"),
-      waitMs: number(block, "wait_for_database"),
-      statementTimeoutMs: number(block, "statement_timeout"),
-    };
+  const path = "broker.storage.providers.*";
+  const base = { name: block.name, place: block.place };
+  const type = text(block, "type");
+  if (type === "postgresql") {
+    const url = readUrl(String(block.value("url"))) as PostgresqlUrl;
+    return { ...base, ...fieldsOf(block, path, type), type, url };
   }
-  if (text(block, "type") === "memory") {
+  if (type === "memory") {
     const directory = block.text("snapshot_dir");
-    return {
-      ...base,
-      type: "memory",
-      snapshotDir: directory === undefined ? undefined : cleanPath(directory),
-    };
+    const snapshotDir = directory === undefined ? undefined : cleanPath(directory);
+    return { ...base, ...fieldsOf(block, path, type), type, snapshotDir };
   }
   return {
     ...base,
+    ...fieldsOf(block, path, "sqlite"),
     type: "sqlite",
     filePath: cleanPath(text(block, "file_path")),
     acknowledge: text(block, "acknowledge") === "synced" ? "synced" : "committed",
     publishCommit: publishCommit(block),
-    readConnections: number(block, "read_connections"),
-    flushIntervalMs: number(block, "flush_interval"),
-    lockTimeoutMs: number(block, "lock_timeout"),
     ...block.settings.has("page_size") && { pageSize: Number(text(block, "page_size")) },
-    ...block.settings.has("file_mode") && { fileMode: parseInt(text(block, "file_mode"), 8) },
-    ...block.settings.has("file_group") && { fileGroup: text(block, "file_group") },
   };
 }
 
@@ -308,30 +254,6 @@ function publishCommit(provider: Block): PublishCommit {
   if (intervalMs === undefined) return { kind: "collecting" };
   const maxRecords = number(provider, "publish_commit_max_records");
   return { kind: "interval", intervalMs, maxRecords };
-}
-
-function resolveLimits(limits: Block): Limits {
-  return {
-    maxMessageSize: number(limits, "max_message_size"),
-    maxTopicLength: number(limits, "max_topic_length"),
-    maxTopicLevels: number(limits, "max_topic_levels"),
-    maxClientIdLength: number(limits, "max_client_id_length"),
-    maxHeaderCount: number(limits, "max_header_count"),
-    maxHeaderBytes: number(limits, "max_header_bytes"),
-    maxConnections: number(limits, "max_connections"),
-    maxSubscriptions: number(limits, "max_subscriptions"),
-    maxSessionExpiryMs: number(limits, "max_session_expiry"),
-    maxKeepaliveMs: limits.number("max_keepalive"),
-    publishRate: limits.number("publish_rate"),
-    publishBytes: limits.number("publish_bytes"),
-    writeTimeoutMs: limits.number("write_timeout"),
-    connectTimeoutMs: number(limits, "connect_timeout"),
-    maxConnectSize: number(limits, "max_connect_size"),
-    maxConnectRate: limits.number("max_connect_rate"),
-    sessionQueueBytes: number(limits, "session_queue_bytes"),
-    burstBytes: number(limits, "burst_bytes"),
-    slowestReader: limits.number("slowest_reader"),
-  };
 }
 
 function resolveChannels(blocks: readonly Block[]): readonly ChannelConfiguration[] {

@@ -48,6 +48,8 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
           maxBytes: undefined,
           type: "sqlite",
           filePath: "/data/b.db",
+          fileMode: undefined,
+          fileGroup: undefined,
           acknowledge: "committed",
           publishCommit: { kind: "collecting" },
           readConnections: 2,

@@ -6,10 +6,11 @@ import { count, file, filter, milliseconds, seconds, size, text, word } from "./
 
 const keep = size("1KiB", undefined, "broadcasts do not wait for the link");
 
-export const BRIDGE_KEYS: readonly Key[] = [
+export const BRIDGE_KEYS = [
   { path: "bridges", kind: { of: "named", noun: "bridge" }, doc: "Links to other brokers." },
   {
     path: "bridges.*.peer",
+    field: false,
     kind: { of: "text", fault: peerFault },
     required: true,
     doc:
@@ -47,12 +48,14 @@ export const BRIDGE_KEYS: readonly Key[] = [
   { path: "bridges.*.key_file", kind: file, doc: "Private key of cert_file." },
   {
     path: "bridges.*.protocol_version",
+    field: false,
     kind: word("a protocol version", "auto", "5", "3.1.1"),
     default: "auto",
     doc: "auto speaks MQTT 5, and 3.1.1 with a broker that says it has nothing newer.",
   },
   {
     path: "bridges.*.max_qos",
+    field: false,
     kind: count(1, 2),
     default: "2",
     doc: "The highest QoS on the link; 1 for a broker that hangs up on QoS 2.",
@@ -88,6 +91,7 @@ export const BRIDGE_KEYS: readonly Key[] = [
   },
   {
     path: "bridges.*.keep",
+    field: false,
     kind: keep,
     default: "none",
     doc: "The keep of every outbound rule that states none.",
@@ -149,7 +153,7 @@ export const BRIDGE_KEYS: readonly Key[] = [
     default: { says: "the keep of the bridge" },
     doc: "Broadcasts of this rule wait on the disk up to this size; then the oldest go.",
   },
-];
+] as const satisfies readonly Key[];
 
 function statusTopicFault(topic: string): string | undefined {
   const fault = topicFault(topic);

@@ -12,7 +12,7 @@ const KEEP = "keep everything";
 export const DEFAULT_PERIOD = sameAs("broker.storage.default_retention_period", writeDuration);
 const DEFAULT_BYTES = sameAs("broker.storage.default_retention_bytes", writeSize);
 
-function sameAs(path: string, write: (value: number) => string): Derived {
+function sameAs(path: string, write: (value: number) => string): Required<Derived> {
   return {
     says: path,
     of(_near, root) {

@@ -7,7 +7,7 @@ import { block, count, filter, flag, listeners, optionalBlock, provider } from "
 import { seconds, size, text, word } from "./kinds.ts";
 import { DEFAULT_PROVIDER } from "./storage.ts";
 
-export const EXTENSION_KEYS: readonly Key[] = [
+export const EXTENSION_KEYS = [
   { path: "broker.amqp", kind: optionalBlock, doc: "AMQP 0-9-1; absent, nothing listens." },
   { path: "broker.amqp.listen", kind: block, doc: "The AMQP listeners." },
   { path: "broker.amqp.listen.tcp", kind: listeners, doc: "AMQP over TCP, AMQPS with tls." },
@@ -211,7 +211,7 @@ export const EXTENSION_KEYS: readonly Key[] = [
     default: "none",
     doc: "Age at which a bucket is deleted, from its end.",
   },
-];
+] as const satisfies readonly Key[];
 
 /** A route in one string is split at its last colon: a topic level may hold one. */
 function routeInShort(route: string): readonly (readonly [key: string, text: string])[] {

@@ -94,6 +94,11 @@ export interface Key {
   /** `*` stands for a chosen name; the keys of listeners and rows follow directly after their own. */
   readonly path: string;
   readonly kind: Kind;
+  /**
+   * The name of the key's field in the resolved configuration, if it differs from the name that
+   * `fields.ts` derives. `false` means that the key is resolved by hand.
+   */
+  readonly field?: string | false;
   /** Must be written: always, or where the key `type` beside it is one of these. */
   readonly required?: true | readonly string[];
   /** As it would be written in the file. Neither this nor `required`: the key may be absent. */

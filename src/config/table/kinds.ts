@@ -1,42 +1,71 @@
 /** Short ways to write the kinds of the table, with bounds in the notation of the file. */
 import { LONGEST_DURATION_MS, readDuration, readSize } from "../units.ts";
-import type { Kind } from "./key.ts";
+import type { Kind, KindOf } from "./key.ts";
 
 /** Where no rule gives a highest value: what a Number counts exactly. */
 const UNBOUNDED = Number.MAX_SAFE_INTEGER;
 
-export const text: Kind = { of: "text" };
-export const flag: Kind = { of: "flag" };
-export const path: Kind = { of: "path" };
+export const text = { of: "text" } as const satisfies Kind;
+export const flag = { of: "flag" } as const satisfies Kind;
+export const path = { of: "path" } as const satisfies Kind;
 /** A file that is read at the start. */
-export const file: Kind = { of: "path", read: true };
-export const address: Kind = { of: "address" };
-export const filter: Kind = { of: "filter" };
-export const provider: Kind = { of: "provider" };
-export const block: Kind = { of: "block" };
-export const optionalBlock: Kind = { of: "block", optional: true };
-export const listeners: Kind = { of: "listeners" };
+export const file = { of: "path", read: true } as const satisfies Kind;
+export const address = { of: "address" } as const satisfies Kind;
+export const filter = { of: "filter" } as const satisfies Kind;
+export const provider = { of: "provider" } as const satisfies Kind;
+export const block = { of: "block" } as const satisfies Kind;
+export const optionalBlock = { of: "block", optional: true } as const satisfies Kind;
+export const listeners = { of: "listeners" } as const satisfies Kind;
 
-export function word(noun: string, ...words: readonly string[]): Kind {
+/** A numeric kind. Its type records whether the key accepts `none`, which `fields.ts` needs. */
+type NumericKind<Of extends "count" | "size" | "duration", None> = KindOf<Of> & {
+  readonly none: NoInfer<None>;
+};
+
+export function word<Word extends string>(
+  noun: string,
+  ...words: readonly Word[]
+): { readonly of: "word"; readonly noun: string; readonly words: readonly NoInfer<Word>[] } {
   return { of: "word", noun, words };
 }
 
-export function count(min: number, max = UNBOUNDED, none?: string): Kind {
-  return { of: "count", min, max, none };
+export function count<None extends string | undefined = undefined>(
+  min: number,
+  max = UNBOUNDED,
+  none?: None,
+): NumericKind<"count", None> {
+  return { of: "count", min, max, none: none as None };
 }
 
-export function size(min: string, max?: string, none?: string): Kind {
-  return { of: "size", min: bytes(min), max: max === undefined ? UNBOUNDED : bytes(max), none };
+export function size<None extends string | undefined = undefined>(
+  min: string,
+  max?: string,
+  none?: None,
+): NumericKind<"size", None> {
+  return {
+    of: "size",
+    min: bytes(min),
+    max: max === undefined ? UNBOUNDED : bytes(max),
+    none: none as None,
+  };
 }
 
 /** A duration in whole seconds, at least one. */
-export function seconds(min = "1s", max?: string, none?: string): Kind {
-  return { of: "duration", min: ms(min), max: highest(max), subsecond: false, none };
+export function seconds<None extends string | undefined = undefined>(
+  min = "1s",
+  max?: string,
+  none?: None,
+): NumericKind<"duration", None> {
+  return { of: "duration", min: ms(min), max: highest(max), subsecond: false, none: none as None };
 }
 
 /** A duration that may be written in `ms`. */
-export function milliseconds(min: string, max?: string, none?: string): Kind {
-  return { of: "duration", min: ms(min), max: highest(max), subsecond: true, none };
+export function milliseconds<None extends string | undefined = undefined>(
+  min: string,
+  max?: string,
+  none?: None,
+): NumericKind<"duration", None> {
+  return { of: "duration", min: ms(min), max: highest(max), subsecond: true, none: none as None };
 }
 
 function highest(max: string | undefined): number {

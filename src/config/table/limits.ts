@@ -21,7 +21,7 @@ function against(
   };
 }
 
-export const LIMIT_KEYS: readonly Key[] = [
+export const LIMIT_KEYS = [
   { path: "broker.limits", kind: block, doc: "Bounds on what clients may ask for." },
   {
     path: "broker.limits.max_message_size",
@@ -160,4 +160,4 @@ export const LIMIT_KEYS: readonly Key[] = [
     why: "a reader that is slower than its publishers would fill the memory",
     doc: "Most that waits above session_queue_bytes for all subscribers that read, together.",
   },
-];
+] as const satisfies readonly Key[];

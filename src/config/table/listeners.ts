@@ -120,7 +120,7 @@ export function nameFault(name: string): string | undefined {
   return undefined;
 }
 
-export const LISTENER_KEYS: readonly Key[] = [
+export const LISTENER_KEYS = [
   {
     path: "broker.mqtt.listen",
     kind: block,
@@ -188,6 +188,7 @@ export const LISTENER_KEYS: readonly Key[] = [
   passwordKey("broker.operations.listen.unix", OPERATOR_FILE),
   {
     path: "broker.operations.password_file",
+    field: false,
     kind: file,
     doc: "Operators of every operations listener that names no file of its own.",
   },
@@ -204,7 +205,7 @@ export const LISTENER_KEYS: readonly Key[] = [
     why: "the metrics are gathered at most once a minute",
     doc: "A scrape sooner than this after the last one is answered with the last result.",
   },
-];
+] as const satisfies readonly Key[];
 
 /** `scheme://host[:port]` and nothing else. */
 export function originFault(origin: string): string | undefined {

@@ -2,10 +2,11 @@
 import type { Key } from "./key.ts";
 import { block, file, flag, path, seconds, text, word } from "./kinds.ts";
 
-export const PROCESS_KEYS: readonly Key[] = [
+export const PROCESS_KEYS = [
   { path: "broker", kind: block, doc: "The process, its listeners, its stores and its limits." },
   {
     path: "broker.id",
+    field: "brokerId",
     kind: text,
     required: true,
     doc: "Name of this broker in every log line and in the metrics; it is never generated.",
@@ -31,11 +32,13 @@ export const PROCESS_KEYS: readonly Key[] = [
   { path: "broker.mqtt", kind: block, doc: "MQTT listeners and what holds for all of them." },
   {
     path: "broker.mqtt.password_file",
+    field: false,
     kind: file,
     doc: "Users of every listener that names no password file of its own.",
   },
   {
     path: "broker.mqtt.allow_anonymous",
+    field: false,
     kind: flag,
     default: { says: "true without a password file in force, false with one" },
     doc: "Whether a client that offers no user name is admitted.",
@@ -53,8 +56,9 @@ export const PROCESS_KEYS: readonly Key[] = [
   },
   {
     path: "broker.mqtt.min_protocol_version",
+    field: false,
     kind: word("a protocol version this broker speaks", "3.1", "3.1.1", "5"),
     default: "3.1",
     doc: "The oldest MQTT version that may connect.",
   },
-];
+] as const satisfies readonly Key[];

@@ -8,7 +8,7 @@ import { LIMIT_KEYS } from "./limits.ts";
 import { PROCESS_KEYS } from "./process.ts";
 import { STORAGE_KEYS } from "./storage.ts";
 
-export const SCHEMA: readonly Key[] = [
+const ROWS = [
   ...PROCESS_KEYS,
   ...LISTENER_KEYS,
   ...STORAGE_KEYS,
@@ -16,7 +16,12 @@ export const SCHEMA: readonly Key[] = [
   ...CHANNEL_KEYS,
   ...BRIDGE_KEYS,
   ...EXTENSION_KEYS,
-];
+] as const;
+
+/** The union of all rows. A row that is written out keeps its literal path and kind. */
+export type KeyRow = (typeof ROWS)[number];
+
+export const SCHEMA: readonly Key[] = ROWS;
 
 /** The table as a tree: what may stand under a key. */
 export interface SchemaNode {
@@ -51,3 +56,12 @@ function grow(keys: readonly Key[]): SchemaNode {
 }
 
 export const SCHEMA_ROOT: SchemaNode = grow(SCHEMA);
+
+/** Returns the node of a path of the key tables, such as `bridges.*`. */
+export function schemaAt(path: string): SchemaNode {
+  return path.split(".").reduce((node, segment) => {
+    const child = node.children.get(segment);
+    if (child === undefined) throw new TypeError(`${path} is not in the table`);
+    return child;
+  }, SCHEMA_ROOT);
+}

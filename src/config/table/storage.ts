@@ -14,11 +14,11 @@ import {
   word,
 } from "./kinds.ts";
 
-const SQLITE: readonly string[] = ["sqlite"];
-const POSTGRESQL: readonly string[] = ["postgresql"];
+const SQLITE = ["sqlite"] as const;
+const POSTGRESQL = ["postgresql"] as const;
 
 /** A store or channel that names no provider is kept on the default one. */
-export const DEFAULT_PROVIDER: Derived = {
+export const DEFAULT_PROVIDER: Required<Derived> = {
   says: "broker.storage.default",
   of: (_near, root) => {
     const name = root("broker.storage.default");
@@ -28,7 +28,7 @@ export const DEFAULT_PROVIDER: Derived = {
 
 const KEEP = "keep everything";
 
-export const STORAGE_KEYS: readonly Key[] = [
+export const STORAGE_KEYS = [
   { path: "broker.storage", kind: block, doc: "Where things are kept, and for how long." },
   {
     path: "broker.storage.default",
@@ -38,12 +38,14 @@ export const STORAGE_KEYS: readonly Key[] = [
   },
   {
     path: "broker.storage.default_retention_period",
+    field: false,
     kind: seconds("1s", undefined, KEEP),
     required: true,
     doc: "How long append records and latest values are kept where a channel says nothing.",
   },
   {
     path: "broker.storage.default_retention_bytes",
+    field: false,
     kind: size("1", undefined, KEEP),
     required: true,
     doc: "How many bytes of records an append channel keeps where it says nothing.",
@@ -63,6 +65,7 @@ export const STORAGE_KEYS: readonly Key[] = [
   },
   {
     path: "broker.storage.providers.*.file_path",
+    field: false,
     kind: path,
     required: SQLITE,
     only: SQLITE,
@@ -89,6 +92,7 @@ export const STORAGE_KEYS: readonly Key[] = [
   },
   {
     path: "broker.storage.providers.*.snapshot_dir",
+    field: false,
     kind: { of: "path", none: "a stop or a crash loses everything" },
     required: ["memory"],
     only: ["memory"],
@@ -112,12 +116,14 @@ export const STORAGE_KEYS: readonly Key[] = [
   },
   {
     path: "broker.storage.providers.*.publish_commit_interval",
+    field: false,
     kind: milliseconds("1ms", "1s", "one transaction for each publish"),
     only: SQLITE,
     doc: "How long a transaction waits for more publishes; absent, only while the last commits.",
   },
   {
     path: "broker.storage.providers.*.publish_commit_max_records",
+    field: false,
     kind: count(2),
     only: SQLITE,
     doc: "Records that close a transaction before its interval has passed.",
@@ -131,6 +137,7 @@ export const STORAGE_KEYS: readonly Key[] = [
   },
   {
     path: "broker.storage.providers.*.page_size",
+    field: false,
     kind: word("a page size", "512", "1024", "2048", "4096"),
     default: { says: "4096" },
     only: SQLITE,
@@ -147,6 +154,7 @@ export const STORAGE_KEYS: readonly Key[] = [
   },
   {
     path: "broker.storage.providers.*.url",
+    field: false,
     kind: { of: "text", fault: urlFault },
     required: POSTGRESQL,
     only: POSTGRESQL,
@@ -184,6 +192,7 @@ export const STORAGE_KEYS: readonly Key[] = [
   },
   {
     path: "broker.storage.providers.*.wait_for_database",
+    field: "waitMs",
     kind: seconds("1s", "1h"),
     default: "15s",
     only: POSTGRESQL,
@@ -273,4 +282,4 @@ export const STORAGE_KEYS: readonly Key[] = [
     default: "200ms",
     doc: "Longest that an acknowledgement from a client waits to be written down.",
   },
-];
+] as const satisfies readonly Key[];
