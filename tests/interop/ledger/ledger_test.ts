@@ -12,9 +12,10 @@ import { allPairs, pairsOf } from "./coverage.ts";
 import { describePlan } from "./plan.ts";
 import { play } from "./play.ts";
 
-/** Release 6d4f713 fails the first five as their comments say. The others complete the coverage. */
+/** Release 6d4f713 fails the first six as their comments say. The others complete the coverage. */
 const SEEDS = [
-  36, // A full disk loses acknowledged broadcasts.
+  1755, // A full disk loses acknowledged broadcasts.
+  36, // The broker does not start again on a full disk.
   179, // QoS 2 records come twice after an orderly stop.
   282, // After a kill, packet identifiers collide and a QoS 2 message is lost.
   171, // A migration through snapshots loses sessions and what they were owed.
