@@ -44,10 +44,10 @@ export class Replacing {
     const { shares } = deps;
     const names = [...old.subscriptions.keys()].filter((filter) => filter.startsWith("$share/"));
     const unlock = await shares.lock(names);
-    const endingGroups = old.lifetime.stored ? shares.lastOf(old, names) : [];
+    const deletedGroups = old.lifetime.stored ? shares.lastOf(old, names) : [];
     try {
-      const rows = await storeReturns(old, store, endingGroups);
-      const groups = endingGroups.map((name) => shares.image(name));
+      const rows = await storeReturns(old, store, deletedGroups);
+      const groups = deletedGroups.map((name) => shares.image(name));
       old.lifetime.frozen = true;
       return new Replacing(old, store, deps, rows, groups, unlock);
     } catch (error) {
@@ -107,12 +107,12 @@ export class Replacing {
 async function storeReturns(
   old: Session,
   store: SessionStore,
-  endingGroups: readonly string[],
+  deletedGroups: readonly string[],
 ): Promise<readonly Returning[]> {
   const reader = logReaders.of(old);
   if (!old.lifetime.stored || reader === undefined) return [];
   const rows = handedAtEnd(reader.window).returning
-    .filter(({ group }) => group.kept && !endingGroups.includes(group.name));
+    .filter(({ group }) => group.kept && !deletedGroups.includes(group.name));
   if (rows.length === 0) return rows;
   const returned = rows.map(({ group, offset }) => ({ group: group.name, offset }));
   try {
