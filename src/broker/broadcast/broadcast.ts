@@ -7,31 +7,44 @@ import { liveQueues } from "./live_queue.ts";
 import { PublishOrder } from "./publish_order.ts";
 import type { Provider } from "../../storage/contract.ts";
 
-/** Topics whose subscribers are remembered between two changes of any subscription... */
+/**
+ * The maximum number of topics whose subscriber lists are cached. Any change of a subscription
+ * clears the cache.
+ */
 const CACHED_TOPICS = 8_192;
-/** ... and those who get their messages, of all of them together: eight bytes each. */
+/** The maximum number of subscribers in all cached lists together. Each takes eight bytes. */
 const CACHED_SUBSCRIBERS = 500_000;
 
 const NOBODY: readonly Session[] = [];
 const NO_DEBTS: readonly Debt[] = [];
 
 /**
- * Who gets one broadcast, and how; decided when it is published. All messages of a topic share
- * it as long as nobody's subscriptions change: there may be thousands in it.
+ * The recipients of a broadcast message, split by how they get it. They are determined at publish
+ * time. All messages on a topic share one object until a subscription changes, because it may list
+ * thousands of sessions.
  */
 export interface Audience {
-  /** Owed it through the log: durable, granted QoS 1 or 2. */
+  /**
+   * The recipients that get the message through the broadcast log: durable sessions that subscribed
+   * at QoS 1 or 2.
+   */
   readonly debts: readonly Debt[];
-  /** Everybody else: from memory. */
+  /** All other recipients. They get the message directly from memory. */
   readonly live: readonly Session[];
 }
 
 interface RememberedAudience extends Audience {
-  /** Client ids whose own messages have another audience: No Local. */
+  /**
+   * The client ids of subscribers with No Local. The recipients of their own messages are computed
+   * separately.
+   */
   apart?: ReadonlySet<string>;
 }
 
-/** `granted`: what a subscriber's filters grant it of the message. */
+/**
+ * Splits `subscribers` into those served through the broadcast log and those served from memory.
+ * `granted` returns a session's subscription options for the message.
+ */
 function divide(
   subscribers: readonly Session[],
   granted: (session: Session) => SubscriptionGrant | undefined,
@@ -50,16 +63,17 @@ function divide(
 }
 
 /**
- * Live fan-out of what no channel claims: who is subscribed when it is published. Durable
- * sessions are owed it through the log, everybody else gets it from memory.
+ * Fans out messages whose topic belongs to no channel to the sessions that are subscribed at
+ * publish time. Durable sessions get them through the broadcast log, and all other sessions from
+ * memory.
  */
 export class Broadcast {
   readonly order: PublishOrder;
   readonly #tree = new SubscriptionTree<Session, Session>();
   readonly #subscribers = new Map<string, readonly Session[]>();
-  /** Of messages that are owed at all, to topics in `#subscribers`. */
+  /** Caches the recipients of QoS 1 and 2 messages, for the topics in `#subscribers`. */
   readonly #audiences = new Map<string, RememberedAudience>();
-  /** Sessions in both of them. */
+  /** The total number of session entries in the two caches. */
   #remembered = 0;
 
   constructor(providers: readonly Provider[] = []) {
@@ -76,14 +90,14 @@ export class Broadcast {
     this.forget();
   }
 
-  /** Who gets what has changed, by a subscription or by permissions. */
+  /** Clears the cached recipients after a change of subscriptions or permissions. */
   forget(): void {
     this.#subscribers.clear();
     this.#audiences.clear();
     this.#remembered = 0;
   }
 
-  /** Sessions with a filter that `topic` matches, each once. */
+  /** Returns the sessions that have a filter matching `topic`. Each session appears once. */
   subscribers(topic: string): readonly Session[] {
     let subscribers = this.#subscribers.get(topic);
     if (subscribers === undefined) {
@@ -100,7 +114,10 @@ export class Broadcast {
     return subscribers;
   }
 
-  /** Who of the `subscribers` of its topic is owed `message` through the log, and who gets it live. */
+  /**
+   * Splits the `subscribers` of the message's topic into those that get `message` through the
+   * broadcast log and those that get it from memory.
+   */
   audience(message: Message, subscribers: readonly Session[]): Audience {
     if (message.qos === 0) return { debts: NO_DEBTS, live: subscribers };
     const { topic, clientId } = message;
@@ -128,7 +145,10 @@ export class Broadcast {
     this.#audiences.set(topic, audience);
   }
 
-  /** Hands `message` to everybody it is not owed to through the log. */
+  /**
+   * Delivers `message` from memory to the sessions in `live`, which do not get it through the
+   * broadcast log.
+   */
   deliver(message: Message, live: readonly Session[]): void {
     if (live.length === 0) return;
     const owned = ownedMessage(message);

@@ -3,40 +3,66 @@ import type { Delivery } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import type { LogWindow } from "./log_window.ts";
 
-/** What a shared group hears of deliveries that it handed to a member. */
+/**
+ * The interface through which a session's `LogWindow` reports to a shared group on the deliveries
+ * that the group assigned to that session.
+ */
 export interface HandingGroup {
   readonly name: string;
-  /** Its cursor is kept by the session store. */
+  /** True if the group's cursor is persisted in the session store. */
   readonly kept: boolean;
-  /** Its members. */
+  /** The number of members in the group. */
   readonly size: number;
-  /** Where its stored cursor may stand once what `window` was handed is stored. */
+  /**
+   * Returns the highest cursor that can safely be stored for the group in the same write as the
+   * deliveries assigned to `window`.
+   */
   cursorWith(window: LogWindow): Offset;
-  /** The hand-over is stored, with the member's window. */
+  /**
+   * Called when the assignment of the message at `offset` has been stored with the member's
+   * in-flight window.
+   */
   handOverStored(offset: Offset): void;
-  /** Its cursor was stored with them. */
+  /** Called when the group's cursor has been stored together with a member's in-flight window. */
   cursorStored(cursor: Offset): void;
-  /** The member acknowledged it, or it is dropped with its member. */
+  /**
+   * Called when the member has acknowledged the message, or the message was dropped because the
+   * member's session ended.
+   */
   finished(offset: Offset): void;
-  /** The member gave it back, and the store has a row of that. */
+  /**
+   * Requeues a message that a member did not acknowledge. The store already has a row that records
+   * the requeue.
+   */
   giveBack(offset: Offset, bytes: number): void;
-  /** The store has a row of a return that did not happen after all. */
+  /**
+   * Called when the store has a requeue row for `offset` that no longer applies, so that the row
+   * gets deleted.
+   */
   rowStale(offset: Offset): void;
-  /** What the member's subscription asks of a delivery that goes again. */
+  /**
+   * Returns the options of the member's subscription, which are applied when a delivery is resent.
+   */
   options(
     session: Session,
   ): { readonly retainAsPublished: boolean; readonly identifiers: readonly number[] };
 }
 
-/** A delivery that leaves for a session's wire. */
+/** A broadcast log message that is about to be sent to a session. */
 export interface Handing {
   readonly offset: Offset;
-  /** `recordSize` of the message. */
+  /** The size of the message in bytes, as `recordSize` computes it. */
   readonly bytes: number;
   readonly delivery: Delivery;
   readonly dup: boolean;
-  /** Undefined for what the session's own subscriptions are owed. */
+  /**
+   * The shared group that assigned the message, or undefined if it is for one of the session's own
+   * subscriptions.
+   */
   readonly group: HandingGroup | undefined;
-  /** It was returned to the group, whose store row goes with the hand-over. */
+  /**
+   * True if the message had been requeued in the group. Its requeue row is deleted in the write
+   * that stores this assignment.
+   */
   readonly returned: boolean;
 }

@@ -2,45 +2,56 @@ import type { LatestStore, Scan } from "../../storage/contract.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 
-/** Values of one page, and the bytes they should not pass: a page is all of a pass that is in memory. */
+/**
+ * The maximum number of values in one page of a scan. `PAGE_BYTES` is the target size of a page. A
+ * scan holds only one page in memory.
+ */
 const PAGE_VALUES = 64;
 const PAGE_BYTES = 256 * 1024;
-/** The first page, before the size of a value here is known. */
+/**
+ * The number of values in the first page, which is read before the average size of a value is
+ * known.
+ */
 const FIRST_PAGE_VALUES = 8;
 
-/** Higher than every offset: nothing is owed. */
+/** An offset higher than every real one. It means that no value is pending. */
 export const NOTHING: Offset = Infinity;
 
 export interface ScanFilter {
   readonly filter: string;
-  /** Values below are not served. */
+  /** The lowest offset to deliver. Values with lower offsets are skipped. */
   readonly from: Offset;
-  /** Stored deletions are served too. */
+  /** True if stored deletions are delivered too. */
   readonly deletions: boolean;
 }
 
-/** Deletions that a session is owed as changes, whatever it asked of a state pass. */
+/**
+ * The offset range of the deletions that a session must receive as changes, even if its
+ * subscription did not ask for deletions in the initial state.
+ */
 export interface OwedDeletions {
   readonly from: Offset;
-  /** Exclusive. */
+  /** The end of the range, exclusive. */
   readonly below: Offset;
 }
 
-/** Why values are read from the store. */
+/** The reason why a scan reads values from the store. */
 export type ScanKind =
   /** A SUBSCRIBE asked for the current state. */
   | "state"
-  /** The session came back. */
+  /** The session has reconnected. */
   | "resume"
-  /** More changes than a view keeps in memory: they are read back. */
+  /**
+   * More changes were pending than a view keeps in memory, so they are read back from the store.
+   */
   | "changes";
 
 /**
- * One walk over the stored values that a session's filters reach, a page at a time, one filter after
- * the other. A topic that several filters reach comes up once.
+ * Iterates over the stored values that match a session's filters, one filter after another and one
+ * page at a time. A topic that matches several filters is returned only once.
  */
 export class LatestScan {
-  /** Filters not walked to their end, the current one included. */
+  /** The filters that have not been scanned completely, including the current one. */
   readonly #left = new Map<string, ScanFilter>();
   readonly #order = this.#left.values();
   #current: ScanFilter | undefined;
@@ -48,13 +59,15 @@ export class LatestScan {
   #page: readonly StoredRecord[] = [];
   #pageAt = 0;
   #pageValues = FIRST_PAGE_VALUES;
-  /** Filters walked to their end: whatever they reach was served. */
+  /**
+   * The filters that have been scanned completely. Values that match them were already returned.
+   */
   #walkedFilters: SubscriptionTree<ScanFilter, ScanFilter> | undefined;
   #begun = false;
-  /** A page is on its way. */
+  /** True while a page is being read from the store. */
   reading = false;
 
-  /** With `owedDeletions`, stored deletions outside of it are left out. */
+  /** If `owedDeletions` is given, stored deletions outside that offset range are skipped. */
   constructor(
     readonly kind: ScanKind,
     private readonly store: LatestStore,
@@ -64,12 +77,12 @@ export class LatestScan {
     for (const filter of filters) this.#left.set(filter.filter, filter);
   }
 
-  /** Something was read. */
+  /** True once the scan has started to read from the store. */
   get begun(): boolean {
     return this.#begun;
   }
 
-  /** The filter to be read next; undefined at the end. */
+  /** The filter to read next, or undefined if the scan is complete. */
   get filter(): string | undefined {
     if (this.#current === undefined && this.#left.size > 0) {
       this.#current = this.#order.next().value;
@@ -77,7 +90,10 @@ export class LatestScan {
     return this.#current?.filter;
   }
 
-  /** The lowest offset that may still come up, over the filters that `counts` is true for. */
+  /**
+   * Returns the lowest offset that the scan may still return. Only the remaining filters for which
+   * `counts` returns true are considered.
+   */
   lowest(counts: (filter: string) => boolean): Offset {
     let lowest = NOTHING;
     for (const { filter, from } of this.#left.values()) {
@@ -86,13 +102,13 @@ export class LatestScan {
     return lowest;
   }
 
-  /** Adds a filter, or begins with it anew. */
+  /** Adds a filter to the scan. If the scan already has that filter, it restarts it. */
   add(added: ScanFilter): void {
     this.drop(added.filter);
     this.#left.set(added.filter, added);
   }
 
-  /** Leaves out what was not yet served of a filter. */
+  /** Removes a filter from the scan, skipping its remaining values. */
   drop(filter: string): void {
     if (this.#left.delete(filter) && this.#current?.filter === filter) this.#endStoreScan();
   }
@@ -104,7 +120,10 @@ export class LatestScan {
     this.#pageAt = 0;
   }
 
-  /** The next value in memory; undefined when a page is to be read, or none is left. */
+  /**
+   * The next value of the current page. Undefined if another page must be read or the scan is
+   * complete.
+   */
   get value(): StoredRecord | undefined {
     while (this.#pageAt < this.#page.length) {
       const record = this.#page[this.#pageAt];
@@ -114,7 +133,7 @@ export class LatestScan {
     return undefined;
   }
 
-  /** `value` was dealt with. */
+  /** Advances past the current `value`. */
   step(): void {
     this.#pageAt++;
   }
@@ -134,8 +153,9 @@ export class LatestScan {
   }
 
   /**
-   * Reads the next page of `current`, or finds its end. Called when `filter` named one and `value` is
-   * used up. Rejects when the store could not be read; the next call tries again.
+   * Reads the next page for the current filter, or finds that the filter is finished. Call it when
+   * `filter` is defined and `value` is undefined. Rejects if the store cannot be read, and the next
+   * call then tries again.
    */
   async read(): Promise<void> {
     const current = this.#current!;

@@ -10,40 +10,54 @@ import { Fifo } from "../../platform/fifo.ts";
 import { type Borrower, Loan } from "../bursts.ts";
 import { logReaders } from "./log_reader.ts";
 
-/** A broadcast that waits in memory for room. */
+/** A broadcast message that is queued in memory until the session can send it. */
 interface QueuedDelivery {
   readonly message: Message;
   readonly grant: SubscriptionGrant;
   readonly qos: 0 | 1 | 2;
-  /** The session's filters when `grant` was asked. */
+  /** The session's `filterVersion` at the time when `grant` was computed. */
   readonly filterVersion: number;
   readonly bytes: number;
-  /** What the session is owed of the log below this offset came before it. */
+  /**
+   * The end of the session's pending broadcast log messages when this one was queued. Log messages
+   * below this offset were published earlier.
+   */
   readonly logEnd: Offset;
 }
 
-/** A place among the broadcasts of one session, which reach it from memory and through the log. */
+/**
+ * A position in the sequence of one session's broadcasts. It has two parts, because messages arrive
+ * both from memory and through the broadcast log.
+ */
 export interface Mark {
-  /** Deliveries that had to wait in memory before it, since the session began. */
+  /**
+   * The number of deliveries that were queued in memory before this position, counted from the
+   * start of the session.
+   */
   readonly queued: number;
   readonly logEnd: Offset;
 }
 
-/** Every session of the registry has one. */
+/** Holds each session's `LiveQueue`. Every session in the registry has one. */
 export const liveQueues = new SessionSlot<LiveQueue>();
 
 /**
- * Broadcast deliveries that live in memory only: QoS 0 to anybody, and everything to a session
- * that ends with its connection. Bounded by `limits.session_queue_bytes`, and by `Bursts` while the client
- * reads. Nothing of the log overtakes them, and a retained publish overtakes nothing of the log: the last
- * value of a topic arrives last, whatever its QoS.
+ * A session's queue of broadcast deliveries that are kept only in memory: all QoS 0 messages, and
+ * all messages for a non-durable session. It is limited by `limits.session_queue_bytes`, and may
+ * borrow from `Bursts` while the client reads.
+ *
+ * Messages from the broadcast log never overtake these deliveries, and a retained publish never
+ * overtakes messages from the log. The last value of a topic therefore arrives last, whatever its
+ * QoS.
  */
 export class LiveQueue implements DeliverySource, Borrower {
   readonly #waiting = new Fifo<QueuedDelivery>();
-  /** Deliveries that have left `#waiting`. */
+  /** The number of deliveries that have been removed from `#waiting` so far. */
   #taken = 0;
   #bytes = 0;
-  /** Retained values are sent here: what came later waits. */
+  /**
+   * The position at which retained messages are being sent. Deliveries after this position wait.
+   */
   #held: Mark | undefined;
   #loan: Loan | undefined;
 
@@ -51,7 +65,7 @@ export class LiveQueue implements DeliverySource, Borrower {
     session.outbox.addSource(this);
   }
 
-  /** Deliveries waiting for room. */
+  /** The number of queued deliveries. */
   get length(): number {
     return this.#waiting.length;
   }
@@ -60,7 +74,7 @@ export class LiveQueue implements DeliverySource, Borrower {
     return this.session.outbox.excess;
   }
 
-  /** The place behind everything that has come so far. */
+  /** The position after every broadcast that has arrived for the session so far. */
   get mark(): Mark {
     return { queued: this.#taken + this.length, logEnd: this.#logEnd };
   }
@@ -69,7 +83,7 @@ export class LiveQueue implements DeliverySource, Borrower {
     return logReaders.of(this.session)?.end ?? 0;
   }
 
-  /** Everything before `mark` has left. */
+  /** Returns true if every broadcast before the given position has been sent. */
   hasSent({ queued, logEnd }: Mark): boolean {
     return this.#taken >= queued && this.#logHasSent(logEnd);
   }
@@ -78,21 +92,27 @@ export class LiveQueue implements DeliverySource, Borrower {
     return logReaders.of(this.session)?.hasSent(end) ?? true;
   }
 
-  /** Nothing behind `mark` leaves, from memory or from the log; undefined lets everything go on. */
+  /**
+   * Pauses all deliveries after `mark`, both from memory and from the broadcast log. Pass undefined
+   * to resume them.
+   */
   holdAt(mark: Mark | undefined): void {
     if (mark === this.#held) return;
     this.#held = mark;
     this.#moved();
   }
 
-  /** The front of the queue is another: the log and retained values may have waited for that. */
+  /**
+   * Called when the head of the queue or the pause position has changed. Wakes the log reader and
+   * the retained messages, which may have been waiting for that.
+   */
   #moved(): void {
     const end = Math.min(this.#held?.logEnd ?? Infinity, this.#waiting.peek()?.logEnd ?? Infinity);
     logReaders.of(this.session)?.holdFrom(end);
     this.session.outbox.roomMade();
   }
 
-  /** Whether what stands at the front may leave now. */
+  /** Returns true if the delivery at the head of the queue may be sent now. */
   #mayLeave(message: Message, qos: 0 | 1 | 2, bytes: number, logEnd: Offset): boolean {
     const { outbox } = this.session;
     if (this.#held !== undefined && this.#taken >= this.#held.queued) return false;
@@ -100,7 +120,10 @@ export class LiveQueue implements DeliverySource, Borrower {
     return outbox.canSend() && (qos === 0 || outbox.fits(bytes));
   }
 
-  /** Delivers now, or keeps for later, or drops and counts. */
+  /**
+   * Sends a message at once if possible, and otherwise queues it. If the queue is full, a message
+   * is dropped and counted.
+   */
   offer(message: Message, grant: SubscriptionGrant, qos: 0 | 1 | 2): void {
     const { session, context } = this;
     if (session.link === undefined || !session.mayRead(message.topic, undefined)) return;
@@ -158,7 +181,8 @@ export class LiveQueue implements DeliverySource, Borrower {
       labels: NO_HEADERS,
       expiry: hasExpiry ? remainingExpiry(message, now) : undefined,
     };
-    // A broadcast larger than this subscriber takes is dropped for it alone.
+    // A message that exceeds this subscriber's Maximum Packet Size is dropped for this subscriber
+    // only.
     const sent = qos === 0
       ? session.outbox.sendUnacknowledged(delivery)
       : session.outbox.send(this, 0, 0, delivery, bytes) !== undefined;
@@ -175,7 +199,10 @@ export class LiveQueue implements DeliverySource, Borrower {
     if (this.length > 0) this.session.outbox.wait(this);
   }
 
-  /** Nothing is delivered that was unsubscribed from, or withdrawn, meanwhile. */
+  /**
+   * Sends a queued delivery, unless the client has unsubscribed or lost the read permission since
+   * it was queued.
+   */
   #sendWaiting({ message, grant, qos, filterVersion, bytes }: QueuedDelivery): void {
     if (filterVersion === this.session.filterVersion) return this.#send(message, grant, qos, bytes);
     const now = this.session.grant(message);
@@ -183,7 +210,10 @@ export class LiveQueue implements DeliverySource, Borrower {
     this.#send(message, now, Math.min(now.qos, qos) as 0 | 1 | 2, bytes);
   }
 
-  /** The connection went: what waited was for it. */
+  /**
+   * Drops all queued deliveries. It is called when the connection closes, because they are not kept
+   * for offline clients.
+   */
   clear(): void {
     while (this.length > 0) this.#take();
     this.#loan = undefined;

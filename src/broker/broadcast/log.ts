@@ -7,23 +7,32 @@ import type { Owed } from "./owed.ts";
 import { Watermark } from "./watermark.ts";
 import type { Flushable } from "../drain.ts";
 
-/** A full log is said this often at most. */
-const NO_ROOM_SAID_MS = 10_000;
+/** The minimum time in ms between two warnings that the broadcast log is full. */
+const FULL_WARNING_MS = 10_000;
 
-/** Delivered messages are removed together, at the latest when this many wait. */
+/**
+ * Delivered messages are deleted in batches. A batch is written at the latest when it has this many
+ * messages.
+ */
 const RELEASE_BATCH = 500;
 
-/** Somebody a log message is owed to: a durable session, or a shared group. */
+/** A recipient of broadcast log messages: a durable session or a shared group. */
 export interface Debt {
-  /** One more message is owed. All who are owed it share what says so: there may be very many. */
+  /**
+   * Adds a pending message to the recipient. All recipients share the same `owed` object, because
+   * there may be very many of them.
+   */
   owe(owed: Owed): void;
-  /** A message would have been owed, and the log had no room for it. */
+  /**
+   * Called when a message for the recipient could not be stored because the broadcast log is full.
+   */
   lost(): void;
 }
 
 /**
- * The broadcast log: one record for each message that durable sessions are owed, however many they are.
- * Keeps count of who still owes what, and removes what nobody does.
+ * The broadcast log stores each message for durable sessions and shared groups once, however many
+ * recipients it has. This class counts the remaining recipients of each message, and deletes the
+ * message when none is left.
  */
 export class BroadcastLog implements Flushable {
   readonly label = "removals from the broadcast log";
@@ -31,7 +40,7 @@ export class BroadcastLog implements Flushable {
   readonly #reported: Watermark;
   readonly #owers = new Map<Offset, number>();
   #released: Offset[] = [];
-  #noRoom = { messages: 0, deliveries: 0, saidAt: -Infinity };
+  #noRoom = { messages: 0, deliveries: 0, warnedAt: -Infinity };
 
   constructor(
     readonly store: AppendStore,
@@ -43,19 +52,22 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * The lowest offset that may still be owed to somebody who is not known yet: what was committed and
-   * not reported. A cursor never stands above it.
+   * The lowest offset whose recipients are not known yet, because `recorded` has not been called
+   * for it. No reader's cursor may be higher than this.
    */
   get end(): Offset {
     return this.#reported.next;
   }
 
-  /** Messages that somebody is owed. */
+  /** The number of messages that still have a recipient. */
   get owed(): number {
     return this.#owers.size;
   }
 
-  /** A committed log record: kept in hand, and owed to each of `debts`. */
+  /**
+   * Called when a message has been committed to the log. Caches it, and adds it to the pending
+   * messages of each recipient in `debts`.
+   */
   recorded(offset: Offset, message: Message, debts: readonly Debt[]): void {
     this.tail.push(offset, message);
     this.#reported.report(offset);
@@ -65,15 +77,19 @@ export class BroadcastLog implements Flushable {
     for (const debt of debts) debt.owe(owed);
   }
 
-  /** A message found no room, and the log nothing to give: it is kept for nobody. */
+  /**
+   * Called when a message could not be stored because the log is full and has nothing to evict.
+   * Counts it as lost for every recipient.
+   */
   noRoom(debts: readonly Debt[]): void {
     for (const debt of debts) debt.lost();
     this.#warnOfNoRoom(1, debts.length);
   }
 
   /**
-   * Counts at once what a full provider has removed. A session or a group notices only when it gets to
-   * the message, and never if the broker restarts before that.
+   * Counts the messages that a full provider has evicted. They are counted here because a session
+   * or group notices the loss only when it reaches the message, and never if the broker restarts
+   * first.
    */
   #evicted(offsets: readonly Offset[]): void {
     const owed = offsets.flatMap((offset) => this.#owers.get(offset) ?? []);
@@ -84,29 +100,35 @@ export class BroadcastLog implements Flushable {
   }
 
   #warnOfNoRoom(messages: number, deliveries: number): void {
-    const said = this.#noRoom;
-    said.messages += messages;
-    said.deliveries += deliveries;
+    const totals = this.#noRoom;
+    totals.messages += messages;
+    totals.deliveries += deliveries;
     const now = this.context.clock.monotonic();
-    if (now - said.saidAt < NO_ROOM_SAID_MS) return;
-    said.saidAt = now;
+    if (now - totals.warnedAt < FULL_WARNING_MS) return;
+    totals.warnedAt = now;
     this.context.log.warn(
       "the session store is full: broadcasts are not kept for sessions and shared groups",
       {
-        messages: said.messages,
-        deliveries: said.deliveries,
+        messages: totals.messages,
+        deliveries: totals.deliveries,
         remedy: "a larger max_bytes of its provider, or a shorter limits.max_session_expiry",
       },
     );
   }
 
-  /** At the start: `offset` is owed by `owers` sessions and groups. */
+  /**
+   * Records at startup that `owers` sessions and groups still have to receive the message at
+   * `offset`.
+   */
   restore(offset: Offset, owers: number): void {
     if (owers === 0) this.#release(offset);
     else this.#owers.set(offset, owers);
   }
 
-  /** One session or group less owes `offset`. */
+  /**
+   * Records that one recipient no longer needs the message at `offset`. After the last recipient,
+   * the message is deleted.
+   */
   settle(offset: Offset): void {
     const owers = this.#owers.get(offset);
     if (owers === undefined) return;
@@ -127,7 +149,10 @@ export class BroadcastLog implements Flushable {
     return this.#released.length > 0;
   }
 
-  /** Removes what nobody owes any more. A refused removal is tried again with the next one. */
+  /**
+   * Deletes the messages that have no recipient left. If that fails, they are retried with the next
+   * batch.
+   */
   async flush(): Promise<void> {
     if (this.#released.length === 0) return;
     const offsets = this.#released.sort((a, b) => a - b);

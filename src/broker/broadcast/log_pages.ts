@@ -3,36 +3,46 @@ import { logAndRetry } from "../../platform/retry.ts";
 import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 import type { BroadcastLog } from "./log.ts";
 
-/** One read of somebody who is behind: records and bytes. */
+/**
+ * The maximum number of records in one storage read for a reader that is behind. `READ_BYTES`
+ * limits their total size.
+ */
 const READ_RECORDS = 64;
 const READ_BYTES = 256 * 1024;
 
 /**
- * Messages of the log for one reader that takes them in ascending order: from the newest in hand, else
- * from a page read before, else a page is read and `ready` is called when it is there.
+ * Fetches broadcast log messages for one reader, in ascending order. It looks first in the cache of
+ * the newest messages and then in the page that it last read. Otherwise it reads a new page and
+ * calls `ready` when that has arrived.
  */
 export class LogPages {
   #page: readonly StoredRecord[] = [];
   #at = 0;
-  /** What the page says something about: offsets in it and not among its records are gone. */
+  /**
+   * `#from` and `#to` (exclusive) give the offset range that the page covers. An offset in this
+   * range that has no record in the page was deleted.
+   */
   #from: Offset = 0;
   #to: Offset = 0;
   #reading = false;
   #closed = false;
 
-  /** `label` names the reader in the log. */
+  /** `label` names the reader in log lines. */
   constructor(
     private readonly broadcastLog: BroadcastLog,
     private readonly label: string,
     private readonly ready: () => void,
   ) {}
 
-  /** A page is being read. */
+  /** True while a page is being read from the store. */
   get reading(): boolean {
     return this.#reading;
   }
 
-  /** The message; `"gone"` when the log gave it away for room; undefined until `ready`. */
+  /**
+   * Returns the message at `offset`, or "gone" if it was evicted to free space. Returns undefined
+   * if it must be read first, and `ready` is called when the read has finished.
+   */
   at(offset: Offset): Message | "gone" | undefined {
     const record = this.broadcastLog.tail.at(offset);
     if (record !== undefined) return record.message;
@@ -77,7 +87,7 @@ export class LogPages {
     });
   }
 
-  /** Forgets the page at hand; for a reader that stops for a while. */
+  /** Frees the cached page. Call it when the reader pauses for a while. */
   clear(): void {
     this.#page = [];
     this.#at = 0;

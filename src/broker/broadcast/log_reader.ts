@@ -15,26 +15,36 @@ import { SessionSlot } from "../session/slot.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { type Borrower, Loan } from "../bursts.ts";
 
-/** Only a session that may outlive its connection has a reader, from before its first filter. */
+/**
+ * Holds each session's `LogReader`. Only a durable session has one, and it is created before the
+ * session's first subscription.
+ */
 export const logReaders = new SessionSlot<LogReader>();
 
-/** What the sources of a session that read the log wait for. */
+/**
+ * The result of one attempt to send a log message: it was dealt with ("handed"), the in-flight
+ * window is full ("blocked"), or it waits for a storage operation ("later").
+ */
 type SendOutcome = "handed" | "blocked" | "later";
 
 /**
- * What a durable session is owed of the broadcast log beyond its window, in order. Lives with
- * the session, connected or away. What shared groups hand to the session goes through its `window` too.
+ * Queues the broadcast log messages that a durable session has not been sent yet, and sends them in
+ * order. It exists as long as the session does, connected or offline. Messages that shared groups
+ * assign to the session also go through its `window`.
  */
 export class LogReader implements DeliverySource, Debt, Borrower {
   readonly window: LogWindow;
   readonly #owed = new OwedList();
-  /** Copies of retained values, which go first; undefined when there are none. */
+  /**
+   * The log copies of retained messages for this session, which are sent first. Undefined if there
+   * are none.
+   */
   #copies: OwedList | undefined;
   #end: Offset = 0;
   #heldFrom: Offset = Infinity;
   #loan: Loan | undefined;
   readonly #pages: LogPages;
-  /** Other sources that send through `window` and wait for it. */
+  /** The other sources that send through `window` and must be woken when it has capacity. */
   readonly #others = new Set<DeliverySource>();
   #closed = false;
 
@@ -42,7 +52,10 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     readonly session: Session,
     private readonly broadcastLog: BroadcastLog,
     cursor: Offset,
-    /** Sent before the broker was killed, maybe: goes with DUP (MQTT-3.3.1-1). */
+    /**
+     * Messages below this offset may have been sent before the broker was killed, so they get the
+     * DUP flag (MQTT-3.3.1-1).
+     */
     private readonly maybeSentBelow: Offset = 0,
   ) {
     this.#pages = new LogPages(broadcastLog, session.clientId, () => session.outbox.wake(this));
@@ -60,7 +73,10 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     return this.broadcastLog.context;
   }
 
-  /** Messages owed and not on the wire, retained values aside. */
+  /**
+   * The number of pending messages that are not yet in flight, without the copies of retained
+   * messages.
+   */
   get length(): number {
     return this.#owed.length;
   }
@@ -69,12 +85,15 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     return this.session.outbox.excess;
   }
 
-  /** The offset after the newest message that it was owed. */
+  /** The offset after the newest message that was ever queued for this session. */
   get end(): Offset {
     return this.#end;
   }
 
-  /** Everything below `end` has left on this connection. */
+  /**
+   * Returns true if every pending message below the offset `end` has been sent on the current
+   * connection.
+   */
   hasSent(end: Offset): boolean {
     return (this.#owed.firstOffset ?? end) >= end && this.hasSentCopies &&
       this.session.outbox.resent();
@@ -84,14 +103,18 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     return this.#copies === undefined && !this.window.storing;
   }
 
-  /** Messages from `offset` on wait for something that reaches the session by another way. */
+  /**
+   * Pauses the messages from `offset` on, so that earlier messages from another source reach the
+   * session first.
+   */
   holdFrom(offset: Offset): void {
     this.#heldFrom = offset;
   }
 
   /**
-   * One more message is owed. Past the session's bound the oldest ones go, unless the client reads.
-   * Nothing is owed to a session that ended while the message was being stored.
+   * Queues a log message for the session. Above the session's limit the oldest messages are
+   * dropped, unless the client is reading and can borrow burst memory. Queues nothing if the
+   * session ended while the message was being stored.
    */
   owe(owed: Owed): void {
     if (this.#closed) return this.broadcastLog.settle(owed.offset);
@@ -104,7 +127,10 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     if (session.link !== undefined) session.outbox.wait(this);
   }
 
-  /** A retained value is older than the messages that wait, though its copy was written after them. */
+  /**
+   * Queues the log copy of a retained message ahead of the other pending messages. The retained
+   * message is older than they are, although its copy was written later.
+   */
   oweCopy(owed: Owed): void {
     if (this.#closed) return this.broadcastLog.settle(owed.offset);
     (this.#copies ??= new OwedList()).push(owed);
@@ -114,14 +140,14 @@ export class LogReader implements DeliverySource, Debt, Borrower {
 
   dropOldest(): void {
     shedForRoom(this.session, this.#context);
-    this.#let(this.#take(this.#owed), undefined);
+    this.#release(this.#take(this.#owed), undefined);
   }
 
   lost(): void {
     this.#context.counters.sessionDeliveriesDropped.add("storage_full");
   }
 
-  /** The list whose first message is due. */
+  /** The list that holds the next message to send. */
   get #due(): OwedList {
     return this.#copies ?? this.#owed;
   }
@@ -131,13 +157,16 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     if (this.#copies?.length === 0) this.#copies = undefined;
     this.session.outbox.charge(-charged(owed));
     this.#loan?.taken();
-    // Whoever holds later messages back waits for the earlier ones.
+    // Wake the source that paused later messages, because it waits for the earlier ones to be sent.
     if (this.#heldFrom < Infinity) this.session.outbox.roomMade();
     return owed;
   }
 
-  /** Lets an owed message go as if it were acknowledged. */
-  #let(owed: Owed, cause: DropCause | undefined): void {
+  /**
+   * Releases a pending message as if it had been acknowledged. If `cause` is given, counts it as
+   * dropped.
+   */
+  #release(owed: Owed, cause: DropCause | undefined): void {
     if (cause !== undefined) this.#context.counters.sessionDeliveriesDropped.add(cause);
     this.broadcastLog.settle(owed.offset);
     this.window.moved();
@@ -163,7 +192,10 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     else this.#wakeOthers();
   }
 
-  /** `later`: something else will wake the reader. */
+  /**
+   * Tries to send one pending message. "later" means that a storage read or write will wake the
+   * reader when it finishes.
+   */
   #step(owed: Owed): SendOutcome {
     if (this.window.full) {
       this.window.makeRoom();
@@ -172,8 +204,8 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     const message = this.#pages.at(owed.offset);
     if (message === undefined) return "later";
     if (message === "gone") {
-      // The log gave it away for room.
-      this.#let(this.#take(), "storage_full");
+      // The message was evicted from the log to free space.
+      this.#release(this.#take(), "storage_full");
       return "handed";
     }
     return this.#hand(owed, message);
@@ -185,7 +217,7 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     const now = message.properties.messageExpiry === undefined ? 0n : this.#context.clock.wall();
     if (grant === undefined || (now !== 0n && isExpired(message, now))) {
       if (grant !== undefined) this.#context.counters.deliveriesExpired++;
-      this.#let(this.#take(), undefined);
+      this.#release(this.#take(), undefined);
       return "handed";
     }
     const qos = Math.min(grant.qos, message.qos) as 0 | 1 | 2;
@@ -204,8 +236,8 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     if (this.window.hand({ offset, bytes, delivery, dup, group: undefined, returned: false })) {
       this.#context.counters.delivered++;
     } else {
-      // It is dropped for this subscriber only.
-      this.#let(owed, "too_large");
+      // The message is too large, and is dropped for this subscriber only.
+      this.#release(owed, "too_large");
     }
     return "handed";
   }
@@ -214,16 +246,19 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     owed: Owed,
     delivery: Delivery,
   ): SendOutcome {
-    // Nothing overtakes what waits for its identifier to be stored.
+    // Do not overtake deliveries that wait for their packet identifiers to be stored.
     if (this.window.storing) return "later";
     const sent = this.session.outbox.sendUnacknowledged(delivery);
     if (sent) this.#context.counters.delivered++;
     this.#take();
-    this.#let(owed, sent ? undefined : "too_large");
+    this.#release(owed, sent ? undefined : "too_large");
     return "handed";
   }
 
-  /** `source` sends through `window` too, and is woken with the reader. */
+  /**
+   * Registers another source that sends through `window`, so that it is woken together with this
+   * reader.
+   */
   addSource(source: DeliverySource): void {
     this.#others.add(source);
   }
@@ -263,14 +298,17 @@ export class LogReader implements DeliverySource, Debt, Borrower {
 
   // --------------------------------------------------------------------------------- start and end
 
-  /** At the start: owed beyond the window. In order; the bound is not asked again until one is added. */
+  /**
+   * Adds a pending message without checking the session's limit. Startup uses it to restore the
+   * queue, and the limit is enforced again when the next new message arrives.
+   */
   restore(owed: Owed): void {
     if (owed.offset >= this.#end) this.#end = owed.offset + 1;
     this.#owed.push(owed);
     this.session.outbox.charge(charged(owed));
   }
 
-  /** The session ended: nothing of the log is owed to it any more. */
+  /** Releases all of the session's pending log messages. Call it when the session ends. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;

@@ -20,7 +20,10 @@ import { ChannelRows, type RowOrigin, type RowWriter } from "../session/channel_
 import { Changes, type Receipt } from "./window_changes.ts";
 import { retryDelay } from "../../platform/retry.ts";
 
-/** Charged for a log message on the wire beside `ENTRY_BYTES` and its size. */
+/**
+ * The estimated memory overhead in bytes of an in-flight log message. It is counted in addition to
+ * `ENTRY_BYTES` and the size of the message.
+ */
 export const LOG_ENTRY_BYTES = OWED_BYTES + 192;
 
 interface SentEntry {
@@ -29,25 +32,30 @@ interface SentEntry {
 }
 
 /**
- * What of the log is on one durable session's wire, and the changes of it that wait to be stored.
- * Lives with the session, connected or away. It also writes the rows of `channelRows`.
+ * Tracks the broadcast log messages that are in flight to one durable session, and stores that
+ * state in batches. It exists as long as the session does, connected or offline. It also writes the
+ * rows of `channelRows`.
  *
- * A QoS 1 message leaves at once under the identifier its offset gives: a broker that was killed before
- * the identifier was stored uses it again. A QoS 2 message, and one whose identifier is taken, is stored
- * first; what follows it then waits too, so that the order stays.
+ * A QoS 1 message is sent at once, with a packet identifier derived from its offset. A broker that
+ * was killed before it stored the identifier therefore uses the same one again. A QoS 2 message, or
+ * a message whose derived identifier is in use, is stored before it is sent. Later messages then
+ * wait too, which keeps the order.
  */
 export class LogWindow implements WindowSource, Flushable, RowWriter {
   readonly #out = new TurnoverMap<number, SentEntry>();
-  /** On the wire, or acknowledged and not yet written: what a crash would send again. */
+  /**
+   * The number of messages that a crash would cause to be resent: those in flight, and those whose
+   * acknowledgement is not stored yet.
+   */
   #unwritten = 0;
-  /** Somebody waits for the window not to be full. */
+  /** True if a source is waiting for the window to stop being full. */
   #wanted = false;
   #flushScheduled = false;
   #changes = new Changes();
-  /** Identifiers whose rows the store has, or may have. */
+  /** The packet identifiers for which the store has, or may have, an in-flight row. */
   readonly #rows = new Set<number>();
   readonly #writes = new Serial();
-  /** Sent once their identifiers are stored, in this order. */
+  /** The entries that will be sent, in this order, once their packet identifiers are stored. */
   #storing: WindowEntry[] = [];
   #storingUnderWay = false;
   #channelRows: ChannelRows | undefined;
@@ -56,11 +64,13 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   constructor(
     readonly session: Session,
     private readonly broadcastLog: BroadcastLog,
-    /** Lowest offset not acknowledged, as stored. */
+    /** The stored cursor: the lowest offset that the session has not acknowledged. */
     private cursor: Offset,
-    /** The lowest offset owed beyond the window; Infinity for none. */
+    /**
+     * Returns the lowest pending offset that is not yet in flight, or Infinity if there is none.
+     */
     private readonly firstOwed: () => Offset,
-    /** What waited for room or for the order of sending may go on. */
+    /** Called when sources that waited for capacity or for earlier deliveries may continue. */
     private readonly roomMade: () => void,
   ) {}
 
@@ -68,12 +78,15 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     return `${this.session.clientId} on the broadcast log`;
   }
 
-  /** What is on the wire outlives the broker. */
+  /** True if the session's in-flight messages are stored, so that they survive a broker restart. */
   get kept(): boolean {
     return this.session.durable && this.session.lifetime.stored;
   }
 
-  /** The rows of deliveries from channels. Most sessions never have any. */
+  /**
+   * The in-flight rows of deliveries from channels. The object is created on first use, because
+   * most sessions never need it.
+   */
   get channelRows(): ChannelRows {
     return this.#channelRows ??= new ChannelRows(this.session.outbox, this);
   }
@@ -82,23 +95,35 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     return this.#channelRows?.size ?? 0;
   }
 
-  /** No more is sent before acknowledgements are written, so that a crash re-sends no more. */
+  /**
+   * True if nothing more may be sent until acknowledgements are stored. This limits the duplicates
+   * after a crash to one Receive Maximum.
+   */
   get full(): boolean {
     return this.#unwritten >= this.session.outbox.window.receiveMaximum;
   }
 
-  /** Deliveries wait for their identifiers to be stored: nothing may overtake them. */
+  /**
+   * True while deliveries wait for their packet identifiers to be stored. No other delivery may
+   * overtake them.
+   */
   get storing(): boolean {
     return this.#storing.length > 0 || this.#storingUnderWay;
   }
 
-  /** What keeps the window full is written as soon as there is something; `roomMade` follows. */
+  /**
+   * Asks for acknowledgements to be stored as soon as there are any, so that a full window opens
+   * again. `roomMade` is called afterwards.
+   */
   makeRoom(): void {
     this.#wanted = true;
     if (this.#changes.acknowledged > 0) this.#flushSoon();
   }
 
-  /** In a turn of its own, with all that the present one brings. */
+  /**
+   * Schedules a flush in a microtask, so that it includes all changes that the currently running
+   * code makes.
+   */
   #flushSoon(): void {
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
@@ -110,7 +135,10 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
 
   // ------------------------------------------------------------------------------------- sending
 
-  /** Sends, or stores first. False: larger than the client takes; nothing happened. */
+  /**
+   * Sends a log message, or stores its packet identifier first and sends it afterwards. Returns
+   * false and does nothing if the message exceeds the client's Maximum Packet Size.
+   */
   hand(handing: Handing): boolean {
     const { session } = this;
     const { offset, delivery, group, returned } = handing;
@@ -146,7 +174,7 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   async #storeThenSend(): Promise<void> {
     if (this.#storingUnderWay) return;
     this.#storingUnderWay = true;
-    // What the same turn adds goes with it.
+    // Yield once, so that entries added by the currently running code join this batch.
     await Promise.resolve();
     while (this.#storing.length > 0 && !this.#closed) {
       const batch = this.#storing;
@@ -177,7 +205,7 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     if (this.#closed || this.session.outbox.window.get(entry.packetId) !== entry) return;
     this.#channelRows?.stored(entry);
     if (this.session.outbox.sendStored(entry)) return;
-    // A connection that takes less than the one it was prepared for.
+    // The entry was prepared for an earlier connection that had a larger Maximum Packet Size.
     this.session.outbox.window.remove(entry);
     this.acknowledged(entry);
     this.broadcastLog.context.counters.sessionDeliveriesDropped.add("too_large");
@@ -211,7 +239,10 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     else out.group.finished(offset);
   }
 
-  /** PUBREL leaves once the PUBREC is stored; a refusal ends the connection. */
+  /**
+   * Stores the PUBREC, and then calls `proceed` to send the PUBREL. If the write fails, the
+   * connection is closed.
+   */
   received(entry: WindowEntry, proceed: () => void): void {
     const group = this.#out.get(entry.packetId)?.group;
     this.putReceipt(row(entry, group, "received"), entry, proceed);
@@ -221,7 +252,7 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     if (!this.kept) return proceed();
     this.put(row);
     this.#changes.receipts.push({ entry, proceed });
-    // What becomes of it is told to `#receipts`, in whose write it is.
+    // The write that contains this receipt handles a failure, in `#notReceived`.
     this.flush().catch(() => {});
   }
 
@@ -234,7 +265,10 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     });
   }
 
-  /** Options are those of the moment of sending; what may not be read any more is let go. */
+  /**
+   * Updates an entry with the current subscription options before it is resent. Withdraws it if the
+   * client may no longer read its topic.
+   */
   resend(entry: WindowEntry): boolean {
     const { message } = entry.delivery;
     if (entry.state === "sent" && this.session.access?.mayReceive(message.topic) === false) {
@@ -251,7 +285,11 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     return true;
   }
 
-  /** Of a QoS 2 exchange that began, the identifier is the client's until PUBCOMP. */
+  /**
+   * Gives up an entry that the client may no longer read, and returns true if it stays in the
+   * window. A QoS 2 entry stays and is ended with PUBREL, because the client holds its packet
+   * identifier until PUBCOMP.
+   */
   #withdraw(entry: WindowEntry): boolean {
     if (entry.qos === 2) {
       entry.state = "released";
@@ -284,7 +322,10 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     this.broadcastLog.context.drain.add(this);
   }
 
-  /** The cursor is to be written: what it stood at is owed no more. */
+  /**
+   * Schedules a write of the cursor after a pending message was released without an
+   * acknowledgement.
+   */
   moved(): void {
     this.#touch();
   }
@@ -294,12 +335,15 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     return this.#changes.any && this.kept;
   }
 
-  /** The lowest offset that has not left. */
+  /** The lowest offset that has not been sent to the session yet. */
   get #unsent(): Offset {
     return Math.min(this.firstOwed(), this.broadcastLog.end);
   }
 
-  /** What has left above `cursor` is acknowledged unless it has a row, so a start does not send it again. */
+  /**
+   * Returns the range of sent offsets above `cursor`. A message in this range counts as
+   * acknowledged unless it has an in-flight row, so it is not resent after a restart.
+   */
   #acknowledgedRanges(cursor: Offset): AcknowledgedRanges | undefined {
     let end = this.#unsent;
     for (const [packetId, { entry, group }] of this.#out) {
@@ -317,7 +361,7 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     return Math.max(cursor, this.cursor);
   }
 
-  /** Writes what changed, in one transaction. Concurrent calls follow one another. */
+  /** Writes the pending changes in one transaction. Concurrent calls run one after another. */
   flush(priority: Priority = "connected"): Promise<void> {
     return this.#writes.run(() => this.#write(priority));
   }
@@ -338,7 +382,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     try {
       if (changes.origins !== undefined && !await this.#storePositions(changes.origins, priority)) {
         this.#putBack(changes);
-        // The replacement may have been undone by now. This is not awaited, so that it handles its own failure.
+        // The session's replacement may have been undone by now, so try again. The call is not
+        // awaited, so that it handles its own failure.
         return this.#write(priority);
       }
       await this.broadcastLog.sessions.change(change, priority);
@@ -349,7 +394,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
       for (const { proceed } of changes.receipts) proceed();
     } catch (error) {
       const notReceived = changes.receipts.splice(0);
-      // QoS 1 goes on while the disk is full. A crash then repeats more than one window, and loses nothing.
+      // QoS 1 delivery continues while the disk is full. A crash then repeats more than one window
+      // of messages, but loses none.
       if (error instanceof DiskFull) {
         this.#unwritten -= changes.acknowledged;
         changes.acknowledged = 0;
@@ -362,7 +408,10 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     this.#written();
   }
 
-  /** False if the session ended or began to be replaced meanwhile: nothing of it may be written then. */
+  /**
+   * Stores the positions of the channel readers in `origins`. Resolves to false if the session
+   * ended or began to be replaced meanwhile, because nothing may be written for it then.
+   */
   async #storePositions(origins: ReadonlySet<RowOrigin>, priority: Priority): Promise<boolean> {
     const { lifetime } = this.session;
     const stored = await Promise.all([...origins].map(async (origin) => {
@@ -372,7 +421,7 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     return !stored.includes(false) && !lifetime.frozen && !this.#closed;
   }
 
-  /** Changes that were not written go with the next ones. */
+  /** Merges changes that could not be written into the next batch. */
   #putBack(changes: Changes): void {
     if (this.#closed) return;
     this.#changes = changes.followedBy(
@@ -388,7 +437,10 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     this.roomMade();
   }
 
-  /** Where the stored cursors of groups may stand with what they handed over. */
+  /**
+   * Returns the cursor to store for each shared group that assigned a message in the pending
+   * changes.
+   */
   #groupCursors(): Map<HandingGroup, Offset> {
     const cursors = new Map<HandingGroup, Offset>();
     for (const { group } of this.#changes.handOvers) {
@@ -411,7 +463,10 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     };
   }
 
-  /** The cursor and the window as they are, for a store that lost them and is given them back. */
+  /**
+   * Returns the current cursor and in-flight rows, so that they can be written back after a failed
+   * replacement of the session deleted them.
+   */
   image(): { readonly cursor: Offset; readonly inFlight: readonly InFlight[] } {
     const inFlight = this.#channelRows?.image() ?? [];
     for (const { entry, group } of this.#out.values()) {
@@ -423,19 +478,28 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
 
   // --------------------------------------------------------------------------------- start and end
 
-  /** Rows the store may have: what is on the wire, and what is acknowledged and not yet written. */
+  /**
+   * The number of in-flight rows that the store may hold: messages in flight, plus those whose
+   * acknowledgement is not stored yet.
+   */
   get size(): number {
     return Math.max(this.#unwritten, this.#out.size);
   }
 
-  /** At the start: what was on the wire, and is in the session's window again. */
+  /**
+   * Registers an in-flight message that was restored at startup and is already back in the
+   * session's window.
+   */
   restore(entry: WindowEntry, group: HandingGroup | undefined): void {
     this.#out.set(entry.packetId, { entry, group });
     this.#rows.add(entry.packetId);
     this.#unwritten++;
   }
 
-  /** What groups handed over and is not finished, for the end of the session. */
+  /**
+   * Returns the unfinished deliveries that shared groups assigned to the session. It is used when
+   * the session ends.
+   */
   handed(): { readonly entry: WindowEntry; readonly group: HandingGroup }[] {
     const handed: { entry: WindowEntry; group: HandingGroup }[] = [];
     for (const { entry, group } of this.#out.values()) {
@@ -445,8 +509,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * The session's end is settled with its groups, and no hand-over to it will be stored any more, which would
-   * take the rows of earlier returns with it.
+   * Discards the group assignments that are not stored yet, after the session has ended. Storing
+   * them would have deleted the requeue rows of those messages, so the groups are told to delete
+   * these rows themselves.
    */
   letGo(): void {
     for (const { group, offset, returned } of this.#changes.handOvers) {
@@ -455,7 +520,10 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     this.#changes.handOvers.length = 0;
   }
 
-  /** The session ended: nothing of the log is owed to it any more. */
+  /**
+   * Releases the session's own in-flight log messages and stops writing. Call it when the session
+   * ends.
+   */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;

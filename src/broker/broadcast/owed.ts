@@ -1,29 +1,35 @@
 import type { Offset } from "../../storage/record.ts";
 
-/** A log message that is owed and not on a wire. */
+/** A broadcast log message that is pending for a recipient and not yet in flight. */
 export interface Owed {
   readonly offset: Offset;
-  /** Its `recordSize`. */
+  /** The size of the message in bytes, as `recordSize` computes it. */
   readonly bytes: number;
 }
 
-/** Charged for an owed message beside its size. */
+/**
+ * The estimated memory overhead of a pending message in bytes. It is counted in addition to the
+ * size of the message.
+ */
 export const OWED_BYTES = 80;
 
-/** Messages of one piece of a list. */
+/** The number of messages in one chunk of an `OwedList`. */
 const PIECE = 64;
 
 /**
- * Owed messages in the order they are due: added at the end, taken from the front.
+ * A FIFO queue of pending broadcast log messages, ordered by offset.
  *
- * One message may be owed to thousands of sessions, so that all their lists grow at once. They hold numbers
- * alone, an offset and its bytes by turns, which the collector does not follow, in pieces that are filled
- * and never copied.
+ * One message may be pending for thousands of sessions, so all of their lists grow at once. To keep
+ * that cheap, a list holds only numbers (alternating offset and size), which the garbage collector
+ * does not have to trace. They are kept in chunks, so that growing never copies the whole list.
  */
 export class OwedList {
-  /** In order; the last one is being filled, and the first one emptied. Others may be inserted into. */
+  /**
+   * The chunks in order. Messages are appended to the last chunk and removed from the first, and
+   * `insert` may add to any chunk.
+   */
   #pieces: number[][] = [];
-  /** Places of the first piece that are taken. */
+  /** The index of the first message that has not been removed from the first chunk. */
   #head = 0;
   #length = 0;
   #bytes = 0;
@@ -32,24 +38,27 @@ export class OwedList {
     return this.#length;
   }
 
-  /** Charged for all of it. */
+  /** The total size that the list counts towards `limits.session_queue_bytes`. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Undefined when nothing is owed. */
+  /** The first pending message, or undefined if the list is empty. */
   get first(): Owed | undefined {
     if (this.#length === 0) return undefined;
     const piece = this.#pieces[0];
     return { offset: piece[this.#head], bytes: piece[this.#head + 1] };
   }
 
-  /** Offset of the first; undefined when nothing is owed. */
+  /** The offset of the first pending message, or undefined if the list is empty. */
   get firstOffset(): Offset | undefined {
     return this.#length === 0 ? undefined : this.#pieces[0][this.#head];
   }
 
-  /** What is reported after something stored later is due before that. */
+  /**
+   * Appends a message. If the list already has a higher offset, the message is inserted in offset
+   * order instead.
+   */
   push(owed: Owed): void {
     const pieces = this.#pieces;
     let last = pieces.length === 0 ? undefined : pieces[pieces.length - 1];
@@ -60,7 +69,7 @@ export class OwedList {
     this.#bytes += charged(owed);
   }
 
-  /** Takes the first. Called only when there is one. */
+  /** Removes and returns the first message. The list must not be empty. */
   shift(): Owed {
     const piece = this.#pieces[0];
     const owed = { offset: piece[this.#head], bytes: piece[this.#head + 1] };
@@ -74,7 +83,10 @@ export class OwedList {
     return owed;
   }
 
-  /** Puts one among the others by its offset: what came back is due before what followed it. */
+  /**
+   * Inserts a message in offset order, so that a requeued message is sent before the ones that were
+   * published after it.
+   */
   insert(owed: Owed): void {
     const { offset, bytes } = owed;
     for (let i = this.#pieces.length - 1; i >= 0; i--) {
@@ -104,7 +116,9 @@ export class OwedList {
   }
 }
 
-/** What an owed message counts against `limits.session_queue_bytes`. */
+/**
+ * Returns the number of bytes that a pending message counts towards `limits.session_queue_bytes`.
+ */
 export function charged(owed: Owed): number {
   return owed.bytes + OWED_BYTES;
 }

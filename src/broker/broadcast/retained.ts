@@ -14,30 +14,42 @@ import type { BroadcastLog, Debt } from "./log.ts";
 import { logReaders } from "./log_reader.ts";
 import type { PublishOrder, WasRetained } from "./publish_order.ts";
 
-/** Part of `limits.session_queue_bytes` that the copies of one write may take. */
+/**
+ * The fraction of `limits.session_queue_bytes` that one batch of retained messages may take when it
+ * is copied to the broadcast log.
+ */
 const COPIED_SHARE = 1 / 4;
 
-/** Where retained values are kept, and the log that durable sessions get them through. */
+/**
+ * The store of retained messages, and the broadcast log through which durable sessions receive
+ * them.
+ */
 export interface RetainedDependencies {
   readonly store: LatestStore;
   readonly order: PublishOrder;
   readonly broadcastLog: BroadcastLog;
-  /** The provider of the log. */
+  /** The storage provider of the broadcast log. */
   readonly logProvider: Provider;
 }
 
-/** What one SUBSCRIBE asked for. */
+/** One SUBSCRIBE's request for retained messages. */
 interface Request {
   readonly scan: LatestScan;
-  /** Its place among the session's broadcasts. */
+  /** The position of the SUBSCRIBE among the session's broadcasts. */
   readonly mark: Mark;
-  /** Undefined until the store has all that was published before. */
+  /**
+   * Selects the stored values to send. It is undefined until all earlier retained publishes are
+   * stored.
+   */
   wasRetained: WasRetained | undefined;
 }
 
 const serving = new SessionSlot<RetainedValues>();
 
-/** Sends the retained values under `filters`. Called in the turn in which the filters begin to hold. */
+/**
+ * Sends the retained messages that match `filters`. Call it in the same event-loop turn in which
+ * the subscriptions take effect.
+ */
 export function serveRetained(
   session: Session,
   filters: readonly string[],
@@ -49,19 +61,29 @@ export function serveRetained(
 }
 
 /**
- * The stored values of broadcast topics on their way to one session, read page by page as its window
- * takes them. They leave after the broadcasts that came before their SUBSCRIBE and before those that came
- * after it. What a durable session is owed at QoS 1 and 2 goes through the log, as copies for it alone.
+ * Sends the retained messages of broadcast topics to one session, reading them page by page as its
+ * window allows. They are sent after the broadcasts that preceded the SUBSCRIBE and before those
+ * that followed it. For a durable session, QoS 1 and 2 messages are first copied to the broadcast
+ * log for that session alone.
  */
 class RetainedValues implements DeliverySource {
   readonly #requests = new Fifo<Request>();
-  /** Gathered over pages and requests, since each write waits for a commit. */
+  /**
+   * The messages to copy to the broadcast log. They are batched across pages and requests, because
+   * each write waits for a commit.
+   */
   #copies: Message[] = [];
   #copiedBytes = 0;
   #writing = false;
-  /** The log could not be written, so the values leave from memory, as for a clean session. */
+  /**
+   * True after a write to the broadcast log has failed. The messages are then sent from memory, as
+   * for a non-durable session.
+   */
   #withoutLog = false;
-  /** Copies that the log refused. They leave before anything else. */
+  /**
+   * The copies that could not be written to the broadcast log. They are sent before any other
+   * retained message.
+   */
   readonly #unlogged = new Fifo<Message>();
 
   constructor(
@@ -135,7 +157,10 @@ class RetainedValues implements DeliverySource {
     outbox.wait(this);
   }
 
-  /** Sends a value, or puts it among the copies. False: there is no room, and it stays next. */
+  /**
+   * Sends a retained message, or adds it to the batch of log copies. Returns false if the in-flight
+   * window is full, and the message must be tried again.
+   */
   #hand(message: Message): boolean {
     const { session, context: { clock, counters } } = this;
     const grant = session.grant(message);

@@ -3,7 +3,10 @@ import type { Session } from "../session/session.ts";
 import { LARGEST_PACKET_ID } from "../session/window.ts";
 import { logReaders } from "./log_reader.ts";
 
-/** What is stored of a session. The store refuses a window that more is on the wire of than it holds. */
+/**
+ * Builds the record that the session store keeps for a session. Its `window` must cover all
+ * in-flight rows, or the store refuses the write.
+ */
 export function sessionRecord(session: Session): SessionRecord {
   return {
     clientId: session.clientId,
@@ -18,8 +21,9 @@ export function sessionRecord(session: Session): SessionRecord {
 }
 
 /**
- * How many in-flight rows the store must allow: the Receive Maximum, or what an earlier connection left
- * if that is more. Rows of channels come on top, because they take no room while they are withheld.
+ * Returns how many in-flight rows the store must allow: the Receive Maximum, or the number left by
+ * an earlier connection if that is larger. The rows of channel deliveries are added, because
+ * withheld ones do not count towards the Receive Maximum.
  */
 export function storedWindow(session: Session, receiveMaximum: number): number {
   const window = logReaders.of(session)?.window;

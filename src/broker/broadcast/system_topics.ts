@@ -7,7 +7,10 @@ import type { Session } from "../session/session.ts";
 import type { Broadcast } from "./broadcast.ts";
 import { liveQueues } from "./live_queue.ts";
 
-/** Counting walks every session, so new subscribers share a count that is no older than this. */
+/**
+ * The maximum age in ms of the cached values that a new subscriber gets. They are cached because
+ * computing them visits every session.
+ */
 const FRESH_MS = 1_000;
 
 const encoder = new TextEncoder();
@@ -18,14 +21,14 @@ export interface SystemTopicSources {
 }
 
 /**
- * The topics under `$SYS/broker` that dashboards read of mosquitto. They behave as retained messages at
- * QoS 0 and are never stored. Nothing is counted before the first subscriber.
+ * Publishes the `$SYS/broker` topics that dashboards for mosquitto read. They behave like retained
+ * QoS 0 messages but are never stored. No value is computed before the first client subscribes.
  */
 export class SystemTopics {
   readonly #startedAt: number;
-  /** What every subscriber of a topic has heard last. */
-  readonly #told = new Map<string, string>();
-  #figures: [topic: string, value: string][] = [];
+  /** The last value that was sent to all subscribers of each topic. */
+  readonly #lastSent = new Map<string, string>();
+  #values: [topic: string, value: string][] = [];
   #countedAt = -Infinity;
   #timer: Timer | undefined;
 
@@ -38,29 +41,32 @@ export class SystemTopics {
     this.#startedAt = context.clock.monotonic();
   }
 
-  /** Somebody holds a filter under `$SYS`: what changes is sent every interval from now on. */
+  /**
+   * Starts publishing the changed values at every interval. It is called when a client subscribes
+   * to a filter under `$SYS`.
+   */
   watched(): void {
     this.#timer ??= this.context.timers.after(this.intervalMs, () => {
       this.#timer = undefined;
       this.watched();
       for (const [topic, value] of this.#count()) {
-        if (this.#told.get(topic) === value) continue;
-        this.#told.set(topic, value);
+        if (this.#lastSent.get(topic) === value) continue;
+        this.#lastSent.set(topic, value);
         this.broadcast.deliver(messageOf(topic, value), this.broadcast.subscribers(topic));
       }
     });
   }
 
-  /** Sends the present values under the filters of a SUBSCRIBE. */
+  /** Sends the current values of the `$SYS` topics that match the filters of a SUBSCRIBE. */
   serve(session: Session, filters: readonly string[]): void {
     const own = filters.filter(isSystem);
     if (own.length === 0) return;
     const fresh = this.context.clock.monotonic() - this.#countedAt < FRESH_MS;
-    for (const [topic, value] of fresh ? this.#figures : this.#count()) {
+    for (const [topic, value] of fresh ? this.#values : this.#count()) {
       const message = messageOf(topic, value);
       const grant = session.grant(message);
       if (grant === undefined || !own.some((filter) => matches(filter, topic))) continue;
-      if (this.#told.get(topic) !== value) this.#told.delete(topic);
+      if (this.#lastSent.get(topic) !== value) this.#told.delete(topic);
       liveQueues.of(session)!.offer(message, { ...grant, retainAsPublished: true }, 0);
     }
   }
@@ -78,7 +84,7 @@ export class SystemTopics {
     let dropped = counters.deliveriesDropped;
     for (const [, count] of counters.sessionDeliveriesDropped.entries()) dropped += count;
     this.#countedAt = clock.monotonic();
-    return this.#figures = Object.entries({
+    return this.#values = Object.entries({
       "version": `saguin version ${VERSION}`,
       "uptime": `${Math.floor((this.#countedAt - this.#startedAt) / 1_000)} seconds`,
       "clients/total": total,

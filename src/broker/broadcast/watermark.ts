@@ -1,11 +1,15 @@
 import type { Offset } from "../../storage/record.ts";
 
-/** Reports remembered while an earlier one is still to come. */
+/**
+ * The maximum number of out-of-order offsets that are remembered while a lower offset is still
+ * missing.
+ */
 export const EARLY_REPORTS = 4_096;
 
 /**
- * Up to where a sequence was reported without a gap. Storage and report may differ in order: a publish of
- * which several providers keep something is reported when the last of them has stored its part.
+ * Tracks the offset up to which all offsets have been reported without a gap. Reports may arrive
+ * out of order, because a publish that is written to several providers is reported only when the
+ * last of them has committed.
  */
 export class Watermark {
   #next: Offset;
@@ -15,7 +19,7 @@ export class Watermark {
     this.#next = next;
   }
 
-  /** Everything below was reported. */
+  /** The lowest offset that has not been reported yet. */
   get next(): Offset {
     return this.#next;
   }
@@ -31,7 +35,8 @@ export class Watermark {
     }
     if (offset < this.#next) return;
     this.#early.add(offset);
-    // A report that never comes must not hold back, or grow, what is remembered.
+    // Skip an offset that is never reported, so that it cannot block the watermark or grow the set
+    // forever.
     if (this.#early.size > EARLY_REPORTS) this.#next = Math.min(...this.#early);
     while (this.#early.delete(this.#next)) this.#next++;
   }

@@ -4,7 +4,7 @@ import type { RowOrigin } from "../session/channel_rows.ts";
 import type { WindowEntry } from "../session/window.ts";
 import type { HandingGroup } from "./handing.ts";
 
-/** A PUBREC whose row waits to be stored. */
+/** A received PUBREC that waits to be stored. `proceed` sends the PUBREL afterwards. */
 export interface Receipt {
   readonly entry: WindowEntry;
   readonly proceed: () => void;
@@ -16,22 +16,30 @@ interface HandOver {
   readonly returned: boolean;
 }
 
-/** Changes of a window that are written together, or are added to the next ones. */
+/**
+ * A batch of changes to a session's in-flight window that is written in one transaction. If the
+ * write fails, the batch is merged with the next one.
+ */
 export class Changes {
-  /** By packet identifier. */
+  /** The in-flight rows to insert or update, by packet identifier. */
   readonly put = new Map<number, InFlight>();
   readonly drop: { packetId: number; offset: Offset }[] = [];
   readonly handOvers: HandOver[] = [];
-  /** In the order in which they came, which is that of their PUBRELs (MQTT-4.6.0-4). */
+  /**
+   * The PUBRECs in order of arrival. Their PUBRELs must be sent in the same order (MQTT-4.6.0-4).
+   */
   readonly receipts: Receipt[] = [];
-  /** Readers of channels whose positions are stored before their rows are dropped. */
+  /** The channel readers whose positions must be stored before their in-flight rows are deleted. */
   origins: Set<RowOrigin> | undefined;
-  /** Deliveries that were acknowledged. */
+  /** The number of deliveries that were acknowledged in this batch. */
   acknowledged = 0;
-  /** Something is to be written; a cursor alone may be all. */
+  /** True if there is anything to write, even if only the cursor has moved. */
   any = false;
 
-  /** These could not be written: `later` goes with them. `current`: a delivery still has its identifier. */
+  /**
+   * Appends the batch `later` to this one, whose write has failed, and returns the result.
+   * `current` returns true if a packet identifier is still in flight.
+   */
   followedBy(later: Changes, current: (packetId: number) => boolean): Changes {
     for (const packetId of this.put.keys()) if (!current(packetId)) this.put.delete(packetId);
     for (const [packetId, row] of later.put) this.put.set(packetId, row);
