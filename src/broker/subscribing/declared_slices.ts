@@ -1,42 +1,45 @@
 interface SliceDeclarations {
-  /** Partition counts by client. */
+  /** The partition count that each client declared, by client id. */
   readonly counts: Map<string, number>;
-  /** The disagreement has been told. */
-  told: boolean;
+  /** True if the current disagreement between the counts has been reported. */
+  reported: boolean;
 }
 
 /**
- * Who declared how many partitions on which filter. Members of a partitioned stream know nothing
- * of each other, so two that count differently are only seen here.
+ * Records the partition count that each client declared for each filter. Clients that partition a
+ * stream do not know of each other, so only this class can detect that their counts differ.
  */
 export class DeclaredSlices {
   readonly #filters = new Map<string, SliceDeclarations>();
 
   /**
-   * The client declares `count` on `filter`. Another client that counts differently, once for each
-   * disagreement; undefined otherwise.
+   * Records that a client declares `count` partitions for `filter`. Returns the id of another
+   * client with a different count, once for each disagreement. Otherwise returns undefined.
    */
   declare(filter: string, clientId: string, count: number): string | undefined {
     let declared = this.#filters.get(filter);
     if (declared === undefined) {
-      this.#filters.set(filter, declared = { counts: new Map(), told: false });
+      this.#filters.set(filter, declared = { counts: new Map(), reported: false });
     }
     declared.counts.set(clientId, count);
     for (const [other, otherCount] of declared.counts) {
       if (otherCount === count) continue;
-      if (declared.told) return undefined;
-      declared.told = true;
+      if (declared.reported) return undefined;
+      declared.reported = true;
       return other;
     }
-    declared.told = false;
+    declared.reported = false;
     return undefined;
   }
 
-  /** The client has the filter no more, or without a declaration. */
+  /**
+   * Removes a client's declaration, after it has unsubscribed from `filter` or subscribed again
+   * without partitions.
+   */
   withdraw(filter: string, clientId: string): void {
     const declared = this.#filters.get(filter);
     if (declared === undefined || !declared.counts.delete(clientId)) return;
     if (declared.counts.size === 0) this.#filters.delete(filter);
-    else if (new Set(declared.counts.values()).size === 1) declared.told = false;
+    else if (new Set(declared.counts.values()).size === 1) declared.reported = false;
   }
 }

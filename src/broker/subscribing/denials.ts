@@ -1,4 +1,7 @@
-/** Features that roles withhold, as MQTT says it. They are denied broker-wide, never per topic. */
+/**
+ * The MQTT refusals for features that a client's roles deny. A feature is denied for the whole
+ * broker, never for single topics.
+ */
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { StoredWill } from "../../storage/contract.ts";
 import type { PublishRequest } from "../publishing/publish.ts";
@@ -18,7 +21,10 @@ const QOS2: Refusal = {
   reason: "the roles of this client deny QoS 2",
 };
 
-/** Why a CONNECT with this Will is refused; `route` is that of its topic. */
+/**
+ * Returns the refusal for a CONNECT whose Will uses a denied feature, or undefined. `route` is the
+ * route of the Will's topic.
+ */
 export function deniedWill(
   rules: ClientRules,
   will: StoredWill,
@@ -30,7 +36,10 @@ export function deniedWill(
   return undefined;
 }
 
-/** Why a publish ends its connection. */
+/**
+ * Returns the refusal for a publish that uses a denied feature, or undefined. Such a refusal closes
+ * the connection.
+ */
 export function deniedPublish(
   rules: ClientRules,
   request: PublishRequest,

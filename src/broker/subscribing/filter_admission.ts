@@ -18,20 +18,23 @@ export interface FilterRequest {
   readonly retainHandling: 0 | 1 | 2;
 }
 
-/** User Properties of SUBSCRIBE that the broker reads. */
+/** The User Properties of a SUBSCRIBE that the broker understands. */
 const READ_PROPERTIES = ["saguin-filter", "saguin-deletions"];
 
 export const QUEUE_FORM = "$saguin/queue/";
 const SEEK_REPLY = /^\$saguin\/consumer\/[^/+#]+\/seek\/reply$/;
 
-/** The SUBSCRIBE as a whole cannot be served: the connection ends. */
+/** Thrown when a SUBSCRIBE as a whole is invalid, so that the connection must be closed. */
 export class SubscribeProtocolError extends Error {
   constructor(readonly refusal: Refusal) {
     super(refusal.reason);
   }
 }
 
-/** Which filters a client may hold, whatever it holds already. */
+/**
+ * Validates the topic filters of a SUBSCRIBE. These checks do not depend on the client's existing
+ * subscriptions.
+ */
 export class FilterAdmission {
   constructor(
     private readonly routes: Routes<Channel>,
@@ -39,7 +42,10 @@ export class FilterAdmission {
     private readonly systemTopics: boolean,
   ) {}
 
-  /** What the User Properties of the packet say for all of its filters. */
+  /**
+   * Validates the User Properties of a SUBSCRIBE. Returns the partitions that they declare for all
+   * of its filters, or a refusal.
+   */
   packet(
     userProperties: Headers | undefined,
   ): Refusal | { readonly partitions: Partitions | undefined } {
@@ -59,7 +65,10 @@ export class FilterAdmission {
     return { partitions };
   }
 
-  /** One filter: the QoS it is granted, or why not. @throws SubscribeProtocolError */
+  /**
+   * Validates one filter, and returns its granted QoS or a refusal.
+   * @throws SubscribeProtocolError if the connection must be closed
+   */
   filter(
     session: Session,
     asked: FilterRequest,
@@ -73,7 +82,10 @@ export class FilterAdmission {
     return session.access?.rules.denies("qos2") ? { qos: 1 } : decided;
   }
 
-  /** `inside`: the filter stands in a shared subscription, where queues are no matter. */
+  /**
+   * Validates a filter that has no `$share/` prefix. `inside` is true for the inner filter of a
+   * shared subscription, to which the rules for queues do not apply.
+   */
   #plain(
     session: Session,
     asked: FilterRequest,
@@ -122,7 +134,7 @@ export class FilterAdmission {
         code: Reason.SharedSubscriptionsNotSupported,
         reason: "the roles of this client deny shared subscriptions",
       };
-      // Only a client of MQTT 5 was told so in its CONNACK.
+      // Only an MQTT 5 client was told in its CONNACK that shared subscriptions are unavailable.
       if (session.outbox.level === 4) return denied;
       throw new SubscribeProtocolError(denied);
     }
@@ -174,8 +186,9 @@ export class FilterAdmission {
   }
 
   /**
-   * Why a stored filter would be refused now, and its session ends at the start; undefined when
-   * it may stay. Counts of levels and of filters are not asked again.
+   * Checks a stored subscription against the current configuration at startup. Returns a refusal,
+   * which ends its session, or undefined if it is still allowed. The limits on topic levels and on
+   * the number of filters are not checked again.
    */
   refusalNow(session: Session, { filter, qos, noLocal }: StoredSubscription): Refusal | undefined {
     const inner = sharedInner(filter);
@@ -204,7 +217,10 @@ export function isShared(filter: string): boolean {
   return filter.startsWith("$share/");
 }
 
-/** Matched against topics; the others are names. */
+/**
+ * Returns true for an ordinary topic filter, and false for a shared subscription or a `$saguin/`
+ * name.
+ */
 export function isPlain(filter: string): boolean {
   return !filter.startsWith("$saguin/") && !isShared(filter);
 }

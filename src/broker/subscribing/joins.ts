@@ -20,11 +20,14 @@ export interface Grantable {
   readonly code: ReasonCode;
   readonly subscription: StoredSubscription;
   readonly request: FilterRequest;
-  /** The session did not hold the filter before. */
+  /** True if the session was not subscribed to this filter before. */
   readonly fresh: boolean;
 }
 
-/** Joins a session to what its filters reach, and parts them again. It decides and stores nothing. */
+/**
+ * Attaches a session to the channels, queues, shared groups and broadcasts that its filters cover,
+ * and detaches it again. This class checks no permissions and stores nothing.
+ */
 export class Joins {
   readonly #slices = new DeclaredSlices();
 
@@ -37,7 +40,10 @@ export class Joins {
     readonly system: SystemTopics | undefined,
   ) {}
 
-  /** In the turn of the SUBACK: every filter is recorded before any of them replays. */
+  /**
+   * Activates the granted subscriptions of a SUBSCRIBE, in the same event-loop turn as the SUBACK.
+   * All filters are registered before any stored message is replayed.
+   */
   begin(
     session: Session,
     userProperties: Headers | undefined,
@@ -84,7 +90,7 @@ export class Joins {
     consumer.unpause();
   }
 
-  /** The session holds the filter; nothing is replayed for it yet. */
+  /** Registers a subscription for routing, without replaying any stored message. */
   record(session: Session, subscription: StoredSubscription): void {
     const { filter } = subscription;
     const plain = isPlain(filter);
@@ -113,7 +119,10 @@ export class Joins {
     );
   }
 
-  /** False: the session did not hold the filter. */
+  /**
+   * Removes a subscription, and detaches the session from the channels that it no longer covers.
+   * Returns false if the session did not have it.
+   */
   forget(session: Session, filter: string): boolean {
     if (!session.unsubscribe(filter)) return false;
     this.#withdraw(session, filter);
@@ -126,7 +135,7 @@ export class Joins {
     return true;
   }
 
-  /** Nothing new comes of the filter. */
+  /** Stops routing new messages to the session through `filter`. */
   #withdraw(session: Session, filter: string): void {
     if (isShared(filter)) this.shares.leave(session, filter);
     else if (isPlain(filter)) {
@@ -135,7 +144,10 @@ export class Joins {
     } else this.#queue(filter)?.leave(session);
   }
 
-  /** The queue that a pin names. */
+  /**
+   * Returns the queue that a `$saguin/queue/<name>` filter names, or undefined for any other
+   * filter.
+   */
   #queue(filter: string): QueueChannel | undefined {
     if (!filter.startsWith(QUEUE_FORM)) return undefined;
     const channel = this.routes.channel(filter.slice(QUEUE_FORM.length));
@@ -153,7 +165,10 @@ export class Joins {
     return false;
   }
 
-  /** The session connected for the first time since the start: it reads what its filters reach. */
+  /**
+   * Attaches a restored session to all channels that its filters cover. It is called on the
+   * session's first connection after a broker restart.
+   */
   joinAll(session: Session): void {
     for (const { filter } of session.subscriptions.values()) {
       this.#queue(filter)?.join(session);
@@ -167,10 +182,10 @@ export class Joins {
     }
   }
 
-  /** The session ended. */
+  /** Removes an ended session from routing, from its queues and from its latest channels. */
   leaveAll(session: Session): void {
     for (const filter of session.subscriptions.keys()) {
-      // Its groups hear of it from whoever ends it, with what they get back.
+      // `SessionTeardown` removes the session from its shared groups, and requeues their messages.
       if (isShared(filter)) continue;
       this.#withdraw(session, filter);
       if (!isPlain(filter)) continue;

@@ -34,7 +34,10 @@ export interface SubscribeRequest {
   readonly userProperties: Headers | undefined;
 }
 
-/** One code for each filter, and the first refusal's sentence. */
+/**
+ * The callback that sends the SUBACK. It gets one reason code for each filter, and the Reason
+ * String of the first refusal.
+ */
 export type SubscribeAnswer = (codes: readonly ReasonCode[], reason: string | undefined) => void;
 
 const NO_GRANT: Refusal = {
@@ -43,8 +46,9 @@ const NO_GRANT: Refusal = {
 };
 
 /**
- * Slices that the filters of one session may declare together: ten for each of the most filters there are
- * by default. They are kept with every filter, so one packet could declare millions.
+ * The maximum number of partition slices that all filters of one session may declare, which is ten
+ * times the default limit on filters. Slices are stored with every filter, so without a limit one
+ * packet could declare millions.
  */
 const MOST_SLICES = 100_000;
 const TOO_MANY_SLICES: Refusal = {
@@ -53,16 +57,23 @@ const TOO_MANY_SLICES: Refusal = {
 };
 
 /**
- * Filters of one SUBSCRIBE that are granted though `limits.max_subscriptions` is lower. One that is written
- * again costs what the first did, and a megabyte has room for 150,000 of them.
+ * The maximum number of filters accepted from one SUBSCRIBE, unless `limits.max_subscriptions` is
+ * higher. Repeats of one filter do not count towards that limit but each costs the same work, and a
+ * megabyte can hold 150,000 of them.
  */
 const MOST_AT_ONCE = 10_000;
 
-/** SUBSCRIBE and UNSUBSCRIBE: which filters are granted, and what is stored before the answer. */
+/**
+ * Handles SUBSCRIBE and UNSUBSCRIBE. It decides which filters are granted, and stores the change
+ * before the client is answered.
+ */
 export class Subscriptions {
   readonly #admission: FilterAdmission;
   readonly #tooMany: Refusal;
-  /** Whose last word from here was `#tooMany`, and who has added no filter since. */
+  /**
+   * The sessions that were last refused for having too many filters and have added no filter since.
+   * That refusal is not logged for them again.
+   */
   readonly #full = new WeakSet<Session>();
 
   constructor(
@@ -84,8 +95,9 @@ export class Subscriptions {
   // ------------------------------------------------------------------------------------ subscribe
 
   /**
-   * Decides, stores, then in one turn: `answer` writes SUBACK, and what was granted begins.
-   * @throws SubscribeProtocolError
+   * Checks and stores the filters of a SUBSCRIBE. Then, in one event-loop turn, it calls `answer`
+   * to send the SUBACK and activates the granted subscriptions.
+   * @throws SubscribeProtocolError if the connection must be closed
    */
   async subscribe(
     session: Session,
@@ -99,7 +111,8 @@ export class Subscriptions {
     const shared = granted.map(({ request }) => request).filter(({ filter }) => isShared(filter));
     const names = shared.map(({ filter }) => filter);
     const unlock = await this.shares.lock(names);
-    // A stored session that is the first to hold a group founds its cursor in the broadcast log.
+    // The first stored session that joins a shared group creates the group's cursor in the
+    // broadcast log.
     const founded = session.lifetime.stored ? this.shares.missing(names) : [];
     try {
       const refused = await this.#storeStarts(session, positions) ??
@@ -109,7 +122,8 @@ export class Subscriptions {
         this.shares.founded(founded);
         if (granted.some(({ fresh }) => fresh)) this.#full.delete(session);
       }
-      // A connection lost meanwhile hears nothing; what is stored holds all the same.
+      // If the connection was lost meanwhile, no SUBACK arrives, but the stored subscriptions still
+      // apply.
       if (session.ended) return;
       this.#warn(session, request, outcomes, refused);
       this.#answer(outcomes, refused, answer);
@@ -123,7 +137,10 @@ export class Subscriptions {
     }
   }
 
-  /** One line a packet: of the first filter that is refused for what was not said already. */
+  /**
+   * Logs the first refused filter of a SUBSCRIBE, so that a packet causes at most one log line. A
+   * repeated refusal for too many filters is skipped.
+   */
   #warn(
     session: Session,
     { filters }: SubscribeRequest,
@@ -152,7 +169,11 @@ export class Subscriptions {
     });
   }
 
-  /** Such a filter is granted, so only the log can tell why its worker stays idle. One line a packet. */
+  /**
+   * Logs a warning, at most once for each packet, if a shared subscription covers only topics of a
+   * queue. Such a subscription is granted but gets no jobs, so only the log can explain why its
+   * worker is idle.
+   */
   #warnOfQueue(session: Session, shared: readonly string[]): void {
     for (const filter of shared) {
       const queue = this.routes.insideQueue(sharedInner(filter)!);
@@ -185,7 +206,8 @@ export class Subscriptions {
   #decide(session: Session, request: SubscribeRequest): (Grantable | Refusal)[] {
     const declared = this.#admission.packet(request.userProperties);
     if ("code" in declared) return request.filters.map(() => declared);
-    // Of this packet; a client may hold very many, so they are not copied.
+    // The filters granted from this packet. The existing ones are not copied, because there may be
+    // very many.
     const granted = new Set<string>();
     let held = session.subscriptions.size;
     let { slices } = session;
@@ -224,8 +246,9 @@ export class Subscriptions {
   }
 
   /**
-   * From which message of the log on a subscription counts. One that replaces its like is owed what that
-   * was owed: else a restart would forget what is still to come.
+   * Returns the broadcast log offset from which a subscription receives messages. If it replaces a
+   * QoS 1 or 2 subscription with the same filter, it keeps that one's offset, or a restart would
+   * lose the pending messages.
    */
   #owedFrom(replaced: StoredSubscription | undefined): Offset {
     return replaced !== undefined && replaced.qos > 0
@@ -233,7 +256,9 @@ export class Subscriptions {
       : this.broadcastLog.store.next();
   }
 
-  /** Stored positions of the channels that the session is about to read for the first time. */
+  /**
+   * Loads the session's stored positions in the append channels that it is about to start reading.
+   */
   async #positions(
     session: Session,
     granted: readonly Grantable[],
@@ -254,15 +279,16 @@ export class Subscriptions {
   }
 
   async #position(session: Session, channel: AppendChannel): Promise<Offset | undefined> {
-    // One that was resumed for this connection alone has its positions still.
+    // A stored session that was resumed with an expiry of 0 still has its stored positions.
     if (!session.lifetime.stored) return undefined;
     const stored = await channel.store.position(sessionReader(session.clientId));
     return stored?.offset;
   }
 
   /**
-   * Where a session that outlives its connection begins to read is stored before its SUBACK: otherwise
-   * a stop would leave it to what the channel's `start` comes to then, past records it was promised.
+   * Stores a durable session's start position in each new channel before the SUBACK is sent.
+   * Otherwise a restart would apply the channel's `start` setting again, and could skip records
+   * that the session was promised.
    */
   async #storeStarts(
     session: Session,
@@ -306,7 +332,10 @@ export class Subscriptions {
     };
   }
 
-  /** What is granted, and the cursors of groups it founds: one write. */
+  /**
+   * Stores the granted subscriptions and the cursors of new shared groups in one write. Returns a
+   * refusal if that fails.
+   */
   async #save(
     session: Session,
     granted: readonly Grantable[],
@@ -329,7 +358,10 @@ export class Subscriptions {
 
   // ---------------------------------------------------------------------------------- unsubscribe
 
-  /** One code for each filter; a store that cannot forget a filter leaves the client subscribed. */
+  /**
+   * Removes subscriptions, and returns one reason code for each filter. If the removal cannot be
+   * stored, the client stays subscribed.
+   */
   async unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
     const held = filters.filter((filter) => session.subscriptions.has(filter));
     const shared = session.lifetime.stored ? held.filter(isShared) : [];
@@ -349,7 +381,10 @@ export class Subscriptions {
     }
   }
 
-  /** False: the store could not forget them. */
+  /**
+   * Deletes the filters in `gone` from the stored session, and the shared groups in `end`. Resolves
+   * to false if the write fails.
+   */
   async #saveWithout(
     session: Session,
     gone: ReadonlySet<string>,
@@ -371,7 +406,10 @@ export class Subscriptions {
 
   // ----------------------------------------------------------------------------------------- start
 
-  /** Why a stored filter would be refused now. */
+  /**
+   * Returns the refusal that a stored subscription would get under the current configuration, or
+   * undefined if it is still allowed.
+   */
   refusalNow(session: Session, subscription: StoredSubscription): Refusal | undefined {
     return this.#admission.refusalNow(session, subscription);
   }
