@@ -10,8 +10,9 @@ import {
 } from "./request.ts";
 
 /**
- * What a channel is and what the client may do on it. A channel it may do nothing on is
- * answered like one that does not exist.
+ * Answers a catalogue request with a channel's type and filter, and the operations that the client
+ * may perform on it. If the client has no permission on the channel, the reply is the same as for a
+ * channel that does not exist.
  */
 export function catalogue(
   deps: ControlDependencies,

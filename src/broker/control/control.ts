@@ -14,15 +14,16 @@ import type { Session } from "../session/session.ts";
 import type { Channel } from "../channels/channel.ts";
 
 /**
- * The five request topics under `$saguin/`. Each verb is a file of `control/`;
- * which topic is which request is decided by `Routes`.
+ * Dispatches the requests on the five control topics under `$saguin/`. `Routes` maps a topic to its
+ * request type, and each type has its own file in this folder.
  */
 export class ControlTopics {
   readonly #deps: ControlDependencies;
 
   /**
-   * `hangUp` ends a client's connection and says whether there was one. `verbs`: what a session may do
-   * on a channel now. `mayHangUp`: whether it may end other clients' connections.
+   * @param hangUp closes a client's connection, and returns false if it was not connected
+   * @param verbs returns the operations that a session may currently perform on a channel
+   * @param mayHangUp returns true if a session may close the connections of other clients
    */
   constructor(
     context: Context,
@@ -45,8 +46,10 @@ export class ControlTopics {
   }
 
   /**
-   * Carries out one request. When it resolves, the reply has been written to `link`, so that it leaves
-   * before the PUBACK; undefined is `0x00`. The refusal is for QoS 1 and 2: at QoS 0 the caller drops it.
+   * Handles one control request. The reply has been written to `link` when this resolves, so it is
+   * sent before the PUBACK.
+   * @return undefined on success, or the refusal to report at QoS 1 and 2; at QoS 0 the caller
+   *   ignores it
    */
   async handle(
     session: Session,

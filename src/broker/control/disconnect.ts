@@ -10,7 +10,10 @@ import {
   utf8,
 } from "./request.ts";
 
-/** Hangs up another client; its session stays. Works at QoS 0 too. */
+/**
+ * Handles a request to close another client's connection. That client's session is kept. The
+ * request also works at QoS 0.
+ */
 export function disconnect(
   deps: ControlDependencies,
   request: ControlRequest,

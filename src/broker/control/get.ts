@@ -15,7 +15,10 @@ import {
   utf8,
 } from "./request.ts";
 
-/** Point read of one current value. The caller becomes no subscriber. */
+/**
+ * Handles a request for the current value of one topic in a latest channel. The client is not
+ * subscribed to the topic.
+ */
 export async function get(
   deps: ControlDependencies,
   request: ControlRequest,
@@ -50,7 +53,7 @@ export async function get(
   return answer(request, { topic, payload: value, correlationData: correlation });
 }
 
-/** The `latest` channel that holds `key`, or why it cannot be read. */
+/** Returns the latest channel that stores the topic `key`, or a refusal if there is none. */
 function latestChannel(deps: ControlDependencies, key: string): LatestChannel | Refusal {
   if (key.startsWith("$")) return notAKey("a topic that starts with $ has no current value");
   const refused = deps.routes.topicRefusal(key);

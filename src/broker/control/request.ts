@@ -9,32 +9,38 @@ import type { Session } from "../session/session.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { ConsumerGroups } from "../channels/consumer_groups.ts";
 
-/** One request as it arrived: who asks, on which connection, and what. */
+/** A request on a control topic, with the session and the connection that it came from. */
 export interface ControlRequest {
   readonly session: Session;
-  /** The connection that is answered, whoever owns the session by then. */
+  /**
+   * The connection that gets the reply, even if another connection has taken over the session by
+   * then.
+   */
   readonly link: ClientLink;
   readonly publish: PublishRequest;
 }
 
 export type ControlVerb = "write" | "read" | "seek" | "delete" | "consume";
 
-/** Everything that can be done on a channel of each type, in the order the catalogue lists it. */
+/**
+ * The operations that each type of channel supports, in the order in which the catalogue lists
+ * them.
+ */
 export const VERBS: Readonly<Record<Channel["kind"], readonly ControlVerb[]>> = {
   append: ["write", "read", "seek"],
   latest: ["write", "read", "delete"],
   queue: ["write", "consume"],
 };
 
-/** What a session may do on a channel now. */
+/** Returns the operations that a session may currently perform on a channel. */
 export type Verbs = (session: Session, channel: Channel) => readonly ControlVerb[];
 
-/** What the verbs work with. */
+/** The components that the handlers of control requests need. */
 export interface ControlDependencies {
   readonly context: Context;
   readonly routes: Routes<Channel>;
   readonly groups: Pick<ConsumerGroups, "readers" | "forget">;
-  /** As configured, derived dead-letter channels included. */
+  /** The configuration of every channel by name, including the dead-letter channels of queues. */
   readonly channels: ReadonlyMap<string, ChannelConfiguration>;
   hangUp(clientId: string): boolean;
   readonly verbs: Verbs;
@@ -50,7 +56,7 @@ export function utf8(text: string): Uint8Array {
   return ENCODER.encode(text);
 }
 
-/** The text of a payload; undefined when it is not UTF-8. */
+/** Decodes a payload as UTF-8. Returns undefined if it is not valid UTF-8. */
 export function payloadText(payload: Uint8Array): string | undefined {
   try {
     return UTF8.decode(payload);
@@ -59,7 +65,7 @@ export function payloadText(payload: Uint8Array): string | undefined {
   }
 }
 
-/** The Response Topic, or why a request that cannot do without one is refused. */
+/** Returns the request's Response Topic, or a refusal if it has none. */
 export function responseTopic({ link, publish }: ControlRequest): string | Refusal {
   const { responseTopic } = publish.properties;
   if (responseTopic !== undefined && responseTopic !== "") return responseTopic;
@@ -70,7 +76,10 @@ export function responseTopic({ link, publish }: ControlRequest): string | Refus
   );
 }
 
-/** The caller's Correlation Data, safe to keep past the turn: it may be a view of a read buffer. */
+/**
+ * Returns a copy of the request's Correlation Data. The original may point into a read buffer that
+ * is reused after this event-loop turn.
+ */
 export function correlationData({ publish }: ControlRequest): Uint8Array | undefined {
   return publish.properties.correlationData?.slice();
 }
@@ -79,13 +88,13 @@ export interface Reply {
   readonly topic: string;
   readonly payload: Uint8Array;
   readonly correlationData: Uint8Array | undefined;
-  /** User Properties of the broker. */
+  /** The User Properties that the broker adds to the reply. */
   readonly labels?: Headers;
 }
 
 /**
- * Writes a reply straight to the asking connection, at QoS 0: it is nobody else's and never kept.
- * False: it is larger than the client takes.
+ * Sends a reply at QoS 0 directly to the requesting connection. No other client gets it, and it is
+ * never stored. Returns false if it exceeds the client's Maximum Packet Size.
  */
 export function reply({ link }: ControlRequest, reply: Reply): boolean {
   const { topic, payload, correlationData, labels } = reply;
@@ -117,14 +126,14 @@ export function reply({ link }: ControlRequest, reply: Reply): boolean {
   );
 }
 
-/** Writes a reply, or says that the client takes nothing so large. */
+/** Sends a reply. Returns a refusal if the reply exceeds the client's Maximum Packet Size. */
 export function answer(request: ControlRequest, content: Reply): Refusal | undefined {
   return reply(request, content)
     ? undefined
     : refusal("the reply is larger than the Maximum Packet Size of this client");
 }
 
-/** A request that was understood and cannot be met as it is. */
+/** Builds the refusal for a request that was understood but cannot be carried out. */
 export function refusal(reason: string): Refusal {
   return { code: Reason.ImplementationSpecificError, reason };
 }

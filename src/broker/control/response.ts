@@ -3,7 +3,10 @@ import { type ControlDependencies, type ControlRequest, notAllowed, refusal } fr
 
 const LAPSED = refusal("the lease of this job is no longer current: the answer changes nothing");
 
-/** A worker's answer for a job it holds. One that comes too late is told so. */
+/**
+ * Handles a worker's response to a queue job. Returns a refusal if the worker's lease on the job is
+ * no longer current.
+ */
 export async function response(
   deps: ControlDependencies,
   request: ControlRequest,
@@ -13,7 +16,7 @@ export async function response(
   const queue = deps.routes.channel(name);
   if (queue?.kind !== "queue") throw new Error(`${name} is routed as a queue and is none`);
   if (!deps.verbs(session, queue).includes("consume")) return notAllowed("consume", name);
-  // What a connection held went back when another took over its session.
+  // Another connection has taken over the session, so this connection's jobs are already requeued.
   if (session.link !== link) return undefined;
   const current = await queue.answer(session, publish.properties.correlationData, publish.payload);
   return current ? undefined : LAPSED;

@@ -26,7 +26,7 @@ import { parseSeekTarget } from "./seek_target.ts";
 import type { GroupReader } from "../channels/group_reader.ts";
 import { soughtGroups } from "./seek_group.ts";
 
-/** Why a position is not moved: the words are the reply's payload. */
+/** The reason why a seek was refused. `word` is sent as the payload of the reply. */
 interface SeekRefusal {
   readonly word:
     | "below-floor"
@@ -41,8 +41,9 @@ interface SeekRefusal {
 }
 
 /**
- * Moves the asking session's own position on an `append` channel, or a group's. Every outcome is a
- * reply; a refusal is told twice, but not to a 3.1.1 client, whose connection it would cost.
+ * Moves the read position of the requesting session, or of a consumer group, in an append channel.
+ * The outcome is sent as a reply. An MQTT 5 client also gets a refusal in the acknowledgement, but
+ * an MQTT 3.1.1 client does not, because that would close its connection.
  */
 export async function seek(
   deps: ControlDependencies,
@@ -72,7 +73,10 @@ export async function seek(
   return link.level === 4 ? undefined : refusal(refused.reason);
 }
 
-/** `say` is told the offset once it is stored, before any record from there is sent. */
+/**
+ * Validates and performs a seek. Calls `say` with the new offset once it is stored, before any
+ * record from that offset is sent.
+ */
 async function move(
   deps: ControlDependencies,
   request: ControlRequest,
@@ -105,10 +109,10 @@ async function move(
   }
   try {
     if (forgets) return await forget(deps, groups, say);
-    // A duration counts back from the time after a step that is under way.
+    // If the system clock is being stepped, a duration counts back from the corrected time.
     const place = await withoutStep(clock, () => resolve(channel.store, payload, clock));
     if (typeof place !== "number") return place;
-    // Looked at again after every wait: another connection may own the client id by now.
+    // Check again after every wait, because another connection may have taken over the client id.
     if (session.link !== link || session.ended) {
       return { word: "no-session", reason: "another connection has taken the client id over" };
     }
@@ -129,7 +133,10 @@ async function move(
   }
 }
 
-/** Finds the offset of a target. One out of range is refused, never moved into it. */
+/**
+ * Converts a seek target into an offset. A target outside the channel's range is refused, and never
+ * clamped to the range.
+ */
 async function resolve(
   store: AppendStore,
   payload: Uint8Array,
@@ -144,13 +151,16 @@ async function resolve(
       return store.next();
     case "offset":
       if (target.offset < store.floor()) return belowFloor(store);
-      return target.offset > store.next() ? rangesEnd(store) : target.offset;
+      return target.offset > store.next() ? pastEnd(store) : target.offset;
     case "time":
       return await atOrAfter(store, target.time, now, clock);
   }
 }
 
-/** The lowest offset whose receipt time is at or after `time`. */
+/**
+ * Returns the lowest offset whose receipt time is at or after `time`. Returns a refusal if
+ * retention may have deleted such records.
+ */
 async function atOrAfter(
   store: AppendStore,
   time: Nanoseconds,
@@ -178,7 +188,7 @@ function belowFloor(store: AppendStore): SeekRefusal {
   };
 }
 
-function rangesEnd(store: AppendStore): SeekRefusal {
+function pastEnd(store: AppendStore): SeekRefusal {
   const next = store.next();
   return {
     word: "beyond-end",
@@ -202,11 +212,12 @@ async function store(
     expiry: session.lifetime.expiry,
     lastSeen: deps.context.clock.wall(),
   }, "answering");
-  // It may have begun to read while this was written; it begins where it asked to.
+  // The session may have started reading during the write. In that case, move its consumer too.
   const begun = channel.consumer(session);
   if (begun !== undefined) await begun.seekStored(offset, () => moved(offset));
   else {
-    // Known from here on without asking the store: at a CONNECT, whether retention has passed it.
+    // Keep the position in a paused consumer, so that a CONNECT can check it against retention
+    // without a read.
     channel.join(session, offset, false).pause();
     moved(offset);
   }

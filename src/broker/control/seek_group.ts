@@ -1,4 +1,4 @@
-/** Which groups a seek is meant for. */
+/** Finds the consumer groups that a seek request applies to. */
 import type { AppendChannel } from "../channels/append.ts";
 import type { GroupReader } from "../channels/group_reader.ts";
 import type { ControlDependencies, ControlRequest } from "./request.ts";
@@ -7,8 +7,9 @@ import type { ControlDependencies, ControlRequest } from "./request.ts";
 const GROUP_PROPERTY = "saguin-group";
 
 /**
- * The groups that the request names and its client could join. Without a name, those of a session that
- * reads the channel as a member and in no other way. Undefined: the seek is for the session itself.
+ * Returns the consumer groups that the request names and that the client is allowed to join. If the
+ * request names none and the session reads the channel only through groups, returns those groups.
+ * Returns undefined if the seek is for the session's own position.
  */
 export function soughtGroups(
   { groups, routes }: ControlDependencies,

@@ -3,24 +3,30 @@ import { fromMilliseconds, type Nanoseconds } from "../../platform/clock.ts";
 import { readMoment } from "../../platform/moment.ts";
 import type { Offset } from "../../storage/record.ts";
 
-/** Where a seek leads, before anything of the channel is known. */
+/** The parsed target of a seek request, before it is resolved to an offset in the channel. */
 export type SeekTarget =
   | { readonly kind: "floor" }
   | { readonly kind: "end" }
-  /** At least 1; may be far beyond any offset, then Infinity. */
+  /**
+   * An explicit offset. It is at least 1, and may be far past the end of the channel or even
+   * Infinity.
+   */
   | { readonly kind: "offset"; readonly offset: Offset }
   | { readonly kind: "time"; readonly time: Nanoseconds };
 
-/** No form that is read is longer. */
+/** The maximum length of a seek payload in bytes. No valid target is longer. */
 const LONGEST_BYTES = 64;
 
-/** The times a store can compare: signed 64-bit nanoseconds from 1970 on. */
+/**
+ * `EARLIEST` and `LATEST` limit seek times to the range that a store can compare: signed 64-bit
+ * nanoseconds since 1970.
+ */
 const EARLIEST: Nanoseconds = 0n;
 const LATEST: Nanoseconds = 2n ** 63n - 1n;
 
 /**
- * The target a seek's payload names; undefined when it is malformed. `now` is where durations
- * count back from; digits alone are always an offset.
+ * Parses the payload of a seek request. Returns undefined if it is malformed. A duration counts
+ * back from `now`, and a plain number is always an offset.
  */
 export function parseSeekTarget(payload: Uint8Array, now: Nanoseconds): SeekTarget | undefined {
   if (payload.byteLength === 0 || payload.byteLength > LONGEST_BYTES) return undefined;
