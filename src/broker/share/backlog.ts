@@ -12,44 +12,56 @@ import { type Owed, OWED_BYTES, OwedList } from "../broadcast/owed.ts";
 import { Serial } from "../../platform/serial.ts";
 import { type Borrower, Loan, type Taker } from "../bursts.ts";
 
-/** A client id that nobody has: what is written under it concerns no session. */
+/**
+ * The empty client id, which no session has. It is used for store writes that change only shared
+ * groups.
+ */
 const NO_SESSION = "";
 
-/** What the backlog asks of its group. */
+/** The methods that a `Backlog` needs from its shared group. */
 export interface BacklogOwner extends Taker {
   readonly name: string;
   readonly kept: boolean;
-  /** A client id whose session the store holds, under which a group's write travels. */
+  /**
+   * Returns the client id of a member whose session is stored. The group's state is written as part
+   * of a change to that session.
+   */
   carrier(): string | undefined;
-  /** Something may be handed out now. */
+  /** Called when the backlog may have a message ready to deliver. */
   pump(): void;
-  /** The bound cost the group a message. */
+  /** Called when a message was dropped because the backlog exceeded its size limit. */
   overflowed(): void;
 }
 
-/** The first message that is due, with what is needed to hand it over. */
+/** The next message of a shared group's backlog, loaded and ready to be assigned to a member. */
 export interface DueDelivery {
   readonly owed: Owed;
   readonly message: Message;
-  /** It was returned, and the store has a row of it. */
+  /** True if the message was requeued and the store has a row that records this. */
   readonly returned: boolean;
 }
 
 /**
- * What a shared group is owed of the broadcast log and no member has: what members gave back, then what
- * follows the group's cursor. Knows too what is out with members and not stored as
- * handed over, since the stored cursor stays below that.
+ * The broadcast log messages that wait for a member of a shared group: first the requeued ones, and
+ * then those after the group's cursor. It also tracks the messages whose assignment to a member is
+ * not stored yet, because the stored cursor must stay below them.
  */
 export class Backlog implements Flushable, Borrower {
   readonly #owed = new OwedList();
   readonly #returned = new OwedList();
-  /** Offsets whose return the store has a row of. */
+  /** The offsets for which the store has a requeue row. */
   readonly #rows = new Set<Offset>();
-  /** Handed to members whose sessions are stored; the hand-over is in no committed write yet. */
+  /**
+   * The messages assigned to members with stored sessions, for which that assignment is not
+   * committed yet.
+   */
   readonly #handed = new Map<Offset, LogWindow>();
-  /** With members that end with their connection, unacknowledged, at QoS 1: theirs to give back. */
+  /**
+   * The unacknowledged QoS 1 messages sent to non-durable members. They are requeued if the
+   * member's session ends.
+   */
   readonly #lent = new Map<Offset, Owed>();
-  /** Rows of returns that are to go. */
+  /** The offsets whose requeue rows must be deleted in the next write. */
   #taken: Offset[] = [];
   #since = new Map<Offset, number>();
   #dirty = false;
@@ -62,9 +74,12 @@ export class Backlog implements Flushable, Borrower {
     private readonly owner: BacklogOwner,
     private readonly broadcastLog: BroadcastLog,
     private readonly context: Context,
-    /** `broker.share.expires_after`; undefined for none. */
+    /**
+     * The value of `broker.share.expires_after` in ms, or undefined if waiting messages do not
+     * expire.
+     */
     private readonly expiresAfterMs: number | undefined,
-    /** Where the stored cursor stands. */
+    /** The group's cursor as it was last stored. */
     private cursor: Offset,
   ) {
     this.#pages = new LogPages(broadcastLog, owner.name, () => owner.pump());
@@ -87,29 +102,38 @@ export class Backlog implements Flushable, Borrower {
     return this.#owed.bytes + this.#returned.bytes;
   }
 
-  /** Offsets whose return the store has a row of. */
+  /** The offsets for which the store has a requeue row. */
   get rows(): readonly Offset[] {
     return [...this.#rows];
   }
 
   // ----------------------------------------------------------------------------------------- adding
 
-  /** One more message follows the cursor. Past the bound the oldest ones go, unless a member reads. */
+  /**
+   * Appends a message to the backlog. Above the size limit the oldest messages are dropped, unless
+   * a member is reading and the group can borrow burst memory.
+   */
   owe(owed: Owed, since = this.context.clock.monotonic()): void {
     this.#owed.push(owed);
     this.#note(owed, since);
   }
 
-  /** A member gave it back; the store has a row of that. */
+  /**
+   * Requeues a message that a member did not acknowledge. The store already has a row that records
+   * the requeue.
+   */
   giveBack(offset: Offset, bytes: number, since = this.context.clock.monotonic()): void {
-    // The cursor waits no longer for the hand-over, which no write will tell of.
+    // The assignment will never be stored, so it no longer holds back the cursor.
     if (this.#handed.delete(offset)) this.#touch();
     this.#returned.insert({ offset, bytes });
     this.#rows.add(offset);
     this.#note({ offset, bytes }, since);
   }
 
-  /** The store has a row that nothing belongs to, unless the message was given back again. */
+  /**
+   * Schedules the deletion of a requeue row that no longer applies. The row is kept if the message
+   * has been requeued again.
+   */
   rowStale(offset: Offset): void {
     if (this.#rows.has(offset)) return;
     this.#taken.push(offset);
@@ -133,8 +157,9 @@ export class Backlog implements Flushable, Borrower {
   // ----------------------------------------------------------------------------------------- taking
 
   /**
-   * The first message that is due; undefined when there is none or it is being read, in which case the
-   * owner is pumped once it is there.
+   * Returns the next message to deliver, and drops evicted or expired ones on the way. Returns
+   * undefined if the backlog is empty or the message must be read first. `owner.pump` is called
+   * when that read has finished.
    */
   due(): DueDelivery | undefined {
     for (;;) {
@@ -175,12 +200,15 @@ export class Backlog implements Flushable, Borrower {
       this.context.clock.monotonic() - since >= this.expiresAfterMs!;
   }
 
-  /** The message that is due is not for any member's eyes. */
+  /** Drops the next message because no member has permission to read it. */
   forbid(): void {
     this.#drop("not_authorized");
   }
 
-  /** Gives the first up: nobody is owed it through this group any more. */
+  /**
+   * Drops the first message of the backlog, counts it under `cause`, and releases it in the
+   * broadcast log.
+   */
   #drop(cause: ShareDropCause): void {
     const { offset } = this.#shift();
     this.context.counters.sharesDropped.add(cause);
@@ -193,7 +221,10 @@ export class Backlog implements Flushable, Borrower {
     if (this.#rows.delete(offset)) this.#taken.push(offset);
   }
 
-  /** The due message was handed to a member whose session stores that, the returned row included. */
+  /**
+   * Removes the next message after it was assigned to a durable member. That member's `window`
+   * stores the assignment, and deletes the requeue row if there is one.
+   */
   handedTo(window: LogWindow, due: DueDelivery): void {
     this.#shift();
     this.#rows.delete(due.owed.offset);
@@ -201,7 +232,10 @@ export class Backlog implements Flushable, Borrower {
     this.context.counters.sharesDrained++;
   }
 
-  /** As `handedTo`, to a member that ends with its connection. `keeps`: QoS 1. */
+  /**
+   * Removes the next message after it was sent from memory, to a non-durable member or at QoS 0.
+   * `keeps` is true at QoS 1, where the message is remembered so that it can be requeued.
+   */
   lentTo(due: DueDelivery, keeps: boolean): void {
     this.#shift();
     const { owed } = due;
@@ -211,28 +245,38 @@ export class Backlog implements Flushable, Borrower {
     this.#touch();
   }
 
-  /** The hand-over is stored with its member's session. */
+  /**
+   * Called when the assignment of the message at `offset` has been stored with the member's
+   * session.
+   */
   handOverStored(offset: Offset): void {
     this.#handed.delete(offset);
   }
 
   /**
-   * A member's session was stored with `cursor` of the group. Members that are stored at once each stay below
-   * what the others were handed, so none of them may have written where it stands now.
+   * Called when the group's `cursor` has been stored with a member's session. Members that are
+   * stored concurrently each write a cursor below the others' messages, so another write is
+   * scheduled if the cursor can now advance further.
    */
   cursorStored(cursor: Offset): void {
     this.cursor = Math.max(this.cursor, cursor);
     if (this.cursorWith(undefined) > this.cursor) this.#touch();
   }
 
-  /** Nobody has the message any more: it was acknowledged, or dropped with its member. */
+  /**
+   * Releases a message that was acknowledged, or that was dropped because its member's session
+   * ended.
+   */
   finished(offset: Offset): void {
     if (this.#lent.delete(offset) || this.#handed.delete(offset)) this.#touch();
     this.#forgetRow(offset);
     this.broadcastLog.settle(offset);
   }
 
-  /** A member that ended with its connection had it at QoS 1: it is due again, first of all. */
+  /**
+   * Requeues a QoS 1 message whose non-durable member ended without acknowledging it. It is
+   * delivered before the rest of the backlog.
+   */
   lentReturns(offset: Offset): void {
     const owed = this.#lent.get(offset);
     if (owed === undefined) return;
@@ -255,8 +299,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Where the stored cursor may stand once `window` has stored what it was handed: below everything
-   * that no row tells of.
+   * Returns the highest cursor that can safely be stored once `window` has stored its assignments.
+   * The cursor must not pass any unfinished message that has neither an in-flight row nor a requeue
+   * row.
    */
   cursorWith(window: LogWindow | undefined): Offset {
     let cursor = this.#owed.firstOffset ?? this.broadcastLog.end;
@@ -273,8 +318,9 @@ export class Backlog implements Flushable, Borrower {
   }
 
   /**
-   * Writes what members without a stored session were handed: a row for what they may have to give
-   * back, then the cursor past it.
+   * Stores the group's progress for messages sent to non-durable members. It first writes a requeue
+   * row for each message that may have to be redelivered, and then moves the cursor past those
+   * messages.
    */
   flush(priority: Priority): Promise<void> {
     return this.#writes.run(async () => {
@@ -327,7 +373,10 @@ export class Backlog implements Flushable, Borrower {
 
   // --------------------------------------------------------------------------------------- expiring
 
-  /** Looks at the oldest when its time is up; the others have theirs later. */
+  /**
+   * Sets a timer for the expiry of the oldest message. The other messages expire later, so one
+   * timer is enough.
+   */
   #armExpiry(): void {
     if (this.#timer !== undefined || this.expiresAfterMs === undefined) return;
     const first = this.#first;
@@ -345,7 +394,9 @@ export class Backlog implements Flushable, Borrower {
 
   // --------------------------------------------------------------------------------- start and end
 
-  /** No member is left whose session outlives its connection: what waits is lost. */
+  /**
+   * Drops and counts all waiting messages. It is called when the group has no durable member left.
+   */
   clear(): void {
     while (this.length > 0) {
       const { offset } = this.#shift();
@@ -362,7 +413,7 @@ export class Backlog implements Flushable, Borrower {
     this.#pages.clear();
   }
 
-  /** A cursor was stored anew. */
+  /** Sets the cursor after the group's cursor has been newly created in the store. */
   begin(cursor: Offset): void {
     this.cursor = cursor;
   }

@@ -23,56 +23,75 @@ import { LiveBacklog, type LiveEntry } from "./live_backlog.ts";
 import { Members } from "./members.ts";
 import { ageOf, type Clock, type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
 
-/** Deliveries handed out in one go before other work has its turn. */
+/**
+ * The maximum number of messages that a group handles in one batch before it yields to other work.
+ */
 const QUANTUM = 256;
 
-/** A ShareName that ends so keeps each topic with one member. */
+/** The ShareName suffix that makes a group deliver all messages of a topic to the same member. */
 const ORDERED = ":ordered";
 
-/** Where a group's messages come from: the broadcast log, memory, or an append channel. */
+/**
+ * A source of a shared group's messages: the broadcast log, the in-memory backlog, or an append
+ * channel.
+ */
 export interface Feed {
-  /** Something waits for a member to have room. */
+  /** True if a message is waiting for a member with free capacity. */
   readonly waiting: boolean;
-  /** Members or their room may have changed. False: it has no step to take. */
+  /**
+   * Prepares a round of deliveries, after members or their capacity may have changed. Returns false
+   * if the feed has nothing to do.
+   */
   prepare(): boolean;
-  /** Deals with one message. False: it can do nothing more for now. */
+  /** Delivers or drops one message. Returns false if the feed can do nothing more for now. */
   step(): boolean;
 }
 
 /**
- * One shared group, `$share/<ShareName>/<filter>`: each message goes to one of its
- * members.
+ * A shared subscription group, `$share/<ShareName>/<filter>`. Each message is delivered to one of
+ * its members.
  *
- * Append channels are read by feeds that their folder adds. Of everything else, QoS 1 and 2 messages are
- * owed through the broadcast log as long as a member's session outlives its connection; the rest waits in
- * memory, and only for a member that is connected.
+ * Records of append channels come from feeds that `channels/` adds. Other QoS 1 and 2 messages are
+ * kept in the broadcast log as long as the group has a durable member. All remaining messages wait
+ * in memory, and only while a member is connected.
  */
 export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
-  /** The session store keeps a cursor of it: set by whoever stored it, cleared by whoever ended it. */
+  /**
+   * True if the session store has a cursor for this group. The code that stores or deletes the
+   * cursor also updates this field.
+   */
   kept = false;
   readonly members: Members;
-  /** Hears of every join and leave. */
+  /** An optional callback that is called whenever a member joins or leaves. */
   membersChanged: (() => void) | undefined;
-  /** In the order of their turns. */
+  /** The group's message sources, in the order in which they are served. */
   #feeds: Feed[];
   #channels = 0;
   #pumpAsked = false;
-  /** The time of the message that was last due from the log. */
+  /**
+   * The timestamp of the message that was last at the head of the log backlog. It is used for the
+   * lag metric.
+   */
   #dueStamp: Nanoseconds = 0n;
   #pumping = false;
   readonly backlog: Backlog;
   readonly #live: LiveBacklog;
   readonly #logFeed: Feed;
-  /** What the log held for it below this offset at the start goes first: it may be copies of older records. */
+  /**
+   * The end of the broadcast log at startup. Backlog messages below this offset are delivered
+   * before any other feed, because they may be copies of older channel records.
+   */
   logFirstBelow: Offset = 0;
-  /** Deliveries handed to members so far. */
+  /** The number of deliveries that have been assigned to members so far. */
   #handed = 0;
-  /** The log was told of the bound, and the group has not caught up since. */
+  /**
+   * True if the warning about a full backlog has been logged and the group has not caught up since.
+   */
   #overflowing = false;
 
   constructor(
     readonly name: string,
-    /** The filter inside. */
+    /** The topic filter without the `$share/<ShareName>/` prefix. */
     readonly filter: string,
     broadcastLog: BroadcastLog,
     private readonly context: Context,
@@ -96,7 +115,10 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.#channels--;
   }
 
-  /** What waits for a member in the broadcast log and in memory, and the age of the oldest. */
+  /**
+   * The number of messages that wait in the broadcast log and in memory, and the age in seconds of
+   * the oldest one.
+   */
   get lag(): { readonly records: number; readonly seconds: number } {
     const { clock } = this.context;
     const logged = this.backlog.length > 0 ? lagSeconds(this.#dueStamp, clock) : 0;
@@ -106,7 +128,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     };
   }
 
-  /** It has a position in some append channel. */
+  /** True if the group has a read position in at least one append channel. */
   get readsChannels(): boolean {
     return this.#channels > 0;
   }
@@ -133,7 +155,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     return this.members.of(session);
   }
 
-  /** The session has the group's filter, or changed its options. */
+  /** Adds a session as a member, or updates its subscription options if it is a member already. */
   join(session: Session, subscription: StoredSubscription): void {
     const known = this.members.of(session);
     if (known !== undefined) {
@@ -148,7 +170,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.membersChanged?.();
   }
 
-  /** The session is a member no more. What it has on its wire stays with it. */
+  /**
+   * Removes a session from the group. The messages that are in flight to it stay with that session.
+   */
   leave(session: Session): void {
     const member = this.members.of(session);
     if (member === undefined) return;
@@ -159,12 +183,12 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.membersChanged?.();
   }
 
-  /** True while some member's session outlives its connection. */
+  /** True if at least one member has a durable, stored session. */
   get someKept(): boolean {
     return this.members.all.some((member) => member.kept);
   }
 
-  /** A member other than `session` whose session the store keeps. */
+  /** Returns true if a member other than `session` has a durable, stored session. */
   otherKept(session: Session): boolean {
     return this.members.all.some((member) => member.session !== session && member.kept);
   }
@@ -178,20 +202,30 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
 
   // ---------------------------------------------------------------------------------------- offers
 
-  /** True when `message` is owed through the log: it may wait for a member. */
+  /**
+   * Returns true if `message` must be kept in the broadcast log for this group, so that it can wait
+   * for an offline member.
+   */
   keeps(message: Message): boolean {
     return this.kept && message.qos > 0 && this.members.all.some(({ qos }) => qos > 0);
   }
 
-  /** One more message of the log is owed to the group; what waits already goes first. */
+  /**
+   * Adds a broadcast log message to the end of the group's backlog, and delivers as much as
+   * possible.
+   */
   owe(owed: Owed): void {
     this.backlog.owe(owed);
     this.pump();
-    // Its last such member left while the message was being stored: whoever could not take it now is lost.
+    // The last durable member left while the message was being stored, so drop it if no member took
+    // it now.
     if (!this.kept) this.backlog.clear();
   }
 
-  /** Hands `message` to a connected member as soon as one has room. `ofChannel`: it is a channel's record. */
+  /**
+   * Delivers `message` from memory to a connected member, as soon as one has capacity. `ofChannel`
+   * is true if the message is a channel record.
+   */
   offer(message: Message, ofChannel: boolean): void {
     const offered = { message, bytes: recordSize(message), ofChannel };
     if (this.#live.length === 0 && this.#place(offered)) return;
@@ -199,7 +233,10 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.pump();
   }
 
-  /** False: it has to wait for room. */
+  /**
+   * Sends an in-memory message to a member, or drops it if it has expired or no member can accept
+   * it. Returns false if it must wait for a member with capacity.
+   */
   #place({ message, bytes, ofChannel }: LiveEntry): boolean {
     if (isExpired(message, this.context.clock.wall())) return true;
     const member = this.#choose(message, bytes, ofChannel);
@@ -222,7 +259,10 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     );
   }
 
-  /** Hands out what waits, from each feed in turn, as far as members can take it. */
+  /**
+   * Delivers waiting messages, taking from the feeds round-robin, until the members have no more
+   * capacity.
+   */
   pump(): void {
     if (this.#pumping) return;
     this.#pumping = true;
@@ -239,7 +279,10 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     }
   }
 
-  /** Leaves in `due` the feeds that could go on. Whichever had room first is asked last the next time. */
+  /**
+   * Serves the feeds in `due` round-robin, and leaves in `due` those that could continue. If
+   * several feeds competed, the one that was served first is served last next time.
+   */
   #takeTurns(due: Feed[]): void {
     const [first] = due;
     const before = this.context.counters.delivered;
@@ -262,7 +305,10 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     });
   }
 
-  /** False: nothing of the log can go now. */
+  /**
+   * Delivers or drops the next message of the log backlog. Returns false if none can be handled
+   * now.
+   */
   #nextOfLog(): boolean {
     const due = this.backlog.due();
     if (due === undefined) return false;
@@ -282,20 +328,26 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     return true;
   }
 
-  /** No member may read it, whoever has room: waiting for one would hold up what follows. */
+  /**
+   * Returns true if no member has permission to read the message. Waiting for such a member would
+   * block the messages behind it.
+   */
   #isForbidden(message: Message): boolean {
     return this.members.all.length > 0 &&
       !this.members.all.some((member) => member.mayReceive(message));
   }
 
-  /** Whoever makes room first goes on. */
+  /**
+   * Registers every connected member, so that delivery continues as soon as one of them has
+   * capacity.
+   */
   #wait(): void {
     for (const member of this.members.all) {
       if (member.session.link !== undefined) member.session.outbox.park(member);
     }
   }
 
-  /** Who gets the message now; undefined for nobody. */
+  /** Returns the member that gets the message now, or undefined if no member can take it. */
   #choose(message: Message, bytes: number, ofChannel: boolean): Member | undefined {
     const member = this.members.choose(
       this.members.sliceOf(message.topic),
@@ -330,7 +382,8 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
       qos: Math.min(member.qos, message.qos) as QoS,
       retain: member.subscription.retainAsPublished && message.retain,
       identifiers: member.identifiers,
-      // Split among members, an offset tells nobody anything.
+      // The offset is omitted, because it is of no use to a member that sees only some of the
+      // records.
       labels: ofChannel ? channelLabels({ offset: 0, message }, undefined, undefined) : NO_HEADERS,
       expiry: !expires
         ? undefined
@@ -396,7 +449,7 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
     this.backlog.rowStale(offset);
   }
 
-  /** A message owed to the group found no room in the log. */
+  /** Counts a message for this group that could not be stored because the broadcast log is full. */
   lost(): void {
     this.context.counters.shareDropped("storage_full");
   }
@@ -416,8 +469,9 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   // ---------------------------------------------------------------------- the end of a member
 
   /**
-   * What an ending session had from the group out of memory goes to others or is counted. Called after
-   * `leave`, which may be long ago.
+   * Handles the unfinished deliveries that an ended session had received from memory. Each is
+   * requeued for other members, or is dropped and counted. It is called after `leave`, possibly
+   * much later.
    */
   endedInMemory(entries: readonly WindowEntry[]): void {
     const returned: LiveEntry[] = [];
@@ -439,7 +493,10 @@ export class ShareGroup implements Debt, HandingGroup, BacklogOwner {
   }
 }
 
-/** How long a record of that time has waited; 0 for one without a time. */
+/**
+ * Returns the age in seconds of a record with the timestamp `stamp`, or 0 if the record has no
+ * timestamp.
+ */
 export function lagSeconds(stamp: Nanoseconds, clock: Clock): number {
   return stamp === 0n ? 0 : toMilliseconds(ageOf(stamp, clock.wall())) / 1_000;
 }

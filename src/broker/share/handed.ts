@@ -2,20 +2,31 @@ import { type Offset, recordSize } from "../../storage/record.ts";
 import type { HandingGroup } from "../broadcast/handing.ts";
 import type { LogWindow } from "../broadcast/log_window.ts";
 
-/** What a member's ending session had of a group and gives back, to be stored with the ending. */
+/**
+ * An unfinished shared-subscription delivery of a session that is ending. If it is requeued in its
+ * group, that is stored together with the deletion of the session.
+ */
 export interface Returning {
   readonly group: HandingGroup;
   readonly offset: Offset;
   readonly bytes: number;
 }
 
-/** What a session had from groups in its log window, as its ending sorts it. */
+/**
+ * The unfinished shared-subscription deliveries of an ending session, grouped by what happens to
+ * them.
+ */
 export interface HandedAtEnd {
-  /** QoS 1 unacknowledged, or queued for no connection: due again. */
+  /**
+   * The deliveries to requeue: unacknowledged QoS 1 messages, and messages that were not sent yet.
+   */
   readonly returning: readonly Returning[];
-  /** QoS 2 sent without a PUBREC: for no other member (MQTT-4.8.2-5). */
+  /**
+   * The QoS 2 deliveries that were sent and have no PUBREC. They must not go to another member
+   * (MQTT-4.8.2-5).
+   */
   readonly dropped: readonly Returning[];
-  /** QoS 2 with a PUBREC: delivered. */
+  /** The QoS 2 deliveries that have a PUBREC, and therefore count as delivered. */
   readonly delivered: readonly Returning[];
 }
 

@@ -6,13 +6,16 @@ import { ENTRY_BYTES } from "../session/window.ts";
 
 export interface LiveEntry {
   readonly message: Message;
-  /** Its `recordSize`. */
+  /** The size of the message in bytes, as `recordSize` computes it. */
   readonly bytes: number;
-  /** It is a channel's record. */
+  /** True if the message is a channel record. */
   readonly ofChannel: boolean;
 }
 
-/** What a shared group does not keep in the log, while it waits for a connected member to have room. */
+/**
+ * The in-memory queue of a shared group's messages that are not kept in the broadcast log. They
+ * wait here until a connected member has capacity.
+ */
 export class LiveBacklog implements Borrower {
   readonly #waiting = new Fifo<LiveEntry>();
   #bytes = 0;
@@ -42,7 +45,7 @@ export class LiveBacklog implements Borrower {
     this.#charge(offered);
   }
 
-  /** What a member gave back is due before everything else. */
+  /** Puts messages that a member did not acknowledge back at the front of the queue. */
   giveBack(returned: readonly LiveEntry[]): void {
     this.#waiting.unshift(returned);
     for (const offered of returned) this.#charge(offered);

@@ -6,7 +6,7 @@ import type { WindowEntry } from "../session/window.ts";
 import type { DeliverySource } from "../session/outbox.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 
-/** What a member tells its group. */
+/** The methods that a `Member` calls on its shared group. */
 interface MemberGroup {
   readonly members: { changed(): void };
   pumpSoon(): void;
@@ -19,12 +19,13 @@ interface MemberGroup {
 const NO_IDENTIFIERS: readonly number[] = [];
 
 /**
- * One session in one shared group: what its subscription asks, and the window source of what it is
- * handed from memory. What outlives the broker is handed through the session's log window instead.
+ * One session's membership in a shared group. It holds the subscription options, and is the window
+ * source of the messages that the group sends from memory. Deliveries that must survive a restart
+ * go through the session's `LogWindow` instead.
  */
 export class Member implements DeliverySource {
   subscription: StoredSubscription;
-  /** The group knows that it is connected. */
+  /** True once the group has been told that this member is connected. */
   #present = false;
 
   constructor(
@@ -39,20 +40,26 @@ export class Member implements DeliverySource {
     return this.subscription.qos;
   }
 
-  /** Its deliveries are stored with its session. */
+  /**
+   * True if the member's session is durable and stored, so that its in-flight deliveries are stored
+   * too.
+   */
   get kept(): boolean {
     return this.session.durable && this.session.lifetime.stored &&
       logReaders.of(this.session) !== undefined;
   }
 
-  /** Connected, the socket keeps up, and its session is not being replaced. */
+  /**
+   * True if the member can be sent a message now: it is connected, its socket is not congested, and
+   * its session is not being replaced.
+   */
   get ready(): boolean {
     const { session } = this;
     return session.link !== undefined && !session.ended && !session.lifetime.frozen &&
       session.outbox.canSend();
   }
 
-  /** What a delivery of the group carries of this member's subscription. */
+  /** The Subscription Identifiers to send with the group's deliveries to this member. */
   get identifiers(): readonly number[] {
     const { identifier } = this.subscription;
     return identifier === undefined ? NO_IDENTIFIERS : [identifier];
@@ -63,7 +70,7 @@ export class Member implements DeliverySource {
     return access === undefined || (access.mayReceive(topic) && !access.rules.denies("share"));
   }
 
-  /** Whether the delivery fits the client's Maximum Packet Size. */
+  /** Returns true if the member is connected and the delivery fits its Maximum Packet Size. */
   takes(delivery: Delivery): boolean {
     const { link } = this.session;
     return link !== undefined && link.takes(delivery);
@@ -93,12 +100,18 @@ export class Member implements DeliverySource {
     return true;
   }
 
-  /** No longer chosen, and no longer told of room; what it was handed is looked at next. */
+  /**
+   * Removes the member from its group, so that it gets no more messages. The caller handles its
+   * unfinished deliveries afterwards.
+   */
   leave(): void {
     this.group.leave(this.session);
   }
 
-  /** Its session ended with these unacknowledged. */
+  /**
+   * Passes the deliveries that were unacknowledged when the member's session ended back to the
+   * group.
+   */
   ended(entries: readonly WindowEntry[]): void {
     this.group.endedInMemory(entries);
   }

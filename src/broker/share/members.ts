@@ -2,29 +2,33 @@ import { slice } from "../../topics/partition.ts";
 import type { Session } from "../session/session.ts";
 import type { Member } from "./member.ts";
 
-/** The topics of an ordered group fall into so many slices, and a slice has one member at a time. */
+/**
+ * The number of slices into which an ordered group hashes its topics. Each slice is served by one
+ * member at a time.
+ */
 const SLICES = 256;
 
 const HIGHEST_RANK = 2 ** 31 - 1;
 
 /**
- * The members of one group, and which of them gets a message. They take turns in the order of their
- * client ids. In an ordered group a slice belongs to the connected member that ranks highest for it
- * (rendezvous hashing), so one that comes or goes moves no slices but its own.
+ * Holds the members of a shared group, and chooses which one gets a message. Normally they are
+ * served round-robin in the order of their client ids. In an ordered group, each slice of topics
+ * goes to the connected member that ranks highest for it (rendezvous hashing), so a member that
+ * joins or leaves moves only its own slices.
  */
 export class Members {
   readonly #bySession = new Map<Session, Member>();
   #all: readonly Member[] = [];
-  /** Whose turn was last. */
+  /** The client id of the member that got the last message. */
   #last = "";
-  /** The place in `#all` after it. */
+  /** The index in `#all` of the member to try next. */
   #next = 0;
-  /** By slice, as far as it was asked since `changed`. */
+  /** Caches the member that serves each slice. `changed` clears the cache. */
   #owners: (Member | undefined)[] = [];
 
   constructor(readonly ordered: boolean) {}
 
-  /** By client id. */
+  /** All members, sorted by client id. */
   get all(): readonly Member[] {
     return this.#all;
   }
@@ -45,7 +49,7 @@ export class Members {
     this.changed();
   }
 
-  /** A member has connected, or lost its connection. */
+  /** Resets the cached choices after a member has joined, left, connected or disconnected. */
   changed(): void {
     this.#owners = [];
     this.#next = this.#after(this.#last);
@@ -56,8 +60,10 @@ export class Members {
   }
 
   /**
-   * Who gets a message of the slice now; undefined when it has to wait. `suits`: the member could ever
-   * take it. `hasRoom`: it can take it now.
+   * Returns the member that gets a message of the slice `index`, or undefined if the message must
+   * wait.
+   * @param suits returns true if the member can accept this message at all
+   * @param hasRoom returns true if the member has capacity for it now
    */
   choose(
     index: number,
@@ -81,7 +87,7 @@ export class Members {
     return undefined;
   }
 
-  /** The place of the first member whose client id sorts after `clientId`. */
+  /** Returns the index of the first member whose client id sorts after `clientId`. */
   #after(clientId: string): number {
     let [low, high] = [0, this.#all.length];
     while (low < high) {

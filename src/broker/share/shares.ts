@@ -7,30 +7,42 @@ import type { BroadcastLog } from "../broadcast/log.ts";
 import type { Session } from "../session/session.ts";
 import { ShareGroup } from "./group.ts";
 
-/** Topics whose groups are remembered between two changes of any membership. */
+/**
+ * The maximum number of topics whose matching groups are cached. The cache is cleared when a group
+ * gains a member or loses its last one.
+ */
 const CACHED_TOPICS = 8_192;
 
 const NO_GROUPS: readonly ShareGroup[] = [];
 
-/** The filter inside a shared subscription; undefined for any other filter. */
+/**
+ * Returns the topic filter after the `$share/<ShareName>/` prefix, or undefined if `filter` is not
+ * a valid shared subscription.
+ */
 export function sharedInner(filter: string): string | undefined {
   if (!filter.startsWith("$share/")) return undefined;
   const shared = splitShared(filter);
   return shared === undefined || isFault(shared) ? undefined : shared.filter;
 }
 
-/** Every shared group, and which of them a topic reaches. */
+/** Holds all shared subscription groups, and finds the groups that match a topic. */
 export class Shares {
   readonly #groups = new Map<string, ShareGroup>();
   readonly #tree = new SubscriptionTree<ShareGroup, ShareGroup>();
   readonly #matching = new Map<string, readonly ShareGroup[]>();
-  /** Per group: its cursor is not founded while it is being ended, nor the other way round. */
+  /**
+   * One lock for each group, so that the creation and the deletion of its stored cursor never
+   * overlap.
+   */
   readonly #locks = new KeyedLocks();
 
   constructor(
     private readonly broadcastLog: BroadcastLog,
     private readonly context: Context,
-    /** `broker.share.expires_after`. */
+    /**
+     * The value of `broker.share.expires_after` in ms, or undefined if waiting messages do not
+     * expire.
+     */
     private readonly expiresAfterMs: number | undefined,
   ) {}
 
@@ -50,7 +62,7 @@ export class Shares {
     return this.#groups.values();
   }
 
-  /** The groups that a publish to `topic` goes to one member each of. */
+  /** Returns the groups whose filter matches `topic`. One member of each gets the message. */
   matching(topic: string): readonly ShareGroup[] {
     if (this.#groups.size === 0) return NO_GROUPS;
     let groups = this.#matching.get(topic);
@@ -66,10 +78,13 @@ export class Shares {
     return groups;
   }
 
-  /** Holds the groups named against every other founding and ending of them. */
+  /**
+   * Locks the named groups, so that no other task creates or deletes their stored cursors. Resolves
+   * to the function that releases the locks.
+   */
   async lock(names: readonly string[]): Promise<() => void> {
     const releases: (() => void)[] = [];
-    // One order for everybody, or two that want the same two would wait for each other.
+    // Acquire the locks in sorted order, to avoid a deadlock.
     for (const name of [...new Set(names)].sort()) releases.push(await this.#locks.acquire(name));
     return () => {
       for (const release of releases) release();
@@ -78,13 +93,19 @@ export class Shares {
 
   // ------------------------------------------------------------------------- founding and ending
 
-  /** The cursors that have to be stored with a session that holds `names`. */
+  /**
+   * Returns a new cursor for each group in `names` that has no stored cursor yet. The caller stores
+   * them together with the subscribing session.
+   */
   missing(names: readonly string[]): GroupImage[] {
     return names.filter((name) => !this.#groups.get(name)?.kept)
       .map((name) => ({ name, cursor: this.broadcastLog.end, returned: [] }));
   }
 
-  /** The cursors were stored. Its session joins in this turn. */
+  /**
+   * Records that the cursors of these groups have been stored. The subscribing session must join
+   * them in the same event-loop turn.
+   */
   founded(images: readonly GroupImage[]): void {
     for (const { name, cursor } of images) {
       const group = this.make(name);
@@ -93,7 +114,7 @@ export class Shares {
     }
   }
 
-  /** Groups among `names` of which `session` is the last member that outlives its connection. */
+  /** Returns the groups in `names` whose last durable member is `session`. */
   lastOf(session: Session, names: readonly string[]): string[] {
     return names.filter((name) => {
       const group = this.#groups.get(name);
@@ -101,7 +122,10 @@ export class Shares {
     });
   }
 
-  /** The cursors were removed: what waited is lost, and counted. */
+  /**
+   * Records that the stored cursors of these groups have been deleted. Their waiting messages are
+   * dropped and counted.
+   */
   ended(names: readonly string[]): void {
     for (const name of names) {
       const group = this.#groups.get(name);
@@ -119,7 +143,9 @@ export class Shares {
     this.#matching.clear();
   }
 
-  /** The session has the filter no more. A group nobody is in goes, once nothing of it is stored. */
+  /**
+   * Removes a session from a group. A group without members is deleted once it has no stored state.
+   */
   leave(session: Session, name: string): void {
     const group = this.#groups.get(name);
     if (group === undefined) return;
@@ -150,13 +176,19 @@ export class Shares {
 
   // ----------------------------------------------------------------------------------------- start
 
-  /** Brings back the cursors of the store; members join as their sessions are restored. */
+  /**
+   * Recreates the groups from their stored cursors at startup. Members join later, as their
+   * sessions are restored.
+   */
   restore(images: readonly GroupImage[]): void {
     this.founded(images.filter(({ name }) => sharedInner(name) !== undefined));
     for (const group of this.#groups.values()) group.logFirstBelow = this.broadcastLog.end;
   }
 
-  /** The group that handed over what a restored session has on its wire, though it be gone since. */
+  /**
+   * Returns the group that a restored in-flight delivery came from. If that group no longer exists,
+   * returns an unregistered stand-in for it.
+   */
   heir(name: string): ShareGroup | undefined {
     if (sharedInner(name) === undefined) return undefined;
     return this.#groups.get(name) ?? new ShareGroup(
@@ -168,13 +200,15 @@ export class Shares {
     );
   }
 
-  /** Names of groups that came back without a member. */
+  /** Returns the names of the groups that have a stored cursor but no durable member. */
   memberless(): string[] {
     return [...this.#groups.values()].filter(({ kept, someKept }) => kept && !someKept)
       .map(({ name }) => name);
   }
 
-  /** What the store keeps of a group. */
+  /**
+   * Returns the current state of a group in its stored form: its cursor and its requeued offsets.
+   */
   image(name: string): GroupImage {
     const backlog = this.#groups.get(name)?.backlog;
     return {
