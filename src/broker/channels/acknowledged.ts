@@ -53,10 +53,12 @@ export class Acknowledged {
   readonly #ahead: Stretch[];
   /** The offset after the highest one that is done. */
   #end: Offset;
+  /** The offset after the last stretch that the constructor was given. */
+  readonly #restoredEnd: Offset;
 
   constructor(standing: Standing = { offset: 0 }) {
     this.#ahead = doneStretches(standing).reverse();
-    this.#end = this.#ahead[0]?.[1] ?? 0;
+    this.#end = this.#restoredEnd = this.#ahead[0]?.[1] ?? 0;
   }
 
   /** The first offset from `offset` on that an earlier run left open. Asked in ascending order. */
@@ -83,11 +85,14 @@ export class Acknowledged {
   }
 
   /** The standing of a reader that has read up to `next` and is done with all but `open`, ascending. */
-  standing(open: Iterable<Offset>, next: Offset, most = MOST_STRETCHES): Standing {
+  standing(open: Iterable<Offset>, next: Offset, limit?: number): Standing {
     // Open and acknowledged stretches by turns, each given by where it begins.
     const edges: Offset[] = [];
     const edge = (at: Offset) => edges.at(-1) === at ? edges.pop() : edges.push(at);
+    // Restored stretches may hold finished QoS 2 records, so the default limit applies only past them.
+    let most = limit ?? (next < this.#restoredEnd ? Infinity : MOST_STRETCHES);
     for (const offset of open) {
+      if (offset < this.#restoredEnd) most = limit ?? Infinity;
       if (offset >= this.#end || edges.length > 2 * most) {
         next = offset;
         break;

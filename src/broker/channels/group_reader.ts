@@ -120,7 +120,9 @@ export class GroupReader implements Feed, WindowSource {
   #standing(): Standing {
     const open = Iterator.from(this.#open.keys())
       .filter((offset) => !this.#handovers?.isReserved(offset));
-    return this.#acknowledged.standing(open, this.#next);
+    // The rows of QoS 2 handovers are removed once this is stored, so it must list every finished record.
+    const most = this.#handovers === undefined ? undefined : Infinity;
+    return this.#acknowledged.standing(open, this.#next, most);
   }
 
   get #inFlight(): number {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { withDone } from "../../../src/broker/channels/acknowledged.ts";
+import { MOST_STRETCHES } from "../../../src/storage/acknowledged_ranges.ts";
 import {
   durable,
   left,
@@ -254,3 +255,37 @@ Deno.test("D9.28 a position with more records done leaves exactly the others ope
     { seed: 1 },
   );
 });
+
+overBoth(
+  "D9.28 finished records are not repeated after restarts, however many open ones lie between them",
+  { ...CONFIG, limits: "session_queue_bytes: 64MiB" },
+  async (house) => {
+    const half = MOST_STRETCHES + 100;
+    const window = 60_000;
+    using deaf = await member(house, "deaf", GROUP, { window });
+    using client = await member(house, "a", GROUP, { ...DURABLE, window });
+    using writer = await house.client({ clientId: "" });
+    const finished = takenAll(client, half);
+    // The members take turns, so every second record stays open.
+    const packetIds = Array.from({ length: 8 }, (_, i) => i + 1);
+    for (let sent = 0; sent < 2 * half;) {
+      for (const packetId of packetIds) {
+        await writer.publish({ topic: "log/x", payload: `${sent++}`, qos: 2, packetId });
+      }
+      for (const packetId of packetIds) await writer.expectPubrec(packetId);
+      for (const packetId of packetIds) await writer.pubrel(packetId);
+      for (const packetId of packetIds) await writer.expectPubcomp(packetId);
+    }
+    await finished;
+    await pinged(client);
+    await deaf.expectPublish("log/x");
+    await house.restart();
+    // This run sends nothing at QoS 2, and stores the position again.
+    using once = await member(house, "b", GROUP, { window: 1 });
+    await taken(once);
+    await once.expectPublish("log/x");
+    await house.restart();
+    assert.equal(lagOf(house, GROUP)!.records, half - 1);
+  },
+  ["memory"],
+);
