@@ -190,3 +190,28 @@ Deno.test("D8.20 D8.21 a bridge leaves QoS 1 with its peer while the disk is ful
   using hub = await durable(broker);
   await taken(hub, "alarm/smoke", large);
 });
+
+for (const newSessions of [false, true]) {
+  const who = newSessions ? "new sessions" : "publishes";
+  Deno.test(`D8.22 S200 ${who} leave enough of the reserve for a QoS 2 reader to drain`, async () => {
+    await using disk = await SmallDisk.mount("8m");
+    await using broker = await startOn(disk, { channels: "alarm: {type: append}" });
+    await leaveSession(broker, 2);
+    using sensor = await WireClient.connected(broker.port);
+    for (let i = 0; i < 600; i++) assert.ok(await offer(sensor, i, 5, 2));
+    const reserve = disk.sizeOf("broker.db.disk-reserve");
+    // Nobody else takes the space that the broker frees from here on.
+    disk.fillOnce();
+    const accepted = await offerUntilRefused(sensor, 600, 500);
+    for (let i = 0; newSessions; i++) {
+      using device = await WireClient.open(broker.port, 4);
+      await device.connect({ clientId: `device-${i}`, level: 4, cleanStart: false });
+      if ((await device.expect("connack")).reasonCode !== 0) break;
+      await device.subscribe({ subscriptions: [{ filter: `${i}`.padEnd(900, "x"), qos: 1 }] });
+      await device.expect("suback");
+    }
+    const kept = disk.sizeOf("broker.db.disk-reserve");
+    assert.ok(kept >= reserve / 4, `${kept} of ${reserve} bytes are left`);
+    using _hub = await drain(broker, accepted);
+  });
+}

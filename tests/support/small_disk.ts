@@ -41,16 +41,18 @@ export class SmallDisk implements AsyncDisposable {
     assert.ok(new Deno.Command(program, { args: remount, stderr: "inherit" }).outputSync().success);
   }
 
+  /** Takes all the space that is free now. */
+  fillOnce(): void {
+    using file = Deno.openSync(this.#outside("other.log"), { create: true, append: true });
+    assert.throws(() => {
+      for (const piece = new Uint8Array(64 * 1024);;) file.writeSync(piece);
+    }, /No space left/);
+  }
+
   /** Takes all free space, and from then on whatever becomes free, as another program's log would. */
   fill(): void {
-    const take = () => {
-      using file = Deno.openSync(this.#outside("other.log"), { create: true, append: true });
-      assert.throws(() => {
-        for (const piece = new Uint8Array(64 * 1024);;) file.writeSync(piece);
-      }, /No space left/);
-    };
-    take();
-    this.#filling = setInterval(take, 100);
+    this.fillOnce();
+    this.#filling = setInterval(() => this.fillOnce(), 100);
   }
 
   empty(): void {

@@ -29,17 +29,24 @@ export function mayUseReserve(write: Write): boolean {
   }
 }
 
-/** Writes that go on when the disk is full: those above, removals, and what a client needs to drain its session. */
-export function mayUseDiskReserve(write: Write): boolean {
+/** How much of the disk reserve a write may use. */
+export type ReserveShare = "none" | "half" | "all";
+
+/**
+ * Returns how much of the disk reserve a write may use. Removals and the writes that drain a session get all
+ * of it. New sessions and subscriptions get only the top half, because clients can add any number of them.
+ */
+export function diskReserveShare(write: Write): ReserveShare {
   switch (write.op) {
+    case "beginSession":
+    case "resubscribe":
+      return "half";
     case "trimRecords":
     case "removeRecords":
     case "removeValues":
-    case "beginSession":
     case "saveSession":
-    case "resubscribe":
-      return true;
+      return "all";
     default:
-      return mayUseReserve(write);
+      return mayUseReserve(write) ? "all" : "none";
   }
 }

@@ -1,5 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { errorText } from "../../../platform/log.ts";
+import type { ReserveShare } from "../../database/reserve.ts";
 import type { Say } from "../file_messages.ts";
 import { type FreeSpace, freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../free_space.ts";
 import { BUSY_TIMEOUT_MS, isFull, LOG_KEPT_BYTES, pragma, sizeOf } from "./connection.ts";
@@ -70,8 +71,9 @@ export function withRoomToOpen<T>(filePath: string, open: () => T): T {
  *
  * - The log is checkpointed when it reaches its share of the free space.
  * - A reserve file holds twice the growth that may wait in the log, in case another program fills the disk.
- * - Publishes may grow the database by half of the free space, since each new page is written twice.
- * - Writes that drain the database or serve a session may also use the reserve.
+ * - Free space refills the reserve first. Publishes may grow the database by half of the rest, since each
+ *   new page is written twice.
+ * - Writes that drain the database may also use the reserve, and new sessions may use its top half.
  */
 export class DiskSpace {
   readonly #reserve: ReserveFile;
@@ -135,9 +137,9 @@ export class DiskSpace {
   /**
    * Makes room after a transaction found none, and returns whether another attempt may succeed.
    * @param noSpace the file system refused a write; otherwise only the limit on pages did
-   * @param mayUseReserve the transaction drains the database or serves a session
+   * @param share how much of the reserve the transaction may use
    */
-  recover(noSpace: boolean, mayUseReserve: boolean): boolean {
+  recover(noSpace: boolean, share: ReserveShare): boolean {
     return this.#guarded(() => {
       const [pages, free, starved] = [this.#publishPages, this.#free, this.starved];
       if (noSpace) this.#learnDenied();
@@ -148,15 +150,16 @@ export class DiskSpace {
         return true;
       }
       if (this.#publishPages > pages && this.#free > free || starved && !this.starved) return true;
-      return noSpace && this.#moveReserveToLog(mayUseReserve);
+      return noSpace && this.#moveReserveToLog(share);
     }) ?? false;
   }
 
-  #moveReserveToLog(mayUseReserve: boolean): boolean {
+  #moveReserveToLog(share: ReserveShare): boolean {
     const [held, log] = [this.#reserve.bytes, sizeOf(this.filePath + "-wal")];
     // Publishes can reuse free pages only through a log of some size, and a stop leaves none.
     const keptFromPublishes = log < SMALLEST_LOG_BYTES ? SMALLEST_RESERVE_BYTES : Infinity;
-    const kept = mayUseReserve || log < USABLE_LOG_BYTES ? 0 : keptFromPublishes;
+    const keptFrom = { none: keptFromPublishes, half: this.#reserveWanted / 2, all: 0 };
+    const kept = log < USABLE_LOG_BYTES ? 0 : keptFrom[share];
     if (held <= kept + this.#growth() || !this.#reserve.release()) return false;
     this.#extendLog(held - this.#reserve.bytes);
     return true;
@@ -245,11 +248,12 @@ export class DiskSpace {
     // A power of two, so that the setting seldom changes.
     this.#keepLog(Math.min(LOG_KEPT_BYTES, 2 ** Math.ceil(Math.log2(this.#logLimit))));
     const pagesWith = (bytes: number) =>
-      Math.floor((sizeOf(this.filePath) + bytes / 2) / this.#pageSize);
-    this.#publishPages = pagesWith(free);
+      Math.floor((sizeOf(this.filePath) + Math.max(0, bytes) / 2) / this.#pageSize);
+    this.#publishPages = pagesWith(free - Math.max(0, this.#reserveWanted - reserve));
     this.transactions.limitByDisk({
-      publish: this.#publishPages,
-      total: pagesWith(free + reserve),
+      none: this.#publishPages,
+      half: pagesWith(free + reserve - this.#reserveWanted / 2),
+      all: pagesWith(free + reserve),
     });
     const growth = this.#growth();
     this.starved = growth > reserve / 2 && free < growth;

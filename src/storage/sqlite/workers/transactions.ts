@@ -1,4 +1,5 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
+import type { ReserveShare } from "../../database/reserve.ts";
 import { sqliteCode } from "../../lock.ts";
 import { BUSY_TIMEOUT_MS, SQLITE_BUSY } from "./connection.ts";
 
@@ -13,6 +14,11 @@ export interface Ceiling {
 
 const NO_CEILING: Ceiling = { publish: MOST_PAGES, total: MOST_PAGES };
 
+/** The most pages that the disk allows, by the share of its reserve that a write may use. */
+type DiskLimits = Readonly<Record<ReserveShare, number>>;
+
+const NO_DISK_LIMITS: DiskLimits = { none: MOST_PAGES, half: MOST_PAGES, all: MOST_PAGES };
+
 /**
  * Transactions of the write connection, and the limit on pages that moves inside them. The limit is the
  * lower of what `max_bytes` and the disk allow. It outlives a rollback, so both ends of a transaction put it back.
@@ -22,7 +28,7 @@ export class SqliteTransactions {
   readonly #commit: StatementSync;
   readonly #rollback: StatementSync;
   readonly #bound: Ceiling;
-  #disk = NO_CEILING;
+  #disk = NO_DISK_LIMITS;
   /** The statements that set each limit in use. */
   readonly #setters = new Map<number, StatementSync>();
   #limit = MOST_PAGES;
@@ -84,18 +90,19 @@ export class SqliteTransactions {
   }
 
   /** Sets whether what runs next may grow the file into the reserve of `max_bytes`, and that of the disk. */
-  useReserve(ofBound: boolean, ofDisk = ofBound): void {
+  useReserve(ofBound: boolean, ofDisk: ReserveShare = ofBound ? "all" : "none"): void {
     const bound = ofBound ? this.#bound.total : this.#bound.publish;
-    const disk = ofDisk ? this.#disk.total : this.#disk.publish;
+    const disk = this.#disk[ofDisk];
     this.#boundInForce = bound < MOST_PAGES && bound <= disk ? bound : undefined;
     const limit = Math.max(1, Math.min(bound, disk));
     if (limit !== this.#limit) this.#set(limit);
   }
 
   /** Sets what the free space allows, between transactions. Undefined lifts the limit. */
-  limitByDisk(ceiling: Ceiling = NO_CEILING): void {
-    if (ceiling.publish === this.#disk.publish && ceiling.total === this.#disk.total) return;
-    this.#disk = ceiling;
+  limitByDisk(limits = NO_DISK_LIMITS): void {
+    const { none, half, all } = this.#disk;
+    if (limits.none === none && limits.half === half && limits.all === all) return;
+    this.#disk = limits;
     this.#setters.clear();
     this.useReserve(false);
   }

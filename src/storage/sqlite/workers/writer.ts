@@ -36,7 +36,7 @@ import { PublishRows } from "./publish_rows.ts";
 import { SqliteReads } from "./reads.ts";
 import { WriteRefused } from "./refused.ts";
 import { openPart } from "./upgrade.ts";
-import { mayUseDiskReserve, mayUseReserve } from "../../database/reserve.ts";
+import { diskReserveShare, mayUseReserve, type ReserveShare } from "../../database/reserve.ts";
 import { Writes } from "./writes.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./stored_channels.ts";
 
@@ -202,7 +202,7 @@ export class SqliteWriter {
         const fault = this.#fail(error, bytes);
         const { failure } = fault;
         if (fault.atBound && this.#makeRoom(room, touched)) continue;
-        if (this.#recovers(fault, false, attempts++)) continue;
+        if (this.#recovers(fault, "none", attempts++)) continue;
         if (cannotWrite(error) && !isFull(error)) return { failure, counters: countersOf(touched) };
         return this.#publishApart(pack, failure, touched);
       }
@@ -243,7 +243,9 @@ export class SqliteWriter {
       } catch (error) {
         const fault = this.#fail(error, pack.buffer.byteLength);
         offsets.fill(0, first, end);
-        if (this.#recovers(fault, full, attempts)) return publish(from, to, attempts + 1);
+        if (this.#recovers(fault, full ? "all" : "none", attempts)) {
+          return publish(from, to, attempts + 1);
+        }
         if (to - from === 1) return void failures.set(first, fault.failure);
         const half = from + to >> 1;
         publish(from, half);
@@ -276,7 +278,7 @@ export class SqliteWriter {
       return true;
     } catch (error) {
       // Where this fails for good, the write that needed the room answers with its own error.
-      return this.#recovers(this.#fail(error), true, attempts) &&
+      return this.#recovers(this.#fail(error), "all", attempts) &&
         this.#makeRoom(bytes, touched, attempts + 1);
     }
   }
@@ -316,9 +318,9 @@ export class SqliteWriter {
   }
 
   /** Whether the disk was full and has room for another attempt now. */
-  #recovers({ failure, noSpace }: WriteFault, mayUseReserve: boolean, attempts: number): boolean {
+  #recovers({ failure, noSpace }: WriteFault, share: ReserveShare, attempts: number): boolean {
     return failure.diskFull === true && attempts < ATTEMPTS_ON_FULL_DISK &&
-      this.#disk.recover(noSpace, mayUseReserve);
+      this.#disk.recover(noSpace, share);
   }
 
   #rollback(): void {
@@ -368,7 +370,8 @@ export class SqliteWriter {
         return this.#together(writes, false, false, touched);
       }
       // Halves need less room, so the reserve is touched only for a write that fails alone.
-      if (this.#recovers(fault, writes.length === 1 && mayUseDiskReserve(writes[0]), attempts)) {
+      const share = writes.length === 1 ? diskReserveShare(writes[0]) : "none";
+      if (this.#recovers(fault, share, attempts)) {
         return this.#together(writes, false, first, touched, attempts + 1);
       }
       if (writes.length === 1) return all(fault);
@@ -380,7 +383,7 @@ export class SqliteWriter {
 
   /** Runs a write. A refusal is decided by reads, before anything of it is written. */
   #decide(write: Write): OperationOutcome {
-    this.#transactions.useReserve(mayUseReserve(write), mayUseDiskReserve(write));
+    this.#transactions.useReserve(mayUseReserve(write), diskReserveShare(write));
     try {
       return { value: this.#writes.run(write) };
     } catch (error) {
