@@ -18,6 +18,8 @@ interface AnyDestination {
 interface AppendDestination extends AnyDestination {
   readonly kind: "append";
   readonly store: AppendStore;
+  /** Sends a QoS 0 publish that a full disk refused to the connected subscribers, without an offset. */
+  passOn(message: Message): void;
   /**
    * Returns the fan-out cost of delivering a record on `topic` after it is acknowledged, in the
    * unit of `PublishEntry.reach`.
@@ -28,6 +30,8 @@ interface AppendDestination extends AnyDestination {
 export interface LatestDestination extends AnyDestination {
   readonly kind: "latest";
   readonly store: LatestStore;
+  /** Sends a QoS 0 publish that a full disk refused to the connected subscribers, without an offset. */
+  passOn(message: Message): void;
   reach(topic: string): number;
   /** Called when a publish deleted a topic that had no value. Such a deletion uses no offset. */
   deletedNothing(message: Message): void;

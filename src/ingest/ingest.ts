@@ -98,6 +98,7 @@ export class Ingest implements Copying {
 
 /** The rows of one publish. */
 class IngestedCopies implements Copies {
+  readonly permanent = true;
   readonly rows: IngestRow[] = [];
   bytes = 0;
 

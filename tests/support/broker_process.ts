@@ -42,6 +42,8 @@ export interface BrokerOptions {
   readonly mqtt?: string;
   /** Further keys of the default provider, one `key: value` a line. */
   readonly providerKeys?: string;
+  /** Further entries below `broker.storage.providers:`, not indented. */
+  readonly otherProviders?: (place: Place) => string;
   /** The lines below `broker.limits:`, not indented. */
   readonly limits?: string;
   /** Further blocks below `broker:`, not indented, such as `session:` with its keys. */
@@ -78,6 +80,7 @@ export function configurationText(place: Place, config: BrokerOptions = {}): str
   ];
   if (config.acknowledge !== undefined) lines.push(`        acknowledge: ${config.acknowledge}`);
   if (config.providerKeys !== undefined) lines.push(indented(config.providerKeys, 8));
+  if (config.otherProviders !== undefined) lines.push(indented(config.otherProviders(place), 6));
   if (config.limits !== undefined) lines.push("  limits:", indented(config.limits, 4));
   if (config.broker !== undefined) lines.push(indented(config.broker, 2));
   if (config.channels !== undefined) lines.push("channels:", indented(config.channels, 2));

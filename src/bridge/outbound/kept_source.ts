@@ -59,6 +59,7 @@ export class KeptSource implements BridgeSource {
     const row = { kind: "append" as const, store: this.store, message, offset: 0 };
     return {
       provider: this.provider,
+      permanent: true,
       rows: [row],
       bytes: recordSize(message),
       accepted: () => {

@@ -121,6 +121,14 @@ export class AppendChannel {
     };
   }
 
+  /** Sends a QoS 0 publish that a full disk refused to the connected subscribers, without an offset. */
+  passOn(message: Message): void {
+    if (this.#consumers.size === 0) return;
+    for (const session of this.subscribers(message.topic)) {
+      this.#consumers.get(session)?.passOn(message);
+    }
+  }
+
   /** What a record of `topic` costs when it is reported (`PublishEntry.reach`). */
   reach(topic: string): number {
     if (this.#consumers.size < FEW_READERS) return 0;

@@ -1,5 +1,5 @@
 import { type Priority, sessionReader } from "../../storage/contract.ts";
-import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
+import { type Message, type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Delivery } from "../session/link.ts";
 import { Reason } from "../refusals/reason.ts";
@@ -15,6 +15,7 @@ import { logReaders } from "../broadcast/log_reader.ts";
 import type { RowOrigin } from "../session/channel_rows.ts";
 import { OpenDeliveries } from "./open_deliveries.ts";
 import { saveTo, StoredPosition } from "./stored_position.ts";
+import { sendUnstored } from "./unstored.ts";
 
 /** What a consumer needs of its channel. */
 interface ConsumedChannel extends ReadChannel {
@@ -163,6 +164,14 @@ export class AppendConsumer implements DeliverySource {
       return this.session.outbox.wait(this);
     }
     this.#follow();
+  }
+
+  /** Sends a QoS 0 publish that could not be stored, unless it would overtake a stored one. */
+  passOn(message: Message): void {
+    if (this.#paused) return;
+    const caughtUp = this.#next >= this.channel.end && this.#seeking === 0 &&
+      !this.#open.storing && !this.#open.withholding;
+    sendUnstored(this.session, this.channel.name, message, caughtUp, this.context);
   }
 
   /** Something was committed that it will not be handed: it reads on where it stands. */

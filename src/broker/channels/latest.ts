@@ -82,6 +82,11 @@ export class LatestChannel {
     for (const view of viewers) view.changed(record, order);
   }
 
+  /** Sends a QoS 0 publish that a full disk refused to the connected subscribers, without an offset. */
+  passOn(message: Message): void {
+    for (const view of this.#viewersOf(message.topic)) view.passOn(message);
+  }
+
   /** What a change of `topic` costs when it is reported (`PublishEntry.reach`). */
   reach(topic: string): number {
     return this.#views.size < FEW_READERS ? 0 : SENT_AT_ONCE * this.#viewersOf(topic).length;

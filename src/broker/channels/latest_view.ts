@@ -24,6 +24,7 @@ import {
   type ScanKind,
 } from "../broadcast/latest_scan.ts";
 import { TopicsOnWire } from "./topics_on_wire.ts";
+import { sendUnstored } from "./unstored.ts";
 import { ValuesAhead } from "./values_ahead.ts";
 import { WaitingValues } from "./waiting_values.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
@@ -206,6 +207,13 @@ export class LatestView implements DeliverySource {
     }
     this.#keep(record, order);
     this.session.outbox.wait(this);
+  }
+
+  /** Sends a QoS 0 publish that could not be stored, unless it would overtake a stored one. */
+  passOn(message: Message): void {
+    if (this.#away) return;
+    const caughtUp = !this.#busy && !this.#sender.storing;
+    sendUnstored(this.session, this.channel.name, message, caughtUp, this.context);
   }
 
   #keep(record: StoredRecord, order: number): void {

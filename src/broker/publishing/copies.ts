@@ -12,6 +12,8 @@ export interface Copies {
   /** Empty when nothing of them has to be stored. */
   readonly rows: readonly PublishRow[];
   readonly bytes: number;
+  /** True if `refused` leaves written rows in place. A retried QoS 2 release does not write them again. */
+  readonly permanent?: true;
   /** The publish is accepted and stored: they may be delivered. Before the publisher is answered. */
   accepted(): void;
   /** It is refused. `written`: their rows were stored all the same, by a provider of their own. */
@@ -25,6 +27,8 @@ export interface Copies {
 export interface Release {
   readonly provider: Provider;
   readonly row: ReleaseRow;
+  /** The providers that have stored their permanent copies. A failed attempt adds to this list. */
+  readonly copiedTo: Provider[];
   /** The row is with its provider: a later release cannot overtake it. */
   submitted(): void;
 }

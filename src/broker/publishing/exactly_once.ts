@@ -40,6 +40,8 @@ class Qos2Exchange {
   releasing: Promise<Released> | undefined;
   /** Spares the release a read. */
   message: Message | undefined;
+  /** The providers that stored their copies during a release that then failed. */
+  readonly copiedTo: Provider[] = [];
 
   /** `bytes` is 0 for a hold found at the start. */
   constructor(readonly packetId: number, readonly place: HoldPlace, readonly bytes: number) {}
@@ -296,8 +298,12 @@ export class ExactlyOnce {
       return released;
     }
     exchange.releasing = undefined;
-    this.#expireIn(session, exchange, exchange.expiresAt - this.context.clock.monotonic());
-    const { code, reason } = released.refusal;
+    const { code, reason, storageAway } = released.refusal;
+    // The client has done its part, so each PUBREL that meets an outage restarts the timeout.
+    const leftMs = storageAway
+      ? this.policy.expiresAfterMs
+      : exchange.expiresAt - this.context.clock.monotonic();
+    this.#expireIn(session, exchange, leftMs);
     return {
       refusal: { code, reason: `the release could not be stored and stays held: ${reason}` },
     };
@@ -309,7 +315,7 @@ export class ExactlyOnce {
     submitted: () => void,
   ): Promise<Released> {
     const { clientId, user } = session;
-    const { packetId, place: { store, provider, channel } } = exchange;
+    const { packetId, copiedTo, place: { store, provider, channel } } = exchange;
     if (!provider.accepting) await new Promise<void>((resume) => provider.onceAccepting(resume));
     let message = this.#takeMessage(exchange);
     try {
@@ -322,7 +328,7 @@ export class ExactlyOnce {
     if (message === undefined) return { code: Reason.PacketIdentifierNotFound };
     const row = { kind: "release" as const, store, clientId, packetId, offset: 0 };
     return await new Promise((resolve) =>
-      this.publisher.publishHeld(channel, message, { provider, row, submitted }, {
+      this.publisher.publishHeld(channel, message, { provider, row, copiedTo, submitted }, {
         user,
         answered: (_token, refusal) => resolve(refusal ? { refusal } : { code: Reason.Success }),
       }, rightsOf(session))

@@ -51,6 +51,20 @@ function reportRecord(channel: Destination, offset: Offset, message: Message): v
   else if (channel.kind === "latest") channel.deletedNothing(message);
 }
 
+/** Returns whether the connected readers of a channel get a publish that could not be stored. */
+function passesUnstored(
+  channel: Destination,
+  { qos }: Message,
+  { retrying }: PublishCallback,
+  failure: StorageFailure,
+): boolean {
+  return failure instanceof DiskFull && qos === 0 && channel.kind !== "queue" && !retrying;
+}
+
+function passOn(channel: Destination, message: Message): void {
+  if (channel.kind !== "queue") channel.passOn(ownedMessage(message));
+}
+
 function channelReach(channel: Destination, { topic }: Message): number {
   return channel.kind === "queue" ? 0 : channel.reach(topic);
 }
@@ -84,7 +98,9 @@ export class ChannelPublication implements PublishEntry {
     const [row] = this.rows;
     if (failure !== undefined) {
       const { topic, clientId } = row.message;
-      this.publisher.failed(topic, clientId, this.callback, this.token, failure);
+      const passedOn = passesUnstored(this.channel, row.message, this.callback, failure);
+      this.publisher.failed(topic, clientId, this.callback, this.token, failure, passedOn);
+      if (passedOn) passOn(this.channel, row.message);
       return;
     }
     this.publisher.stored(this.channel, row.message, this.callback, this.token);
@@ -112,6 +128,7 @@ abstract class LoggedPublication {
   /** Submits the part that waits for all others. */
   #last: (() => void) | undefined;
   #afterLast: (() => void) | undefined;
+  #release: Release | undefined;
 
   constructor(
     protected readonly publisher: Pipeline,
@@ -138,16 +155,15 @@ abstract class LoggedPublication {
   /** The log had no room for its row. */
   protected abstract lost(): void;
   /** The publish is refused. It is delivered only if `passedOn` is true. */
-  protected refused(_passedOn: boolean): void {}
+  protected abstract refused(passedOn: boolean): void;
   /** Whether connected subscribers get the message although `failure` kept it from being stored. */
-  protected passesOn(_failure: StorageFailure): boolean {
-    return false;
-  }
+  protected abstract passesOn(failure: StorageFailure): boolean;
 
   submit(release?: Release): void {
     const { logRow, publisher } = this;
     const logHome = logRow === undefined ? undefined : publisher.homeOf(logRow.store);
     this.#pending = 1;
+    this.#release = release;
     let logged = logRow === undefined;
     for (const part of this.#requiredDependencies(release)) {
       const logs = part.home === logHome;
@@ -274,7 +290,10 @@ abstract class LoggedPublication {
       const passedOn = this.passesOn(this.#failure);
       for (const copies of this.copies) {
         const written = this.#written.includes(copies.provider);
-        if (passedOn && (written || copies.rows.length === 0)) copies.accepted();
+        if (written && copies.permanent && this.#release !== undefined) {
+          this.#release.copiedTo.push(copies.provider);
+          copies.accepted();
+        } else if (passedOn && (written || copies.rows.length === 0)) copies.accepted();
         else copies.refused(written);
       }
       publisher.failed(topic, clientId, this.callback, this.token, this.#failure, passedOn);
@@ -374,13 +393,13 @@ export class BroadcastPublication extends LoggedPublication {
     this.#place(() => this.#deliver(owned, logged));
   }
 
-  protected override passesOn(failure: StorageFailure): boolean {
+  protected passesOn(failure: StorageFailure): boolean {
     if (this.message.qos > 0 || this.callback.retrying || !isOutage(failure)) return false;
     // Any other failure may be a table's own refusal of this row, which refuses the whole publish.
     return failure instanceof DiskFull || this.copies.every(({ rows }) => rows.length === 0);
   }
 
-  protected override refused(passedOn: boolean): void {
+  protected refused(passedOn: boolean): void {
     if (passedOn && !this.#ahead) this.answered(false);
     else if (this.#ahead) this.#valueWritten?.(0);
     else this.#place?.(() => {});
@@ -410,6 +429,7 @@ export class GroupedPublication extends LoggedPublication {
   protected readonly logRow: LogRow | undefined;
   protected readonly reach: number;
   readonly #keeping: readonly ShareGroup[];
+  #recorded = false;
 
   constructor(
     publisher: Pipeline,
@@ -431,7 +451,17 @@ export class GroupedPublication extends LoggedPublication {
   }
 
   protected requiredStored(): void {
+    this.#recorded = true;
     reportRecord(this.destination, this.required.offset, this.message);
+  }
+
+  protected passesOn(failure: StorageFailure): boolean {
+    return !this.#recorded &&
+      passesUnstored(this.destination, this.message, this.callback, failure);
+  }
+
+  protected refused(passedOn: boolean): void {
+    if (passedOn) passOn(this.destination, this.message);
   }
 
   protected lost(): void {

@@ -337,7 +337,8 @@ export class Publisher implements Pipeline {
   ): void {
     const { broadcast, shares } = this.destinations;
     const { topic } = message;
-    const copies = this.copies(message, channel, rights);
+    const copies = this.copies(message, channel, rights)
+      .filter(({ permanent, provider }) => !(permanent && release.copiedTo.includes(provider)));
     if (channel === undefined) {
       const subscribers = broadcast.subscribers(topic);
       const groups = shares.matching(topic);

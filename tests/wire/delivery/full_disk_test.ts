@@ -9,7 +9,7 @@ import {
   subscribed,
   taken,
 } from "../../support/clients.ts";
-import { overBoth } from "../../support/house.ts";
+import { House, overBoth, property } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
 const SESSION_WRITES = ["sessions.begin", "sessions.save", "sessions.change", "sessions.end"];
@@ -167,4 +167,116 @@ overBoth("D8.22 a session drains its channels and groups on a full disk", {
     client.close();
   }
   house.faults.clear();
+});
+
+/** Connects as the writer and sends PUBREL for packet 1, which the full disk refuses. */
+async function refusedRelease(house: House): Promise<void> {
+  using writer = (await durable(house, "w")).client;
+  await writer.pubrel(1);
+  await writer.expectClose(0x97);
+}
+
+async function holdOnFullDisk(house: House): Promise<void> {
+  using writer = (await durable(house, "w")).client;
+  await writer.publish({ topic: "t", payload: "once", qos: 2, packetId: 1 });
+  await writer.expectPubrec(1);
+  house.faults.refuse("release", "disk");
+}
+
+async function releaseWithSpace(house: House, reasonCode = 0): Promise<void> {
+  house.faults.clear();
+  using writer = (await durable(house, "w")).client;
+  await writer.pubrel(1);
+  await writer.expectPubcomp(1, reasonCode);
+}
+
+const ONE_MINUTE = { broker: "qos2: {expires_after: 1m}" };
+
+overBoth("D8.20 a hold does not expire while its PUBREL is retried", ONE_MINUTE, async (house) => {
+  using reader = await house.client({ clientId: "r", keepAlive: 0 });
+  await subscribed(reader, "t", 2);
+  await holdOnFullDisk(house);
+  for (let i = 0; i < 4; i++) {
+    await refusedRelease(house);
+    await house.time.leap(50_000);
+  }
+  await releaseWithSpace(house);
+  await taken(reader, "t", "once");
+});
+
+overBoth("D8.20 a hold expires once its client stops retrying", ONE_MINUTE, async (house) => {
+  await holdOnFullDisk(house);
+  await refusedRelease(house);
+  await house.time.leap(60_000);
+  await until("the hold to be dropped", () => house.counters.qos2Abandoned === 1);
+  await releaseWithSpace(house, 0x92);
+});
+
+const CHANNELS = { channels: "state: {type: latest}\nevents: {type: append}\njobs: {type: queue}" };
+
+for (const channel of ["state", "events"]) {
+  const topic = `${channel}/x`;
+
+  overBoth(
+    `D8.21 a full disk passes QoS 0 on to readers of ${channel}`,
+    CHANNELS,
+    async (house) => {
+      using reader = (await durable(house, "r")).client;
+      await subscribed(reader, topic, 2);
+      using writer = await house.client({ clientId: "w" });
+      await subscribed(writer, topic, 0, { noLocal: true });
+      await published(writer, topic, "before");
+      await taken(reader, topic, "before");
+      // A group makes the publish take another path, and gets only what is stored.
+      for (const grouped of [false, true]) {
+        using member = await house.client({ clientId: "m" });
+        if (grouped) await subscribed(member, `$share/g/${topic}`, 0, { retainHandling: 2 });
+        house.faults.refuse("submit", "disk", 1);
+        await published(writer, topic, "live", { qos: 0, retain: grouped });
+        const live = await taken(reader, topic, "live");
+        assert.deepEqual([live.qos, live.retain, property(live, "saguin-offset")], [0, false, []]);
+        await nothingMore(member);
+      }
+      for (const [kind, qos] of [["full", 0], ["failed", 0], ["disk", 1]] as const) {
+        house.faults.refuse("submit", kind, 1);
+        await writer.publish({ topic, payload: "no", qos, ...qos === 1 && { packetId: 1 } });
+        if (qos === 1) await writer.expectPuback(1, 0x97);
+        await nothingMore(writer);
+      }
+      await published(writer, topic, "after");
+      assert.deepEqual(property(await taken(reader, topic, "after"), "saguin-offset"), ["2"]);
+      await nothingMore(reader);
+    },
+  );
+
+  overBoth(
+    `D8.21 an unstored publish neither overtakes nor replaces what ${channel} has stored`,
+    CHANNELS,
+    async (house) => {
+      using reader = (await durable(house, "r", { properties: { receiveMaximum: 1 } })).client;
+      await subscribed(reader, topic);
+      using writer = await house.client({ clientId: "w" });
+      for (const payload of ["1", "2"]) await published(writer, topic, payload);
+      const first = await reader.expectPublish(topic, "1");
+      house.faults.refuse("submit", "disk", 1);
+      await published(writer, topic, "live", { qos: 0 });
+      await nothingMore(reader);
+      assert.equal(house.counters.deliveriesDropped, 1);
+      await reader.puback(first.packetId);
+      await taken(reader, topic, "2");
+      await nothingMore(reader);
+    },
+  );
+}
+
+Deno.test("D8.20 a retried PUBREL writes its row to another provider once", async () => {
+  await using house = await House.open({
+    provider: "memory",
+    otherProviders: ({ database }) => `tables: {type: sqlite, file_path: ${database}}`,
+    ingest: "storage: tables\nroutes: ['t:readings']",
+  });
+  await holdOnFullDisk(house);
+  for (let i = 0; i < 3; i++) await refusedRelease(house);
+  await releaseWithSpace(house);
+  assert.equal(house.rows("SELECT * FROM readings").length, 1);
 });

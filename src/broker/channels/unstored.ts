@@ -1,0 +1,40 @@
+import { type Message, NO_HEADERS } from "../../storage/record.ts";
+import type { Context } from "../context.ts";
+import { channelExpiry, channelLabels } from "../session/delivery.ts";
+import type { Session } from "../session/session.ts";
+import { shedAtOnce } from "../session/shed.ts";
+
+/**
+ * Sends one session a QoS 0 publish that its channel could not store. The delivery has no offset and changes
+ * no position. It is never queued: if it cannot leave now, it is dropped and counted.
+ *
+ * @param caughtUp false if stored records are still to be sent, which this publish must not overtake
+ */
+export function sendUnstored(
+  session: Session,
+  channel: string,
+  message: Message,
+  caughtUp: boolean,
+  context: Context,
+): void {
+  const { outbox } = session;
+  if (!outbox.connected) return;
+  const grant = session.grant(message);
+  if (grant === undefined || !session.mayRead(message.topic, channel)) return;
+  if (!caughtUp || !outbox.canSend() || !outbox.resent()) {
+    return shedAtOnce(session, message.topic, context);
+  }
+  const hasProperties = outbox.level === 5;
+  const sent = outbox.sendUnacknowledged({
+    message,
+    qos: 0,
+    retain: grant.retainAsPublished && message.retain,
+    identifiers: grant.identifiers,
+    labels: hasProperties
+      ? channelLabels({ offset: 0, message }, grant.several ? channel : undefined, undefined)
+      : NO_HEADERS,
+    expiry: hasProperties ? channelExpiry(message, context.clock) : undefined,
+  });
+  if (sent) context.counters.delivered++;
+  else context.counters.sessionDeliveriesDropped.add("too_large");
+}
