@@ -1,6 +1,7 @@
 /**
- * What other filters than those of the last run leave to be done at the start:
- * retained values of topics that a channel claims now, and values of `latest` channels out of reach.
+ * Handles channel filters that have changed since the last run. At startup it moves or drops
+ * retained values whose topics now belong to a channel, and warns of `latest` values that no longer
+ * match their channel's filter.
  */
 import {
   isAtBound,
@@ -14,24 +15,25 @@ import { isExpired, publishedHeaders } from "../session/delivery.ts";
 import type { Routes } from "../routes.ts";
 import type { Destination, LatestDestination } from "../destination.ts";
 
-/** Topics looked at at a time; almost none of them are anybody's. */
+/** The number of topics in one page of a scan. Usually no channel claims any of them. */
 const PAGE = 4_096;
 
-/** Values moved at a time. */
+/** The number of retained values that one transaction moves. */
 const MOVED_AT_ONCE = 256;
 
-/** What became of the retained values that one channel took over. */
+/** Counts the retained values that were moved into one channel, and those that were dropped. */
 interface ClaimCounts {
   moved: number;
   dropped: number;
 }
 
 /**
- * A publish to a claimed topic goes to its channel, so a retained value of that topic would be served for
- * ever and could never be replaced: a `latest` channel takes it over, any other lets it go. Comes before
- * the first session, which is then owed the values that moved.
- * @throws StorageFailure where a channel has no room for them; what is there already stays, and the next
- * start goes on
+ * Removes the retained values of topics that a channel now claims. New publishes go to the channel,
+ * so such a value would be served forever and could never be replaced. A `latest` channel takes the
+ * value over, and other channel types drop it. This runs before any session is restored, so
+ * sessions receive the moved values.
+ * @throws StorageFailure if a channel has no space. Values that were already moved stay, and the
+ *   next start continues.
  */
 export async function settleClaims(
   context: Context,
@@ -86,7 +88,10 @@ async function takeOver(
   }
 }
 
-/** Stored in the channel first: a start that ends between the two finds the same value twice. */
+/**
+ * Moves or drops the retained values of `topics`. It writes to the channel before it deletes, so a
+ * crash in between leaves a value in both places and loses nothing.
+ */
 async function take(
   context: Context,
   retained: LatestStore,
@@ -110,7 +115,10 @@ async function take(
   taken.dropped += gone.length - moving.length;
 }
 
-/** Whether the channel does not know better: it may have held the topic before. */
+/**
+ * Returns whether a retained value is worth moving: it has not expired, and the channel has no
+ * newer value for its topic.
+ */
 async function isNews(
   { clock }: Context,
   channel: LatestDestination,
@@ -121,7 +129,10 @@ async function isNews(
   return held === undefined || held.message.timestamp < message.timestamp;
 }
 
-/** A broadcast as the record that it would have been. */
+/**
+ * Converts a retained broadcast into a channel record, with a message id and without reserved User
+ * Properties.
+ */
 function asRecord({ ids }: Context, message: Message): Message {
   const { headers, messageId } = publishedHeaders(message.headers);
   const id = messageId ?? (message.messageId === "" ? ids.messageId() : message.messageId);
@@ -143,7 +154,10 @@ async function store(channel: LatestDestination, messages: readonly Message[]): 
   for (const { offset, message } of rows) channel.recorded(offset, message);
 }
 
-/** The failure as an operator can act on it. */
+/**
+ * Replaces a `max_bytes` failure with an error that tells the operator what to change. Returns
+ * other errors unchanged.
+ */
 async function explained(
   error: unknown,
   routes: Routes,

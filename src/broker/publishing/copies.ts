@@ -4,57 +4,74 @@ import type { Message } from "../../storage/record.ts";
 import type { Refusal } from "../refusals/reason.ts";
 
 /**
- * What one publish writes beside the record, the log entry and the retained value it is: copies in AMQP
- * queues, rows of ingest tables. They share its fate: all of it is kept, or nothing is.
+ * The extra rows that a publish writes for one consumer of copies, such as AMQP queues, ingest
+ * tables or a bridge. The publish is refused if they cannot be stored.
  */
 export interface Copies {
   readonly provider: Provider;
-  /** Empty when nothing of them has to be stored. */
+  /** The rows to store. The list is empty if the copies are kept only in memory. */
   readonly rows: readonly PublishRow[];
   readonly bytes: number;
   /** True if `refused` leaves written rows in place. A retried QoS 2 release does not write them again. */
   readonly permanent?: true;
-  /** The publish is accepted and stored: they may be delivered. Before the publisher is answered. */
+  /**
+   * Called when the copies may be delivered, which is before the publisher gets its
+   * acknowledgement.
+   */
   accepted(): void;
-  /** It is refused. `written`: their rows were stored all the same, by a provider of their own. */
+  /**
+   * Called when the publish is refused.
+   * @param written true if a separate provider stored these rows anyway
+   */
   refused(written: boolean): void;
 }
 
 /**
- * The end of a QoS 2 exchange, as a row of its publish. Other providers store their parts first: after a
- * crash in between, the publish is still held and its PUBREL comes again.
+ * The storage write that completes a QoS 2 publish after PUBREL. Other providers store their rows
+ * first. After a crash in between, the publish is still held and the client repeats its PUBREL.
  */
 export interface Release {
   readonly provider: Provider;
   readonly row: ReleaseRow;
   /** The providers that have stored their permanent copies. A failed attempt adds to this list. */
   readonly copiedTo: Provider[];
-  /** The row is with its provider: a later release cannot overtake it. */
+  /**
+   * Called once the row is submitted to its provider, so that a later release cannot overtake it.
+   */
   submitted(): void;
 }
 
 export const NO_COPIES: readonly Copies[] = Object.freeze([]);
 
-/** Where a publish came in. */
+/** The protocol over which a publish arrived. */
 export type Protocol = "mqtt" | "amqp";
 
-/** A publish that is not accepted yet. */
+/** A publish that the broker has not accepted yet. */
 export interface OfferedMessage extends Pick<Message, "topic" | "payload" | "retain"> {
   readonly properties: Message["properties"] & { readonly userProperties?: Message["headers"] };
 }
 
-/** The user who publishes, with what the ACL file allows that client. */
+/** The publishing user and the ACL rules of that client. */
 export interface Rights {
   readonly user: string;
   readonly rules: ClientRules;
 }
 
-/** Whoever takes copies of what clients publish. */
+/** A component that takes copies of publishes: AMQP routing, ingest or an outbound bridge. */
 export interface Copying {
-  /** Why a publish of MQTT is not to be acknowledged: a copy that it is owed has no room. */
+  /**
+   * Returns a refusal if a required copy of an MQTT publish has no space, so the publish must not
+   * be acknowledged.
+   */
   noRoom?(publish: OfferedMessage, rights: Rights | undefined): Refusal | undefined;
-  /** Whether it is owed what is published to `topic` through that protocol. */
+  /**
+   * Returns whether this component takes copies of publishes to `topic` that arrive over the
+   * protocol `origin`.
+   */
   takes?(topic: string, origin: Protocol): boolean;
-  /** Of a publish that was admitted and is no job; undefined when it is not for them. */
+  /**
+   * Returns this component's copies of an admitted publish, or undefined if it takes none. It is
+   * not called for jobs of a queue channel.
+   */
   copies(message: Message, origin: Protocol, rights: Rights | undefined): Copies | undefined;
 }

@@ -15,11 +15,14 @@ import type { Session } from "../session/session.ts";
 import { SessionSlot } from "../session/slot.ts";
 import type { Destination } from "../destination.ts";
 
-/** Where a held publish goes when it is released: where its PUBLISH placed it. */
+/**
+ * The store and channel of a held QoS 2 publish. They are chosen at PUBLISH and used again at
+ * PUBREL.
+ */
 export interface HoldPlace {
   readonly store: HoldStore & { readonly channel: string };
   readonly provider: Provider;
-  /** Undefined for a broadcast topic. */
+  /** The channel of the topic, or undefined for a broadcast topic. */
   readonly channel: Destination | undefined;
 }
 
@@ -32,55 +35,77 @@ export interface HoldPlace {
  */
 class Qos2Exchange {
   expiry: Timer | undefined;
-  /** Monotonic ms at which it is abandoned; set once it is held. */
+  /**
+   * The monotonic time in ms at which the held publish expires. It is set once the publish is
+   * stored.
+   */
   expiresAt = Infinity;
-  /** While its hold is being stored: resolves with why it was not. */
+  /**
+   * The pending write of the held publish. It resolves with the failure, or with undefined on
+   * success.
+   */
   holding: Promise<StorageFailure | undefined> | undefined;
-  /** The release under way: a PUBREL of the next connection hears the same outcome. */
+  /**
+   * The release in progress. A PUBREL that is repeated on a new connection gets the same result.
+   */
   releasing: Promise<Released> | undefined;
-  /** Spares the release a read. */
+  /** The message, cached so that the release does not have to read it from storage. */
   message: Message | undefined;
   /** The providers that stored their copies during a release that then failed. */
   readonly copiedTo: Provider[] = [];
 
-  /** `bytes` is 0 for a hold found at the start. */
+  /**
+   * @param bytes the size that counts against the session's limit, or 0 for a publish that was
+   *   restored at startup
+   */
   constructor(readonly packetId: number, readonly place: HoldPlace, readonly bytes: number) {}
 }
 
-/** Held messages of all clients that stay in memory; the others are read at their release. */
+/**
+ * The size limit of the cache of held messages, for all clients together. Messages that do not fit
+ * are read from storage at PUBREL.
+ */
 const MOST_REMEMBERED_BYTES = 8 * 1024 * 1024;
 
-/** What a session may hold beyond its allowance, which a client of MQTT 3.1.1 cannot be told. */
+/**
+ * A session may exceed `max_inflight_per_client` until it holds this many bytes, because MQTT 3.1.1
+ * cannot announce that limit to a client.
+ */
 const MOST_HELD_BYTES = 64 * 1024 * 1024;
 
-/** What an exchange is counted as beside its message. */
+/** The bytes that are counted for each QoS 2 exchange in addition to its message. */
 const EXCHANGE_BYTES = 512;
 
-/** What one session has begun at QoS 2 and not ended. */
+/** The unfinished inbound QoS 2 exchanges of one session. */
 class InboundExchanges {
   /** Publishes not yet released, by packet identifier. */
   readonly held = new Map<number, Qos2Exchange>();
   bytes = 0;
-  /** Holds that expired and are not out of their stores yet, by packet identifier. */
+  /** The pending deletions of expired publishes, by packet identifier. */
   readonly leaving = new Map<number, Promise<void>>();
-  /** Requests to control topics that were carried out and whose PUBREL is to come. */
+  /**
+   * The packet identifiers of control requests that were executed and still wait for their PUBREL.
+   */
   readonly applied = new Set<number>();
-  /** Resolves when the last release so far was handed to its store. */
+  /** Resolves when the most recent release has been submitted to storage. */
   releases: Promise<void> | undefined;
   unreadUntil = -Infinity;
 }
 
-/** Most sessions never publish at QoS 2 and have none. */
+/**
+ * Each session's inbound QoS 2 state. It is created on first use, because most sessions never
+ * publish at QoS 2.
+ */
 const inbound = new SessionSlot<InboundExchanges>();
 
-/** How many publishes of the session are stored and wait for their PUBREL. */
+/** Returns how many of the session's QoS 2 publishes are stored and wait for their PUBREL. */
 export function heldPublishes(session: Session): number {
   let held = 0;
   for (const { holding } of inbound.of(session)?.held.values() ?? []) if (!holding) held++;
   return held;
 }
 
-/** A request to a control topic was refused, so no PUBREL is to come for it. */
+/** Forgets the packet identifier of a refused control request, because no PUBREL will follow. */
 export function forgetApplied(session: Session, packetId: number): void {
   inbound.of(session)?.applied.delete(packetId);
 }
@@ -96,18 +121,22 @@ function exchangesOf(session: Session): InboundExchanges {
 }
 
 export interface ExactlyOncePolicy {
-  /** `broker.qos2.max_inflight_per_client`. */
+  /** The value of `broker.qos2.max_inflight_per_client`. */
   readonly maxInflightPerClient: number;
-  /** `broker.qos2.expires_after`. */
+  /** The value of `broker.qos2.expires_after`, in milliseconds. */
   readonly expiresAfterMs: number;
 }
 
-/** What a PUBREL is answered: PUBCOMP with `code`, or the connection ends with `refusal`. */
+/**
+ * The result of a PUBREL: either a PUBCOMP with `code`, or a `refusal` that closes the connection.
+ */
 export type Released =
   | { readonly code: typeof Reason.Success | typeof Reason.PacketIdentifierNotFound }
   | { readonly refusal: Refusal };
 
-/** QoS 2 publishes of clients: held from PUBREC to PUBREL in the store of their topic. */
+/**
+ * Handles inbound QoS 2 publishes. Each one is held in its topic's store from PUBREC until PUBREL.
+ */
 export class ExactlyOnce {
   #rememberedBytes = 0;
 
@@ -117,11 +146,11 @@ export class ExactlyOnce {
     private readonly policy: ExactlyOncePolicy,
     /** The broadcast log, where broadcast publishes are held. */
     private readonly logPlace: HoldPlace,
-    /** Carries out what an ended exchange still owes a store, until it is done. */
+    /** Runs the cleanup writes of an expired exchange, and retries them until they succeed. */
     private readonly leave: (clientId: string, writes: (() => Promise<void>)[]) => void,
   ) {}
 
-  /** What a CONNACK announces. */
+  /** The Receive Maximum that the broker announces in CONNACK. */
   get receiveMaximum(): number {
     return this.policy.maxInflightPerClient;
   }
@@ -136,13 +165,19 @@ export class ExactlyOnce {
     };
   }
 
-  /** The broker does not read the client for `ms`: nothing expires whose PUBREL may wait in its socket. */
+  /**
+   * Postpones the expiry of held publishes while the broker pauses reading from the client for
+   * `ms`. Their PUBRELs may be waiting in the socket.
+   */
   unreadFor(session: Session, ms: number): void {
     const exchanges = inbound.of(session);
     if (exchanges !== undefined) exchanges.unreadUntil = this.context.clock.monotonic() + ms;
   }
 
-  /** A PUBLISH at QoS 2. Answered once the hold is stored, or refused as a QoS 1 publish would be. */
+  /**
+   * Handles a QoS 2 PUBLISH. Calls `callback` once the message is stored as held, or refuses it for
+   * the same reasons as a QoS 1 publish.
+   */
   hold(
     session: Session,
     packetId: number,
@@ -159,7 +194,7 @@ export class ExactlyOnce {
     };
     const exchanges = exchangesOf(session);
     const repeated = exchanges.held.get(packetId);
-    // A repeat is answered again, and held once.
+    // A duplicate PUBLISH is acknowledged again but not stored again.
     if (repeated?.holding !== undefined) return void repeated.holding.then(answer);
     if (repeated !== undefined) return answer(undefined);
     const route = publisher.destinations.routes.route(topic);
@@ -251,7 +286,7 @@ export class ExactlyOnce {
     });
   }
 
-  /** A hold found at the start, with the session it belongs to. */
+  /** Restores a held publish from storage at startup, and schedules its expiry. */
   restore(session: Session, packetId: number, place: HoldPlace, heldAt: Nanoseconds): void {
     const exchange = new Qos2Exchange(packetId, place, 0);
     exchangesOf(session).held.set(packetId, exchange);
@@ -260,8 +295,8 @@ export class ExactlyOnce {
   }
 
   /**
-   * A request to a control topic at QoS 2: true when it is to be carried out, false for a repeat. It is no
-   * record, so nothing of it outlives the broker.
+   * Registers a QoS 2 request to a control topic. Returns true if it should be executed, and false
+   * for a duplicate. This state is kept only in memory and does not survive a restart.
    */
   apply(session: Session, packetId: number): boolean {
     const { applied } = exchangesOf(session);
@@ -270,7 +305,10 @@ export class ExactlyOnce {
     return true;
   }
 
-  /** A PUBREL: the message is published, and only then is PUBCOMP due. */
+  /**
+   * Handles a PUBREL by publishing the held message. PUBCOMP may be sent only after the promise
+   * resolves.
+   */
   release(session: Session, packetId: number): Promise<Released> {
     const exchange = inbound.of(session)?.held.get(packetId);
     if (exchange === undefined || exchange.holding !== undefined) {
@@ -280,7 +318,10 @@ export class ExactlyOnce {
     return exchange.releasing ??= this.#release(session, exchange);
   }
 
-  /** Releases of a session reach their stores in the order of its PUBRELs, whatever each has to read first. */
+  /**
+   * Releases one held publish. A session's releases are submitted in the order of its PUBRELs, even
+   * if some must read their message from storage first.
+   */
   async #release(session: Session, exchange: Qos2Exchange): Promise<Released> {
     exchange.expiry?.cancel();
     const exchanges = exchangesOf(session);
@@ -319,7 +360,8 @@ export class ExactlyOnce {
     if (!provider.accepting) await new Promise<void>((resume) => provider.onceAccepting(resume));
     let message = this.#takeMessage(exchange);
     try {
-      // A second attempt always asks the store: a commit whose flush failed has released it all the same.
+      // A retry always reads from storage, because a commit whose flush failed has still released
+      // the message.
       message ??= await store.held(clientId, packetId);
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;
@@ -336,8 +378,9 @@ export class ExactlyOnce {
   }
 
   /**
-   * The session ends: the writes by which everything it holds goes with it, counted. They wait for what is
-   * on its way to a store, and the next session of the client id waits for them.
+   * Returns the writes that delete and count the held publishes of a session that has ended. Each
+   * write first waits for the publish's pending storage operations. The next session with this
+   * client id waits for these writes.
    */
   sessionEnded(session: Session): (() => Promise<void>)[] {
     const held = [...inbound.of(session)?.held.values() ?? []];

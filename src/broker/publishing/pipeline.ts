@@ -1,4 +1,4 @@
-/** What the steps of a publish know of each other. */
+/** The interfaces that the steps of the publish path share. */
 import type {
   LatestStore,
   Provider,
@@ -15,43 +15,58 @@ import type { Shares } from "../share/shares.ts";
 import type { Destination } from "../destination.ts";
 import type { ValueWrites } from "./value_writes.ts";
 
-/** A publish as a listener decoded it, or as the broker itself makes one (a Will). */
+/** A publish that a listener has decoded, or that the broker makes itself, such as a Will. */
 export interface PublishRequest {
   readonly topic: string;
-  /** May be a view of a read buffer; whoever keeps it past the turn of the answer copies it. */
+  /**
+   * The payload, which may be a view of a read buffer. Copy it to keep it beyond the event-loop
+   * turn in which the publish is answered.
+   */
   readonly payload: Uint8Array;
   readonly qos: QoS;
   readonly retain: boolean;
-  /** `NO_PROPERTIES` itself when none were sent. User Properties in order, repeats kept. */
+  /**
+   * The publish properties, or the `NO_PROPERTIES` constant if there are none. User Properties keep
+   * their order and duplicates.
+   */
   readonly properties: PublishProperties & { readonly userProperties?: Headers };
-  /** Of what came from another broker. */
+  /** Set if the publish came from another broker. */
   readonly arrival?: Arrival;
 }
 
-/** Who is answered once a publish is stored or refused. One object for many publishes. */
+/** Receives the result once a publish is stored or refused. One object can serve many publishes. */
 export interface PublishCallback {
-  /** It was accepted long ago and cannot be sent again, so a full AMQP queue does not refuse it. */
+  /**
+   * True if the message was accepted earlier and its sender cannot repeat it, as with a Will. A
+   * full AMQP queue then does not refuse it.
+   */
   readonly promised?: true;
-  /** An earlier attempt was passed on unstored, so this one is delivered only if it is stored. */
+  /**
+   * True if an earlier attempt was delivered live without being stored. This attempt is then
+   * delivered only if it is stored.
+   */
   readonly retrying?: boolean;
-  /** Whom a refusal is traced to. */
+  /** The user name that is recorded if the publish is refused. */
   readonly user?: string;
-  /** `token` is the one given with the publish. Called once for each, maybe before `publish` returns. */
+  /**
+   * Called once for each publish, with the `token` that was passed to `publish`. The call may come
+   * before `publish` returns.
+   */
   answered(token: number, refusal: Refusal | undefined): void;
 }
 
-/** Where a publish is kept, by kind of topic. */
+/** The routing table and the stores that a publish can be written to. */
 export interface Destinations {
   readonly routes: Routes;
   readonly broadcast: Broadcast;
   readonly broadcastLog: BroadcastLog;
   readonly shares: Shares;
   readonly retained: LatestStore;
-  /** The provider that keeps a store. */
+  /** Returns the storage provider that owns a store. */
   providerOf(store: { readonly channel: string }): Provider;
 }
 
-/** The publisher as a publication on its way sees it. */
+/** The methods of `Publisher` that a publish in progress calls. */
 export interface Pipeline {
   readonly destinations: Destinations;
   readonly values: ValueWrites;

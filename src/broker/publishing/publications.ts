@@ -23,7 +23,7 @@ import type { ValueWrite, ValueWriteResult } from "./value_writes.ts";
 type ChannelRow = Extract<PublishRow, { kind: "append" | "set" | "retain" | "enqueue" }>;
 type LogRow = Extract<PublishRow, { kind: "append" }>;
 
-/** The row that puts `message` into `channel`. */
+/** Returns the storage row that writes `message` to `channel`. */
 function channelRow(channel: Destination, message: Message): ChannelRow {
   switch (channel.kind) {
     case "append":
@@ -35,7 +35,10 @@ function channelRow(channel: Destination, message: Message): ChannelRow {
   }
 }
 
-/** The log's copy of a channel record, owed to shared groups alone. */
+/**
+ * Returns the row that copies a channel record into the broadcast log, where only shared groups
+ * read it.
+ */
 function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
   return {
     kind: "append",
@@ -45,7 +48,9 @@ function copyRow(broadcastLog: BroadcastLog, message: Message): LogRow {
   };
 }
 
-/** Tells the channel of a stored record; offset 0 is a deletion that found no value. */
+/**
+ * Notifies the channel of a stored record. Offset 0 means that a deletion found no value to delete.
+ */
 function reportRecord(channel: Destination, offset: Offset, message: Message): void {
   if (offset > 0) channel.recorded(offset, message);
   else if (channel.kind === "latest") channel.deletedNothing(message);
@@ -69,7 +74,7 @@ function channelReach(channel: Destination, { topic }: Message): number {
   return channel.kind === "queue" ? 0 : channel.reach(topic);
 }
 
-/** One publish into one channel, from its submission to its delivery. */
+/** Stores and delivers a publish that needs only one row, in one channel. */
 export class ChannelPublication implements PublishEntry {
   readonly rows: readonly [ChannelRow];
   readonly bytes: number;
@@ -85,7 +90,7 @@ export class ChannelPublication implements PublishEntry {
     this.bytes = recordSize(message);
   }
 
-  /** Asked once it is settled. */
+  /** The cost of delivering this publish. The provider reads it when the write has finished. */
   get reach(): number {
     return channelReach(this.channel, this.rows[0].message);
   }
@@ -108,7 +113,7 @@ export class ChannelPublication implements PublishEntry {
   }
 }
 
-/** Rows of one publish that one provider keeps. */
+/** The rows of one publish that go to the same storage provider. */
 interface ProviderRows {
   readonly home: Provider;
   readonly rows: readonly PublishRow[];
@@ -116,16 +121,19 @@ interface ProviderRows {
 }
 
 /**
- * A publish with a row of its own and a row in the broadcast log, in one transaction where one provider
- * keeps both. At the provider's `max_bytes` the log row is left out, and the message is lost to those it was
- * owed to. Any other failure of the log row, a full disk included, refuses the publish.
+ * Stores a publish that may need several rows: its own record or retained value, a row in the
+ * broadcast log, and copies. Rows for the same provider share a transaction.
+ *
+ * If the provider is at `max_bytes`, the log row is left out, and the sessions and groups that
+ * needed it lose the message. Any other failure of the log row, including a full disk, refuses the
+ * publish.
  */
 abstract class LoggedPublication {
   #pending = 0;
   #failure: StorageFailure | undefined;
-  /** Providers that have stored their part. */
+  /** The providers that have stored their rows of this publish. */
   readonly #written: Provider[] = [];
-  /** Submits the part that waits for all others. */
+  /** Submits the QoS 2 release, which waits until all other providers have stored their rows. */
   #last: (() => void) | undefined;
   #afterLast: (() => void) | undefined;
   #release: Release | undefined;
@@ -137,26 +145,41 @@ abstract class LoggedPublication {
     private readonly token: number,
   ) {}
 
-  /** What else is written with it, and required as well. */
+  /**
+   * The copies for AMQP queues, ingest tables and bridges. The publish is refused if one cannot be
+   * stored.
+   */
   protected abstract readonly copies: readonly Copies[];
-  /** Undefined for a broadcast. */
+  /** The channel of the topic, or undefined for a broadcast. */
   protected abstract readonly destination: Destination | undefined;
-  /** The row whose failure refuses the publish; undefined when only the log keeps it. */
+  /**
+   * The channel record or retained value, whose failure refuses the publish. It is undefined for a
+   * broadcast that is not retained.
+   */
   protected abstract readonly required: ChannelRow | undefined;
-  /** Undefined when nobody is owed it. */
+  /**
+   * The row for the broadcast log, or undefined if no durable session or group needs the message.
+   */
   protected abstract readonly logRow: LogRow | undefined;
-  /** What follows the answer costs (`PublishEntry.reach`). */
+  /** The cost of delivering this publish, in the units of `PublishEntry.reach`. */
   protected abstract readonly reach: number;
 
-  /** `required` is stored. */
+  /** Called when the `required` row has been stored. */
   protected abstract requiredStored(): void;
-  /** Answered: what follows the answer. `logged`: the log row is stored. */
+  /**
+   * Delivers the message after the publisher has been acknowledged.
+   * @param logged true if the row in the broadcast log was stored
+   */
   protected abstract answered(logged: boolean): void;
-  /** The log had no room for its row. */
+  /** Called when the log row is left out because the provider is at `max_bytes`. */
   protected abstract lost(): void;
-  /** The publish is refused. It is delivered only if `passedOn` is true. */
+  /**
+   * Called when the publish is refused. It delivers the message live only if `passedOn` is true.
+   */
   protected abstract refused(passedOn: boolean): void;
-  /** Whether connected subscribers get the message although `failure` kept it from being stored. */
+  /**
+   * Returns whether connected subscribers get the message although `failure` prevented storing it.
+   */
   protected abstract passesOn(failure: StorageFailure): boolean;
 
   submit(release?: Release): void {
@@ -181,14 +204,17 @@ abstract class LoggedPublication {
     this.#done(undefined);
   }
 
-  /** False when every part is with its provider. Otherwise `then` runs when the last one is, or never will be. */
+  /**
+   * Returns false if all rows are already submitted. Otherwise returns true, and calls `then` once
+   * the last rows are submitted or the publish has failed.
+   */
   protected onceSubmitted(then: () => void): boolean {
     if (this.#last === undefined) return false;
     this.#afterLast = then;
     return true;
   }
 
-  /** What the publish cannot do without, by provider. */
+  /** Returns the rows that must be stored for the publish to succeed, grouped by provider. */
   #requiredDependencies(release: Release | undefined): readonly ProviderRows[] {
     const { required, copies, publisher } = this;
     const parts: ProviderRows[] = release === undefined
@@ -220,7 +246,7 @@ abstract class LoggedPublication {
     const { home, rows, bytes } = part;
     this.#enter(home, [...rows, logRow], bytes + recordSize(this.message), (failure) => {
       if (!isAtBound(failure)) return this.#settled(part, write, failure);
-      // One of them found no room: the log's may go.
+      // The provider is at `max_bytes`, so retry without the log row.
       this.lost();
       if (write === undefined) this.#retry(part, write, "again");
       else this.publisher.values.noRoom(write, (verdict) => this.#retry(part, write, verdict));
@@ -297,7 +323,7 @@ abstract class LoggedPublication {
         else copies.refused(written);
       }
       publisher.failed(topic, clientId, this.callback, this.token, this.#failure, passedOn);
-      // Another provider may have logged it all the same: nobody is owed that row.
+      // Another provider may have stored the log row anyway. Report it with no recipients.
       const { logRow } = this;
       if (logRow !== undefined && logRow.offset > 0) {
         publisher.destinations.broadcastLog.recorded(logRow.offset, logRow.message, []);
@@ -312,8 +338,9 @@ abstract class LoggedPublication {
 }
 
 /**
- * One broadcast: a log record where durable sessions or shared groups are owed it, a retained value
- * where the flag is set, and whoever gets it live.
+ * Stores and delivers a publish on an ordinary topic. It writes a log record if durable sessions or
+ * shared groups need one, writes a retained value if the flag is set, and sends the message to live
+ * subscribers.
  */
 export class BroadcastPublication extends LoggedPublication {
   protected readonly destination = undefined;
@@ -324,9 +351,12 @@ export class BroadcastPublication extends LoggedPublication {
   readonly #debts: readonly Debt[];
   readonly #liveGroups: readonly ShareGroup[];
   readonly #unmatched: boolean;
-  /** Its place in the order of delivery; undefined when nothing has to be waited for. */
+  /**
+   * This publish's slot in the delivery order, or undefined if it does not have to wait for another
+   * publish.
+   */
   #place: OrderSlot | undefined;
-  /** It does not wait for its write. */
+  /** True if the message is delivered without waiting for its write. */
   #ahead = false;
   #valueWritten: ((offset: Offset) => void) | undefined;
 
@@ -388,7 +418,8 @@ export class BroadcastPublication extends LoggedPublication {
     if (this.#unmatched) this.publisher.countUnmatched();
     if (this.#ahead) return this.#valueWritten?.(this.required!.offset);
     if (this.#place === undefined) return this.#deliver(this.message, logged);
-    // It may wait for an earlier one, and a read buffer does not.
+    // Copy the payload, because the read buffer may be reused while this waits for an earlier
+    // publish.
     const owned = ownedMessage(this.message);
     this.#place(() => this.#deliver(owned, logged));
   }
@@ -420,8 +451,8 @@ export class BroadcastPublication extends LoggedPublication {
 }
 
 /**
- * A channel record that others get too: shared groups, through the log where they hold messages,
- * and whoever takes copies.
+ * Stores a channel record that also goes to shared groups, has copies, or completes a QoS 2
+ * exchange. Groups that queue messages get it through the broadcast log.
  */
 export class GroupedPublication extends LoggedPublication {
   protected readonly destination: Destination;

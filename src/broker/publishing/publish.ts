@@ -29,7 +29,7 @@ import type { Destinations, Pipeline, PublishCallback, PublishRequest } from "./
 
 export type { PublishCallback, PublishRequest };
 
-/** The topic is valid, but the client may not write there. */
+/** The refusal for a valid topic that the ACL does not let the client publish to. */
 export const NO_GRANT: Refusal = {
   code: Reason.NotAuthorized,
   reason: "no grant to publish to this topic",
@@ -42,22 +42,32 @@ const REQUESTS_ONLY: Refusal = {
 
 const NO_GROUPS: readonly ShareGroup[] = [];
 
-/** An answer nobody waits for: QoS 0. */
+/** A callback that ignores the result, for QoS 0 publishes. */
 export const NOBODY_WAITS: PublishCallback = { answered: () => {} };
 
 /**
- * The one pipeline of a publish: admit, route, store, acknowledge, deliver. Nothing
- * is answered before it is stored, and nobody else's socket is on the way to an answer.
+ * Runs every publish through the same steps: check, route, store, acknowledge, deliver. A publish
+ * is never acknowledged before it is stored, and the acknowledgement never waits for a subscriber's
+ * socket.
  */
 export class Publisher implements Pipeline {
-  /** The provider that stopped accepting at the last publish; a listener clears it and stops reading. */
+  /**
+   * The storage provider that signalled backpressure at the last publish. The listener clears this
+   * field and pauses reading.
+   */
   saturated: Provider | undefined;
   readonly values = new ValueWrites();
-  /** Subscribers that broadcasts had since a listener last set it to 0, which looks at its clock then. */
+  /**
+   * Counts the subscribers that broadcasts have matched. A listener uses the count to decide when
+   * to check its time budget, and then resets it.
+   */
   reached = 0;
-  /** Whoever takes copies of what is published; where nobody does, that is all it costs. */
+  /** The components that take copies of publishes. While the list is empty, copies add no work. */
   readonly copying: Copying[] = [];
-  /** Sees each accepted publish. The payload is valid during the call only. */
+  /**
+   * An observer that is called for each accepted publish. The payload is valid only during the
+   * call.
+   */
   onPublish: { published(topic: string, payload: Uint8Array): void } | undefined;
   readonly #utf8 = new TextDecoder("utf-8", { fatal: true });
   #sessionHome: Provider | undefined;
@@ -69,8 +79,9 @@ export class Publisher implements Pipeline {
   ) {}
 
   /**
-   * Why a publish is refused before anything is stored, whatever its QoS and whoever makes it: the one
-   * order of checks. `rules`: what an ACL file lets the publisher do; undefined asks nothing.
+   * Returns the reason to refuse a publish before anything is stored, or undefined if it is
+   * allowed. Every QoS and every kind of publisher goes through these checks in this order.
+   * @param rules the publisher's ACL rules, or undefined to skip the ACL check
    */
   refusal(
     request: PublishRequest,
@@ -83,7 +94,10 @@ export class Publisher implements Pipeline {
     return this.#packetRefusal(request);
   }
 
-  /** Why a publish that is to be acknowledged cannot be, for want of room for one of its copies. */
+  /**
+   * Returns a refusal if a QoS 1 or 2 publish cannot be acknowledged because one of its copies has
+   * no space.
+   */
   noRoom(request: PublishRequest, route: Route, rights: Rights | undefined): Refusal | undefined {
     if (request.qos === 0 || route.kind === "channel" && route.channel.kind === "queue") {
       return undefined;
@@ -133,7 +147,10 @@ export class Publisher implements Pipeline {
     };
   }
 
-  /** The message of a channel record: every reserved name out, the id lifted or made. */
+  /**
+   * Builds the message for a channel record. It removes the reserved `saguin-*` User Properties,
+   * and uses the publisher's message id or generates one.
+   */
   channelMessage(channel: Destination, request: PublishRequest, clientId: string): Message {
     if (channel.kind === "queue" && request.retain) channel.retainIgnored++;
     const retain = request.retain && channel.kind !== "queue";
@@ -147,7 +164,10 @@ export class Publisher implements Pipeline {
     );
   }
 
-  /** The message of a broadcast: forwarded as it arrived, less reserved names but its id. */
+  /**
+   * Builds the message for a broadcast. It keeps the User Properties, except reserved ones other
+   * than `saguin-id`.
+   */
   broadcastMessage(request: PublishRequest, clientId: string): Message {
     const { userProperties } = request.properties;
     if (userProperties === undefined) {
@@ -185,15 +205,15 @@ export class Publisher implements Pipeline {
     };
   }
 
-  /** One reading of the clock a millisecond: a batch shares its receipt time. */
+  /** Returns the receipt time. Publishes in the same millisecond share one timestamp. */
   #now(): Nanoseconds {
     return this.context.clock.wall();
   }
 
   /**
-   * Stores and delivers a publish at QoS 0 or 1, or an in-process one at any QoS. `rules`: what
-   * an ACL file lets the publisher do; undefined asks nothing. `copies`: those that come with it, where
-   * it crosses over from AMQP.
+   * Stores and delivers a QoS 0 or 1 publish, or a publish of any QoS that the broker makes itself.
+   * @param rules the publisher's ACL rules, or undefined to skip the ACL check
+   * @param copies the copies for AMQP queues, if the publish came from AMQP
    */
   publish(
     request: PublishRequest,
@@ -208,7 +228,8 @@ export class Publisher implements Pipeline {
       return this.#publish(request, clientId, callback, token, rules, copies);
     }
     const { topic, payload, retain, properties } = request;
-    // A link between two of these brokers carries QoS 2 as QoS 1, and knows repeats by their id.
+    // A bridge between two saguin brokers sends QoS 2 as QoS 1, and detects duplicates by message
+    // id.
     const qos = arrival.qos === 2 && request.qos === 1 && !rules?.denies("qos2") ? 2 : request.qos;
     const relayed = { topic, payload, qos, retain, properties, arrival };
     const refusal = this.refusal(relayed, this.destinations.routes.route(topic), rules);
@@ -271,7 +292,10 @@ export class Publisher implements Pipeline {
     publication.submit();
   }
 
-  /** Shared groups that get records of `channel` as they come. They read an append channel, and get no jobs. */
+  /**
+   * Returns the shared groups that are sent a record as it arrives, which happens only for `latest`
+   * channels. Groups read an append channel from storage, and never get the jobs of a queue.
+   */
   #groupsOver(channel: Destination, topic: string): readonly ShareGroup[] {
     const { shares } = this.destinations;
     return shares.isEmpty || channel.kind !== "latest" ? NO_GROUPS : shares.matching(topic);
@@ -286,7 +310,8 @@ export class Publisher implements Pipeline {
     rights: Rights | undefined,
   ): void {
     const { broadcast, broadcastLog, shares } = this.destinations;
-    // Sessions that are owed it may have subscribed at the broker that took over.
+    // Without the lease, another broker may have taken over and accepted subscribers that are
+    // unknown here.
     if (request.qos > 0 && (this.#sessionHome ??= this.homeOf(broadcastLog.store)).unconfirmed) {
       given?.refused(false);
       const failure = new StorageFailure(
@@ -308,7 +333,10 @@ export class Publisher implements Pipeline {
     new BroadcastPublication(this, message, subscribers, groups, callback, token, copies).submit();
   }
 
-  /** The copies of a message: `given` where it came over from AMQP, and those of whoever takes some. */
+  /**
+   * Collects the copies of a message from all components that take them.
+   * @param given the copies for AMQP queues, if the publish came from AMQP
+   */
   copies(
     message: Message,
     channel: Destination | undefined,
@@ -317,7 +345,7 @@ export class Publisher implements Pipeline {
   ): readonly Copies[] {
     if (this.copying.length === 0 && given === undefined) return NO_COPIES;
     const all = given === undefined ? [] : [given];
-    // A job is for one worker and nobody else.
+    // A job goes to exactly one worker, so it is never copied.
     if (channel?.kind === "queue") return all;
     const origin = given === undefined ? "mqtt" : "amqp";
     for (const each of this.copying) {
@@ -327,7 +355,10 @@ export class Publisher implements Pipeline {
     return all;
   }
 
-  /** Publishes a message that was admitted and held at its PUBLISH. `channel`: undefined for a broadcast. */
+  /**
+   * Publishes a held QoS 2 message after its PUBREL. The checks already ran at its PUBLISH.
+   * @param channel the channel of the topic, or undefined for a broadcast
+   */
   publishHeld(
     channel: Destination | undefined,
     message: Message,
@@ -351,13 +382,13 @@ export class Publisher implements Pipeline {
     }
   }
 
-  /** The provider that keeps a row's store. */
+  /** Returns the storage provider that owns a store. */
   homeOf(store: { readonly channel: string }): Provider {
     const channel = this.destinations.routes.channel(store.channel);
     return channel?.provider ?? this.destinations.providerOf(store);
   }
 
-  /** Hands an entry to its provider; a listener hears of one that wants no more for now. */
+  /** Submits rows to a provider, and sets `saturated` if the provider signals backpressure. */
   submit(provider: Provider, entry: PublishEntry): void {
     provider.submit(entry);
     if (!provider.accepting) this.saturated = provider;
@@ -377,18 +408,18 @@ export class Publisher implements Pipeline {
     callback.answered(token, refusal);
   }
 
-  /** A publish into `channel`, or a broadcast, was accepted. */
+  /** Counts an accepted publish for `channel`, or for broadcasts if `channel` is undefined. */
   countStored(channel: Destination | undefined): void {
     if (channel === undefined) this.context.counters.broadcastPublished++;
     else channel.published++;
   }
 
-  /** A broadcast was accepted that nobody is subscribed to. */
+  /** Counts an accepted broadcast that has no subscribers. */
   countUnmatched(): void {
     this.context.counters.broadcastUnmatched++;
   }
 
-  /** A publish that was stored: answer first, then deliver. */
+  /** Counts and acknowledges a stored publish. The caller delivers it afterwards. */
   stored(
     channel: Destination | undefined,
     message: Pick<PublishRequest, "topic" | "payload">,
@@ -413,7 +444,10 @@ export class Publisher implements Pipeline {
   }
 }
 
-/** Asked of a route that leads somewhere. */
+/**
+ * Returns whether the ACL rules allow a publish. The route must lead to a channel or a broadcast
+ * topic.
+ */
 export function mayPublish(
   rules: ClientRules,
   { topic, payload }: Pick<PublishRequest, "topic" | "payload">,
@@ -423,7 +457,7 @@ export function mayPublish(
   return rules.mayPublish(topic, channel, payload.byteLength === 0);
 }
 
-/** What a publisher is told of a storage failure. */
+/** Converts a storage failure into the reason code and text that the publisher receives. */
 export function storageRefusal(failure: StorageFailure): Refusal {
   return {
     code: failure.kind === "full" ? Reason.QuotaExceeded : Reason.ImplementationSpecificError,
@@ -432,7 +466,7 @@ export function storageRefusal(failure: StorageFailure): Refusal {
   };
 }
 
-/** The five properties a record keeps, whatever else the packet carried. */
+/** Returns the five publish properties that are stored with a message, and drops all others. */
 function storedProperties(properties: PublishProperties): PublishProperties {
   const { contentType, responseTopic, correlationData, payloadFormat, messageExpiry } = properties;
   const stored: { -readonly [K in keyof PublishProperties]: PublishProperties[K] } = {};

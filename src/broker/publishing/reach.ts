@@ -1,8 +1,11 @@
 /**
- * What a publish costs after its answer, as `PublishEntry.reach` counts it: one for a session that is owed
- * it, and this for one that may be sent it at once.
+ * The delivery cost of a subscriber that is sent a publish immediately, in the units of
+ * `PublishEntry.reach`. A session for which the publish is only queued costs 1.
  */
 export const SENT_AT_ONCE = 4;
 
-/** Readers of a channel that are not worth counting. */
+/**
+ * A channel with fewer readers than this reports a delivery cost of 0, because counting is not
+ * worth the time.
+ */
 export const FEW_READERS = 64;

@@ -1,11 +1,14 @@
 /**
- * What keeps a record from going round among brokers, and from arriving twice by two ways.
+ * Detects messages that loop between bridged brokers, or that arrive twice by different routes.
  *
- * On a link a record carries `saguin-id` and `saguin-via: <seal>;<qos>;<broker>,<broker>`, the trail
- * of those it has passed. In a store its arrival mark (`Message.bridge`) is `<bridge>@<trail>`, with
- * no name where the peer's own bridge pushed it here. The seal is a digest of topic and payload: an
- * application that copies User Properties into its answer has made a new message. Towards a peer that
- * has greeted back, `;<own>;<after>` may follow, which is the record's `SequenceNumbers`.
+ * On a bridge connection a message carries `saguin-id` and `saguin-via:
+ * <seal>;<qos>;<broker>,<broker>`. The list of brokers that it has passed through is its trail. In
+ * storage, `Message.bridge` holds its arrival mark, `<bridge>@<trail>`. The bridge name is empty if
+ * the peer's own bridge sent the message here.
+ *
+ * The seal is a digest of the topic and payload. If an application copies the User Properties into
+ * a reply, the seal no longer matches and the reply counts as a new message. If the peer has
+ * answered the greeting, `;<own>;<after>` may follow, which are the message's `SequenceNumbers`.
  */
 import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
@@ -17,51 +20,67 @@ import type { Delivery } from "../session/link.ts";
 import { type SequenceNumbers, Succession } from "./succession.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
-/** The User Property of CONNECT and CONNACK by which a bridge and a broker know each other. */
+/**
+ * The User Property in CONNECT and CONNACK by which a saguin bridge and a saguin broker recognize
+ * each other.
+ */
 export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
 
 const NAME_HEADER = "broker";
 const VIA_HEADER = "saguin-via";
-/** A trail names the last 32 brokers; nobody builds a longer ring. */
+/**
+ * The length of a broker's name in a trail. A trail keeps the last 32 names, so a longer loop is
+ * not detected.
+ */
 const NAME_LENGTH = 10;
 const LONGEST_TRAIL = 32 * (NAME_LENGTH + 1) - 1;
 const VIA = new RegExp(
   `^(\\w{1,7});([012]);([\\w,-]{1,${LONGEST_TRAIL}})(?:;(\\d{1,15});(\\d{1,15}))?$`,
 );
 
-/** Between one and two times so many arrivals are remembered, at about 100 bytes each. */
+/**
+ * The size of each of the two sets of recent arrivals that detect duplicates. An entry takes about
+ * 100 bytes.
+ */
 const REMEMBERED = 32_768;
-/** A longer id is carried like any User Property, and not remembered. */
+/**
+ * The longest message id that is used to detect duplicates. A longer id is forwarded like any User
+ * Property.
+ */
 const LONGEST_ID = 128;
 
 type TopicAndPayload = Pick<Message, "topic" | "payload">;
 type Published = TopicAndPayload & { readonly properties: { readonly userProperties?: Headers } };
 type Answer = (refusal: Refusal | undefined) => void;
 
-/** How a publish came from another broker. */
+/** Describes a publish that came from another broker. */
 export interface Arrival {
   readonly mark: string;
   readonly id: string | undefined;
-  /** Its User Properties less what brokers added on the way: what the limits judge. */
+  /**
+   * The User Properties without those that brokers added on the way. The header limits apply to
+   * these.
+   */
   readonly headers: Headers;
-  /** As it was first published, where its trail says so. */
+  /** The QoS of the original publish, if the `saguin-via` property has it. */
   readonly qos: QoS | undefined;
   readonly turn: SequenceNumbers | undefined;
 }
 
 export class Relays {
-  /** A bridge starts or ends here, so broadcasts get an id too. */
+  /** True if a bridge starts or ends at this broker. Broadcasts then get a message id too. */
   active: boolean;
   readonly #name: string;
   #recent = new Set<string>();
   #older = new Set<string>();
-  /** Arrivals at a store, with everybody who waits for the outcome. */
+  /** The arrivals that are being stored, each with the callbacks that wait for the result. */
   readonly #storing = new TurnoverMap<string, Answer[]>();
   readonly #successions = new WeakMap<object, Succession>();
 
   constructor({ brokerId, mqtt, bridges }: Configuration) {
     this.active = bridges.length > 0;
-    // Fleets copy `broker.id`, but no two brokers can own the same session at a peer.
+    // Many brokers of a fleet may share one `broker.id`, but no two can own the same session at a
+    // peer.
     const sessions = bridges.map(({ peer, clientId }) => [peer.text, clientId]);
     const listeners = mqtt.listeners.map((listener) =>
       "address" in listener ? listener.address.text : ""
@@ -70,17 +89,23 @@ export class Relays {
       .digest("base64url").slice(0, NAME_LENGTH);
   }
 
-  /** The User Properties of a CONNACK to a bridge that has greeted. */
+  /** Returns the User Properties for the CONNACK to a bridge that sent `BRIDGE_GREETING`. */
   get greeting(): Headers {
     return [BRIDGE_GREETING, [NAME_HEADER, this.#name]];
   }
 
-  /** Whether a peer greets under this broker's name. It would acknowledge every record and drop it as a loop. */
+  /**
+   * Returns whether a peer's greeting has this broker's own name. Such a peer would acknowledge
+   * every message and then drop it as a loop.
+   */
   isOwn(greeting: Headers): boolean {
     return greeting.some(([key, name]) => key === NAME_HEADER && name === this.#name);
   }
 
-  /** A delivery as it leaves for another broker, which has no use for labels but id and trail. */
+  /**
+   * Returns a copy of a delivery for another broker, with the message id and the trail in place of
+   * the usual `saguin-*` properties.
+   */
   labelled(delivery: Delivery, turn?: SequenceNumbers): Delivery {
     const { message } = delivery;
     const trail = trailOf(message.bridge);
@@ -91,19 +116,23 @@ export class Relays {
     return { ...delivery, labels: named ? [via] : [[ID_HEADER, message.messageId], via] };
   }
 
-  /** Whether a message with this mark has left this broker before. */
+  /** Returns whether a message with this arrival mark has already passed through this broker. */
   returned(mark: string): boolean {
     return trailOf(mark).includes(this.#name);
   }
 
-  /** What a bridge of this broker brought leaves over none of them. */
+  /**
+   * Returns whether a bridge may forward the message. It may not if one of this broker's bridges
+   * brought it in, or if it has looped.
+   */
   mayLeave({ bridge: mark }: Message): boolean {
     return mark === "" || (mark.startsWith("@") && !this.returned(mark));
   }
 
   /**
-   * Has `store` keep an arrival in its turn on `link`, unless it is here already; `answer` hears the
-   * outcome either way.
+   * Calls `store` for a message from another broker, in the order of its sequence numbers on
+   * `link`. A duplicate or a looped message is not stored. `answer` receives the result in every
+   * case.
    */
   take(
     link: object,
@@ -142,7 +171,10 @@ export class Relays {
     });
   }
 
-  /** A record that arrived before the start. */
+  /**
+   * Remembers a stored message that arrived before the broker started, so that its duplicates are
+   * detected.
+   */
   recall(message: Message): void {
     const { bridge: mark, messageId } = message;
     if (mark !== "" && messageId.length <= LONGEST_ID) this.#remember(keyOf(message, messageId));
@@ -154,12 +186,19 @@ export class Relays {
   }
 }
 
-/** Joined into a string of its own: one made with + would keep alive what the id was cut from. */
+/**
+ * Builds the key that detects duplicates. It uses `join` because a string made with + would keep
+ * the larger string that the id was sliced from in memory.
+ */
 function keyOf(content: TopicAndPayload, id: string): string {
   return [digest(content), id].join(" ");
 }
 
-/** `bridge`: the one that brought it. Without one it is a client's publish, unless it has a trail. */
+/**
+ * Parses how a publish arrived from another broker. Returns undefined for an ordinary client's
+ * publish, which has no bridge and no valid trail.
+ * @param bridge the name of the local bridge that received the publish, if any
+ */
 export function arrivalOf(published: Published, bridge = ""): Arrival | undefined {
   const { userProperties } = published.properties;
   const written = userProperties?.find(([name]) => name === VIA_HEADER);
@@ -183,7 +222,10 @@ export function greets(userProperties: Headers = []): boolean {
   return userProperties.some((each) => each[0] === name && each[1] === value);
 }
 
-/** Tells messages apart that share an id; not made to withstand anybody. */
+/**
+ * Returns a short hash of the topic and payload, which distinguishes messages with the same id. The
+ * hash is not cryptographic.
+ */
 export function digest({ topic, payload }: TopicAndPayload): string {
   let hash = crc32c(payload);
   for (let at = 0; at < topic.length; at++) {

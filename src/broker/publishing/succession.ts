@@ -1,16 +1,24 @@
 import { Reason, type Refusal } from "../refusals/reason.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
-/** A bridge's number for one sending of a record, and that of the record which has to be stored first. */
+/**
+ * The number that a bridge gives to one transmission of a record, and the number of the record that
+ * must be stored first.
+ */
 export interface SequenceNumbers {
   readonly own: number;
-  /** 0 where all before it on its topic is answered. */
+  /**
+   * The number of the previous record on the same topic, or 0 if all earlier ones are acknowledged.
+   */
   readonly after: number;
 }
 
 type RefusalCallback = (refusal: Refusal | undefined) => void;
 
-/** Stored turns that are known. Whoever names an older one is refused, and sends its record again. */
+/**
+ * How many stored sequence numbers are remembered. A record that names an older number is refused,
+ * and the bridge sends it again.
+ */
 const KNOWN = 1_024;
 
 const OUT_OF_TURN: Refusal = {
@@ -19,12 +27,16 @@ const OUT_OF_TURN: Refusal = {
 };
 
 /**
- * Lets the bridge on one connection send records of a topic without waiting for each answer. A record is
- * stored only after the one that it names, so one that a full store refuses is never overtaken.
+ * Keeps the order of records that a bridge sends on one connection without waiting for each
+ * acknowledgement. A record is stored only after its predecessor, so it never overtakes a record
+ * that full storage refused.
  */
 export class Succession {
   readonly #stored = new Float64Array(KNOWN);
-  /** Turns without an outcome, and what waits for each. The connection bounds its unanswered publishes. */
+  /**
+   * The sequence numbers that have no result yet, each with the callbacks of the records that wait
+   * for it. The connection's limit on unanswered publishes limits this map.
+   */
   readonly #open = new TurnoverMap<number, (() => void)[]>();
 
   take(
@@ -37,7 +49,7 @@ export class Succession {
       this.#open.delete(own);
       if (refusal === undefined) this.#stored[own % KNOWN] = own;
       answer(refusal);
-      // The record is delivered right after its answer, and the next one must not come first.
+      // The record is delivered right after its answer, so the next record waits for a microtask.
       for (const follower of followers) queueMicrotask(follower);
     };
     const proceed = () => {

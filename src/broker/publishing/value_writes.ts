@@ -1,15 +1,18 @@
 import type { StorageFailure } from "../../storage/contract.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
-/** What becomes of a value whose first write found no room. */
+/**
+ * The decision for a value whose first write found no space: write it again, skip it because a
+ * newer value replaced it, or fail.
+ */
 export type ValueWriteResult = "again" | "replaced" | StorageFailure;
 
 /** The unfinished writes of one topic. */
 interface TopicWrites {
   readonly topic: string;
-  /** Those that are with the provider. */
+  /** The number of writes that are submitted to the provider and not finished. */
   open: number;
-  /** The turn of the newest that is stored. */
+  /** The sequence number (`turn`) of the newest write that was stored. */
   stored: number;
   waiting: { readonly turn: number; readonly decided: (verdict: ValueWriteResult) => void }[];
 }
@@ -17,20 +20,26 @@ interface TopicWrites {
 export interface ValueWrite {
   readonly line: TopicWrites;
   readonly turn: number;
-  /** Earlier ones wait for it, so it does not try the full log first. */
+  /**
+   * True if earlier writes of the topic wait for this one. It then skips the attempt that includes
+   * the log row.
+   */
   readonly awaited: boolean;
 }
 
 /**
- * Keeps the values of a topic in order when the broadcast log is full. A value is then written again without
- * its log row, and would land on later ones that are with the provider already. So it waits for those, and
- * needs no write if one of them has replaced it.
+ * Keeps the values of a topic in order while the broadcast log is full. A value that failed is
+ * retried without its log row, and that retry could overwrite newer values that are already
+ * submitted. So the retry waits for them, and is skipped if one of them was stored.
  */
 export class ValueWrites {
   readonly #lines = new TurnoverMap<string, TopicWrites>();
   #turns = 0;
 
-  /** A write of the topic may be tried again, so those after it have to be known here. */
+  /**
+   * Returns whether the topic has a write that may be retried. Later writes of that topic must then
+   * be tracked too.
+   */
   follows(topic: string): boolean {
     return this.#lines.size > 0 && this.#lines.has(topic);
   }
@@ -44,7 +53,10 @@ export class ValueWrites {
     return { line, turn: ++this.#turns, awaited: line.waiting.length > 0 };
   }
 
-  /** The write with its log row failed. After the verdict `again`, `settled` is still to be called. */
+  /**
+   * Reports that a write with its log row found no space. If `decided` receives `again`, the caller
+   * retries and must then call `settled`.
+   */
   noRoom({ line, turn }: ValueWrite, decided: (verdict: ValueWriteResult) => void): void {
     line.waiting.push({ turn, decided });
     if (--line.open === 0) this.#decide(line, undefined);
@@ -52,7 +64,8 @@ export class ValueWrites {
 
   settled({ line, turn, awaited }: ValueWrite, failure: StorageFailure | undefined): void {
     if (failure === undefined) line.stored = Math.max(line.stored, turn);
-    // Where values fail by themselves too, a steady publisher must not keep the others waiting.
+    // If values fail even without their log rows, a steady publisher must not keep earlier writes
+    // waiting.
     if (--line.open === 0 || failure === undefined || awaited) this.#decide(line, failure);
   }
 
