@@ -19,7 +19,7 @@ import {
 } from "yaml";
 import type { Findings, Place } from "./finding.ts";
 import { blankFault } from "./typos.ts";
-import { mosquittoFault } from "../mosquitto/keys.ts";
+import { mosquittoFault } from "./mosquitto_format.ts";
 
 /** Largest file that is read; a hundred thousand channels take about half of it. */
 export const LARGEST_FILE_BYTES = 16 * 1024 * 1024;

@@ -1,7 +1,8 @@
 /** A mosquitto.conf with its included files, sorted into what each line is about. */
 import { join } from "node:path/posix";
 import { nearestName } from "../config/unknown.ts";
-import { keyName, KEYS, type Scope } from "./keys.ts";
+import { keyName, type Scope } from "../config/mosquitto_format.ts";
+import { KEYS } from "./keys.ts";
 import { linesOf, type MosquittoImport, readText, type Remark } from "./move.ts";
 
 /** The lines about one listener, one bridge, one plugin, or the broker. The last of a key counts. */

@@ -1,228 +1,182 @@
-/** Every key of mosquitto.conf up to version 2.1: where it holds, and what becomes of it. */
-
-/** `security` is the broker's, or the listener's under `per_listener_settings true`. */
-export type Scope = "broker" | "security" | "listener" | "bridge" | "plugin";
+/** The keys of mosquitto.conf, with advice for each key that cannot be translated. */
+import { MOSQUITTO_SCOPES, type Scope } from "../config/mosquitto_format.ts";
 
 export interface MosquittoKey {
   readonly scope: Scope;
-  /** What differs here and what to do about it; undefined for a key that is translated. */
+  /** Explains how saguin differs and what the user can do. It is undefined for a translated key. */
   readonly advice?: string;
-  /** The value under which there is nothing to say. */
+  /** The value that matches saguin's behaviour. No advice is printed for this value. */
   readonly unless?: string;
 }
 
 const NEEDLESS = "tunes mosquitto's own workings; nothing is needed";
 const PSK = "needs pre-shared keys, which TLS does not offer here; use certificates or passwords";
 
-const ROWS: Record<Scope, readonly (readonly [names: string, advice?: string, unless?: string])[]> =
-  {
-    broker: [
-      ["include_dir per_listener_settings listener connection log_type sys_interval"],
-      ["persistence persistence_file persistence_location persistent_client_expiration"],
-      ["max_keepalive max_packet_size message_size_limit max_queued_bytes global_max_connections"],
-      ["retain_available clientid_prefixes plugin global_plugin plugin_load"],
-      [
-        "max_queued_messages",
-        "counts messages, and sessions are bounded in bytes here; see limits.session_queue_bytes",
-      ],
-      [
-        "max_inflight_messages max_inflight_bytes",
-        "is the client's Receive Maximum here, and order is kept with any; nothing is needed",
-      ],
-      ["autosave_interval autosave_on_changes", "is not needed: what is acknowledged is stored"],
-      [
-        "allow_duplicate_messages",
-        "is always false: overlapping filters deliver one copy; tell them apart by Subscription Identifiers",
-        "false",
-      ],
-      [
-        "check_retain_source",
-        "is always false: a retained message outlasts its publisher's rights; clear it with an empty one",
-        "false",
-      ],
-      [
-        "connection_messages",
-        "follows the log level; write broker.log_level: warn to hide them",
-        "true",
-      ],
-      ["log_dest", "is always standard output; read it with journalctl, or redirect it", "stdout"],
-      ["log_facility", "is the service manager's matter; write SyslogFacility= in the unit"],
-      [
-        "log_timestamp log_timestamp_format",
-        "cannot be chosen: every line begins with the time in UTC; adapt what reads the log",
-        "true",
-      ],
-      ["memory_limit", "is not kept by the broker; write MemoryMax= in the unit"],
-      ["pid_file", "is mosquitto's own file; write broker.pid_file if a script needs one"],
-      ["user", "is the service manager's matter; write User= in the unit"],
-      [
-        "queue_qos0_messages",
-        "is always false; give the topics an append channel to keep them for who is away",
-        "false",
-      ],
-      ["upgrade_outgoing_qos", "is always false; let the publishers use the higher QoS", "false"],
-      [
-        "global_max_clients",
-        "has no counterpart; limits.max_connections and limits.max_session_expiry bound clients",
-      ],
-      [
-        "enable_control_api",
-        "has no counterpart; broker.operations has routes and a page",
-        "false",
-      ],
-      ["set_tcp_nodelay packet_buffer_size retain_expiry_interval", NEEDLESS],
-      [
-        "websockets_log_level websockets_headers_size retry_interval store_clean_interval",
-        NEEDLESS,
-      ],
-    ],
-    security: [
-      ["acl_file allow_anonymous password_file"],
-      ["psk_file", PSK],
-      [
-        "allow_zero_length_clientid",
-        "is always true; client_ids in acl.yaml can demand a pattern",
-        "true",
-      ],
-      [
-        "auto_id_prefix listener_auto_id_prefix",
-        "is always auto-; let clients that need another id send it",
-        "auto-",
-      ],
-    ],
-    listener: [
-      ["port bind_address protocol socket_domain max_connections max_qos mount_point plugin_use"],
-      ["listener_allow_anonymous use_username_as_clientid accept_protocol_versions websockets_origin"],
-      ["cafile capath certfile keyfile crlfile require_certificate tls_version psk_hint"],
-      ["use_identity_as_username use_subject_as_username bind_interface enable_proxy_protocol"],
-      [
-        "proxy_protocol_v2_require_tls",
-        "has no counterpart; let the proxy accept TLS only",
-        "false",
-      ],
-      ["http_dir", "has no counterpart; serve the files with a web server"],
-      [
-        "max_topic_alias max_topic_alias_broker",
-        "cannot be chosen, and clients are told what holds; nothing is needed",
-      ],
-      [
-        "ciphers ciphers_tls1.3 dhparamfile",
-        "cannot be chosen; check your oldest device against the suites in the manual",
-      ],
-      [
-        "tls_engine tls_engine_kpass_sha1 tls_keyform",
-        "has no counterpart; use a key in a PEM file, or end TLS in a proxy",
-        "pem",
-      ],
-      [
-        "disable_client_cert_date_checks",
-        "is always false; renew the expired certificates",
-        "false",
-      ],
-    ],
-    bridge: [
-      ["address topic remote_clientid remote_username remote_password cleansession local_cleansession"],
-      ["keepalive_interval restart_timeout bridge_protocol_version local_clientid notification_topic"],
-      ["bridge_cafile bridge_capath bridge_certfile bridge_keyfile bridge_tls_use_os_certs"],
-      ["bridge_receive_maximum bridge_session_expiry_interval bridge_psk"],
-      [
-        "bridge_fatal_sub_errors",
-        "cannot be chosen; watch the log for filters that the peer refuses",
-      ],
-      ["bridge_identity", PSK],
-      [
-        "local_username local_password",
-        "is not needed, since the rules of the bridge decide; write local_user to have acl.yaml judge too",
-      ],
-      [
-        "notifications notifications_local_only",
-        "has no $SYS topic here; write status_topic, or watch the bridge's metrics",
-        "false",
-      ],
-      [
-        "start_type idle_timeout threshold",
-        "has no counterpart: a bridge is always connected; raise keep_alive to spare the link",
-        "automatic",
-      ],
-      [
-        "round_robin",
-        "has no counterpart: a bridge has one peer; put one name before the brokers",
-        "false",
-      ],
-      [
-        "try_private bridge_attempt_unsubscribe bridge_reload_type bridge_max_topic_alias",
-        NEEDLESS,
-      ],
-      [
-        "bridge_tcp_keepalive bridge_tcp_user_timeout",
-        "has no counterpart; keep_alive finds a dead link",
-      ],
-      [
-        "bridge_bind_address",
-        "has no counterpart; choose the source address by a route of the system",
-      ],
-      [
-        "bridge_max_packet_size",
-        "has no counterpart; a peer that speaks MQTT 5 announces its own bound",
-        "0",
-      ],
-      [
-        "bridge_outgoing_retain",
-        "has no counterpart; check that the peer takes retained messages or says in MQTT 5 that it does not",
-        "true",
-      ],
-      [
-        "bridge_insecure",
-        "is always false; write the peer by a name that its certificate has",
-        "false",
-      ],
-      ["bridge_alpn", "has no counterpart; use the peer's port that needs no ALPN, usually 8883"],
-      ["bridge_require_ocsp", "has no counterpart; name a narrow authority in ca_file", "false"],
-      [
-        "bridge_tls_version bridge_ciphers bridge_ciphers_tls1.3",
-        "cannot be chosen; the peer has to speak TLS 1.2 or 1.3",
-        "tlsv1.2",
-      ],
-    ],
-    plugin: [
-      ["plugin_opt_acl_file plugin_opt_password_file"],
-      [
-        "plugin_opt_ auth_plugin_deny_special_chars",
-        "belongs to a plugin, and none is loaded here; see the line that names it",
-      ],
-    ],
-  };
+const ADVICE: readonly (readonly [names: string, advice: string, unless?: string])[] = [
+  [
+    "max_queued_messages",
+    "counts messages, and sessions are bounded in bytes here; see limits.session_queue_bytes",
+  ],
+  [
+    "max_inflight_messages max_inflight_bytes",
+    "is the client's Receive Maximum here, and order is kept with any; nothing is needed",
+  ],
+  ["autosave_interval autosave_on_changes", "is not needed: what is acknowledged is stored"],
+  [
+    "allow_duplicate_messages",
+    "is always false: overlapping filters deliver one copy; tell them apart by Subscription Identifiers",
+    "false",
+  ],
+  [
+    "check_retain_source",
+    "is always false: a retained message outlasts its publisher's rights; clear it with an empty one",
+    "false",
+  ],
+  [
+    "connection_messages",
+    "follows the log level; write broker.log_level: warn to hide them",
+    "true",
+  ],
+  ["log_dest", "is always standard output; read it with journalctl, or redirect it", "stdout"],
+  ["log_facility", "is the service manager's matter; write SyslogFacility= in the unit"],
+  [
+    "log_timestamp log_timestamp_format",
+    "cannot be chosen: every line begins with the time in UTC; adapt what reads the log",
+    "true",
+  ],
+  ["memory_limit", "is not kept by the broker; write MemoryMax= in the unit"],
+  ["pid_file", "is mosquitto's own file; write broker.pid_file if a script needs one"],
+  ["user", "is the service manager's matter; write User= in the unit"],
+  [
+    "queue_qos0_messages",
+    "is always false; give the topics an append channel to keep them for who is away",
+    "false",
+  ],
+  ["upgrade_outgoing_qos", "is always false; let the publishers use the higher QoS", "false"],
+  [
+    "global_max_clients",
+    "has no counterpart; limits.max_connections and limits.max_session_expiry bound clients",
+  ],
+  [
+    "enable_control_api",
+    "has no counterpart; broker.operations has routes and a page",
+    "false",
+  ],
+  ["set_tcp_nodelay packet_buffer_size retain_expiry_interval", NEEDLESS],
+  [
+    "websockets_log_level websockets_headers_size retry_interval store_clean_interval",
+    NEEDLESS,
+  ],
+  ["psk_file", PSK],
+  [
+    "allow_zero_length_clientid",
+    "is always true; client_ids in acl.yaml can demand a pattern",
+    "true",
+  ],
+  [
+    "auto_id_prefix listener_auto_id_prefix",
+    "is always auto-; let clients that need another id send it",
+    "auto-",
+  ],
+  [
+    "proxy_protocol_v2_require_tls",
+    "has no counterpart; let the proxy accept TLS only",
+    "false",
+  ],
+  ["http_dir", "has no counterpart; serve the files with a web server"],
+  [
+    "max_topic_alias max_topic_alias_broker",
+    "cannot be chosen, and clients are told what holds; nothing is needed",
+  ],
+  [
+    "ciphers ciphers_tls1.3 dhparamfile",
+    "cannot be chosen; check your oldest device against the suites in the manual",
+  ],
+  [
+    "tls_engine tls_engine_kpass_sha1 tls_keyform",
+    "has no counterpart; use a key in a PEM file, or end TLS in a proxy",
+    "pem",
+  ],
+  [
+    "disable_client_cert_date_checks",
+    "is always false; renew the expired certificates",
+    "false",
+  ],
+  [
+    "bridge_fatal_sub_errors",
+    "cannot be chosen; watch the log for filters that the peer refuses",
+  ],
+  ["bridge_identity", PSK],
+  [
+    "local_username local_password",
+    "is not needed, since the rules of the bridge decide; write local_user to have acl.yaml judge too",
+  ],
+  [
+    "notifications notifications_local_only",
+    "has no $SYS topic here; write status_topic, or watch the bridge's metrics",
+    "false",
+  ],
+  [
+    "start_type idle_timeout threshold",
+    "has no counterpart: a bridge is always connected; raise keep_alive to spare the link",
+    "automatic",
+  ],
+  [
+    "round_robin",
+    "has no counterpart: a bridge has one peer; put one name before the brokers",
+    "false",
+  ],
+  [
+    "try_private bridge_attempt_unsubscribe bridge_reload_type bridge_max_topic_alias",
+    NEEDLESS,
+  ],
+  [
+    "bridge_tcp_keepalive bridge_tcp_user_timeout",
+    "has no counterpart; keep_alive finds a dead link",
+  ],
+  [
+    "bridge_bind_address",
+    "has no counterpart; choose the source address by a route of the system",
+  ],
+  [
+    "bridge_max_packet_size",
+    "has no counterpart; a peer that speaks MQTT 5 announces its own bound",
+    "0",
+  ],
+  [
+    "bridge_outgoing_retain",
+    "has no counterpart; check that the peer takes retained messages or says in MQTT 5 that it does not",
+    "true",
+  ],
+  [
+    "bridge_insecure",
+    "is always false; write the peer by a name that its certificate has",
+    "false",
+  ],
+  ["bridge_alpn", "has no counterpart; use the peer's port that needs no ALPN, usually 8883"],
+  ["bridge_require_ocsp", "has no counterpart; name a narrow authority in ca_file", "false"],
+  [
+    "bridge_tls_version bridge_ciphers bridge_ciphers_tls1.3",
+    "cannot be chosen; the peer has to speak TLS 1.2 or 1.3",
+    "tlsv1.2",
+  ],
+  [
+    "plugin_opt_ auth_plugin_deny_special_chars",
+    "belongs to a plugin, and none is loaded here; see the line that names it",
+  ],
+];
 
-export const KEYS: ReadonlyMap<string, MosquittoKey> = new Map(
-  Object.entries(ROWS).flatMap(([scope, rows]) =>
-    rows.flatMap(([names, advice, unless]) =>
-      names.split(" ").map((name) => [name, { scope: scope as Scope, advice, unless }] as const)
-    )
-  ),
-);
+export const KEYS: ReadonlyMap<string, MosquittoKey> = keysWithAdvice();
 
-const OTHER_SPELLINGS: ReadonlyMap<string, string> = new Map([
-  ["addresses", "address"],
-  ["auth_plugin", "plugin"],
-  ["maximum_qos", "max_qos"],
-  ["clientid", "remote_clientid"],
-  ["username", "remote_username"],
-  ["password", "remote_password"],
-  ["retained_persistence", "persistence"],
-]);
-
-/** The name under which `KEYS` has what a line begins with. */
-export function keyName(written: string): string {
-  const name = OTHER_SPELLINGS.get(written) ?? written.replace(/^auth_opt_/, "plugin_opt_");
-  return name.startsWith("plugin_opt_") && !KEYS.has(name) ? "plugin_opt_" : name;
-}
-
-/** What to say of a text that is mosquitto's where YAML is expected; undefined for any other. */
-export function mosquittoFault(text: string): string | undefined {
-  const [, word, next] = /^[ \t]*([^#\s]\S*)[ \t]*(.?)/m.exec(text) ?? [];
-  if (!next || next === ":" || next === "=") return undefined;
-  if (word !== "pattern" && !KEYS.has(keyName(word))) return undefined;
-  const acl = !/^[ \t]*(?!user\s|topic\s|pattern\s)[^#\s]/m.test(text);
-  return `is ${acl ? "an ACL file" : "a configuration"} of mosquitto, not YAML; translate the ` +
-    "installation with saguin --from-mosquitto /etc/mosquitto/mosquitto.conf --output DIRECTORY";
+function keysWithAdvice(): Map<string, MosquittoKey> {
+  const keys = new Map<string, MosquittoKey>();
+  for (const [name, scope] of MOSQUITTO_SCOPES) keys.set(name, { scope });
+  for (const [names, advice, unless] of ADVICE) {
+    for (const name of names.split(" ")) {
+      const scope = MOSQUITTO_SCOPES.get(name);
+      if (scope === undefined) throw new TypeError(`${name} is not a key of mosquitto.conf`);
+      keys.set(name, { scope, advice, unless });
+    }
+  }
+  return keys;
 }
