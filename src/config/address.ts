@@ -1,16 +1,25 @@
-/** `host:port` of a listener: reading it, and telling whether two listeners would want one socket. */
+/**
+ * Parses the `host:port` address of a listener, and detects addresses that conflict with each
+ * other.
+ */
 import { isIPv4, isIPv6 } from "node:net";
 
 export interface Address {
-  /** Empty for all interfaces; IPv6 without brackets, with its zone. */
+  /**
+   * The host name or IP address, or an empty string for all interfaces. An IPv6 address has no
+   * brackets and keeps its zone.
+   */
   readonly host: string;
-  /** 0 to 65535; 0 lets the system choose. */
+  /** The port, from 0 to 65535. With 0, the operating system chooses a free port. */
   readonly port: number;
-  /** As written in the file, for messages. */
+  /** The address as it is written in the configuration file, for use in messages. */
   readonly text: string;
 }
 
-/** Ports that may be written by name: the ones a listener of this broker could want. */
+/**
+ * The service names that may be written instead of a port number. Only the protocols that this
+ * broker serves are listed.
+ */
 const SERVICES: ReadonlyMap<string, number> = new Map([
   ["mqtt", 1883],
   ["secure-mqtt", 8883],
@@ -25,13 +34,16 @@ const REMEDY = "write host:port, such as 0.0.0.0:1883, [::1]:1883 or :1883";
 
 type Split = { readonly host: string; readonly port: number } | { readonly fault: string };
 
-/** What is wrong with an address and what to write; undefined for a good one. */
+/** Returns an error message if the address is invalid, otherwise undefined. */
 export function addressFault(text: string): string | undefined {
   const reading = split(text);
   return "fault" in reading ? reading.fault : undefined;
 }
 
-/** @throws TypeError for a text that `addressFault` refuses */
+/**
+ * Parses a `host:port` address.
+ * @throws TypeError if `addressFault` rejects the text
+ */
 export function parseAddress(text: string): Address {
   const reading = split(text);
   if ("fault" in reading) throw new TypeError(`${text} ${reading.fault}`);
@@ -90,8 +102,8 @@ function hostFault(host: string): string | undefined {
 }
 
 /**
- * Whether two TCP listeners would want the same socket: one port, and equal hosts or a wildcard among
- * them. Host names are not resolved; port 0 clashes with nothing.
+ * Returns true if two TCP addresses conflict: the ports are equal, and the hosts are equal or one
+ * of them means all interfaces. Host names are not resolved. Port 0 never conflicts.
  */
 export function clash(a: Address, b: Address): boolean {
   if (a.port !== b.port || a.port === 0) return false;
@@ -100,7 +112,10 @@ export function clash(a: Address, b: Address): boolean {
   return one === WILDCARD || other === WILDCARD || one === other;
 }
 
-/** Whether only this machine can reach the address. Host names count as reachable, but `localhost`. */
+/**
+ * Returns true if only this machine can reach the address. Every host name except `localhost`
+ * counts as reachable from other machines.
+ */
 export function isLoopback(address: Address): boolean {
   const host = canonicalHost(address.host);
   return host === "localhost" || host === LOOPBACK_6 || host.startsWith("4:127.");
@@ -133,7 +148,10 @@ function isLinkLocal(bytes: readonly number[]): boolean {
   return bytes[0] === 0xfe && (bytes[1] & 0xc0) === 0x80;
 }
 
-/** The sixteen bytes of an IPv6 address without zone; undefined if it is none. */
+/**
+ * Returns the 16 bytes of an IPv6 address that has no zone, or undefined if the text is not an IPv6
+ * address.
+ */
 function ipv6(text: string): readonly number[] | undefined {
   if (!isIPv6(text)) return undefined;
   const [left, right] = text.split("::").map(groups);

@@ -1,33 +1,42 @@
-/** Bridges as the broker receives them. */
+/** The resolved configuration of bridges. */
 import { createHash } from "node:crypto";
 import { expandBraces } from "../topics/braces.ts";
 import { type Fields, fieldsOf } from "./fields.ts";
 import { parsePeer, type PeerAddress } from "./peer.ts";
 import type { Block } from "./settings.ts";
 
-/** The store in which bridges keep their notes, in every provider. */
+/** The name of the store in which bridges keep their own state. Each provider has one. */
 export const BRIDGE_NOTES = "$saguin/bridges";
 
 export interface BridgeConfiguration extends Fields<"bridges.*"> {
   readonly name: string;
   readonly peer: PeerAddress;
-  /** Undefined: MQTT 5, and 3.1.1 where the peer says that it has nothing newer. */
+  /**
+   * The MQTT protocol level. If it is undefined, the bridge tries MQTT 5 and falls back to 3.1.1
+   * when the peer rejects that version.
+   */
   readonly level: 4 | 5 | undefined;
   readonly maxQos: 1 | 2;
-  /** In the order of the file, one for each spelling of braces. */
+  /**
+   * The topic rules in the order of the file. A filter with braces gives one rule for each
+   * alternative.
+   */
   readonly rules: readonly BridgeRule[];
 }
 
 export interface BridgeRule {
   readonly direction: "in" | "out" | "both";
   readonly filter: string;
-  /** Undefined for `both`. */
+  /** The template for the topic at the destination. It is undefined for the direction `both`. */
   readonly topic: string | undefined;
-  /** Where broadcasts wait, in the provider of the sessions; undefined: they do not. */
+  /**
+   * The name and size limit of the store that buffers broadcast messages for the peer. The store is
+   * in the sessions' provider. Undefined means that these messages are not buffered.
+   */
   readonly keep: { readonly store: string; readonly bytes: number } | undefined;
 }
 
-/** @param bridge of a load that ended without a finding */
+/** Resolves the settings of a bridge, which must have passed validation. */
 export function resolveBridge(bridge: Block): BridgeConfiguration {
   const version = bridge.text("protocol_version");
   return {
@@ -53,7 +62,10 @@ function resolveRules(bridge: Block, row: Block): BridgeRule[] {
   }));
 }
 
-/** The template is no part of the name, so what waits outlives its correction. */
+/**
+ * Returns the name of a rule's buffer store. The topic template is not part of the name, so
+ * buffered messages survive a change of the template.
+ */
 function keptStore(bridge: string, filter: string): string {
   return `$bridge/${bridge}/${createHash("sha256").update(filter).digest("hex").slice(0, 12)}`;
 }

@@ -1,13 +1,14 @@
-/** What a configuration says otherwise than another, key by key. */
+/** Compares two configurations key by key, to find the changes that a reload cannot apply. */
 import type { Block, Settings } from "./settings.ts";
 
-/** Keys that a reload takes over, by the last part of their path. */
+/** The keys that a reload applies, identified by the last part of their path. */
 const RELOADED = new Set(["log_level", "same_origin", "allowed_origins"]);
 
 /**
- * Full paths of the keys that only a restart can take over from `started` to `now`, in the order of the
- * table; what is gone comes last. Defaults count with what they come to. A channel, a listener or whatever else
- * there may be several of is named itself where only one of the two has it.
+ * Returns the full paths of the keys that differ between `started` and `now` and need a restart.
+ * Default values are compared too. The paths are in the order of the key tables, and removed keys
+ * come last. An added or removed channel, listener or other list item is reported once, without its
+ * keys.
  */
 export function waitingForRestart(started: Settings, now: Settings): string[] {
   const before = texts(started);
@@ -24,10 +25,13 @@ export function waitingForRestart(started: Settings, now: Settings): string[] {
   return named;
 }
 
-/** In place of the value of something that there may be several of; its keys follow it. */
+/**
+ * A placeholder value that marks a list item, such as a channel or a listener. The item's keys
+ * follow it.
+ */
 const ITEM = "\0";
 
-/** The value of each key as it would be written, by its path. */
+/** Returns the text of every setting in the block and its nested blocks, by full path. */
 function texts(block: Block, into = new Map<string, string>()): Map<string, string> {
   for (const { path, text, value } of block.settings.values()) {
     into.set(path, Array.isArray(value) ? JSON.stringify(value) : text);

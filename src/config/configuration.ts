@@ -1,7 +1,10 @@
 /**
- * A configuration as the broker receives it: checked, complete, in the units of the code. Every default
- * has been filled in from the schema table, so no room repeats one. Durations are milliseconds, sizes
- * bytes; `undefined` where the file said `none` or where absence means that there is no bound.
+ * The types of the resolved configuration that the broker uses. It has passed validation, and all
+ * defaults are filled in from the key tables, so no other module repeats a default. Durations are
+ * in milliseconds and sizes in bytes. A field is undefined if its key is `none`, or is absent and
+ * has no default.
+ *
+ * The fields that come from `Fields` are documented by their rows in `table/`.
  */
 import type { PostgresqlUrl } from "./postgresql_url.ts";
 import type { IngestTable } from "./ingest_table.ts";
@@ -14,12 +17,15 @@ import type { NamedFiles } from "./named_files.ts";
 export type { Address, Place };
 
 export interface Configuration extends Fields<"broker"> {
-  /** The path given on the command line. */
+  /** The path of the configuration file, as given on the command line. */
   readonly file: string;
-  /** For messages about a file that the configuration names. */
+  /**
+   * The files that the configuration names. Error messages use this to point at the key that names
+   * a file.
+   */
   readonly files: NamedFiles;
   readonly mqtt: MqttConfiguration;
-  /** Undefined: nothing of operations listens. */
+  /** The HTTP operations listeners and their settings, or undefined if there are none. */
   readonly operations: OperationsConfiguration | undefined;
   readonly storage: StorageConfiguration;
   readonly retained: RetainedConfiguration;
@@ -27,14 +33,14 @@ export interface Configuration extends Fields<"broker"> {
   readonly share: ShareConfiguration;
   readonly session: SessionConfiguration;
   readonly limits: Limits;
-  /** Undefined: AMQP does not listen and costs nothing. */
+  /** The AMQP settings, or undefined if AMQP is disabled. */
   readonly amqp: AmqpConfiguration | undefined;
-  /** Undefined: no publish becomes a row of a table, and it costs nothing. */
+  /** The ingest settings, or undefined if no messages are copied into SQL tables. */
   readonly ingest: IngestConfiguration | undefined;
   readonly bridges: readonly BridgeConfiguration[];
   /**
-   * Every channel in ascending order of its name's UTF-16 code units, each queue followed directly by
-   * its derived dead-letter channel. The order carries no meaning for routing.
+   * All channels, sorted by name in UTF-16 code unit order. Each queue is followed directly by its
+   * dead-letter channel. The order does not affect routing.
    */
   readonly channels: readonly ChannelConfiguration[];
 }
@@ -42,9 +48,9 @@ export interface Configuration extends Fields<"broker"> {
 // ------------------------------------------------------------------------------------------- listeners
 
 export interface MqttConfiguration extends Fields<"broker.mqtt"> {
-  /** At least one; with no listener written, the plain default on port 1883. */
+  /** The MQTT listeners. If the file has none, this holds the default TCP listener on port 1883. */
   readonly listeners: readonly MqttListenerConfiguration[];
-  /** Protocol level: 4 is MQTT 3.1.1, 5 is MQTT 5. */
+  /** The lowest accepted protocol level: 3 is MQTT 3.1, 4 is MQTT 3.1.1, and 5 is MQTT 5. */
   readonly minProtocolVersion: 3 | 4 | 5;
 }
 
@@ -54,17 +60,32 @@ export type MqttListenerConfiguration =
   | UnixListenerConfiguration;
 
 interface ListenerBase {
-  /** Unique among the MQTT listeners: the listener id of logs and routes. */
+  /**
+   * The name that identifies the listener in logs and HTTP routes. It is unique among the MQTT
+   * listeners.
+   */
   readonly name: string;
-  /** How errors call it: `broker.mqtt.listen.tcp`, or `broker.mqtt.listen.tcp[<name>]`. */
+  /**
+   * The listener's path in error messages: `broker.mqtt.listen.tcp` or
+   * `broker.mqtt.listen.tcp[<name>]`.
+   */
   readonly path: string;
-  /** The file in force: the listener's own, else `broker.mqtt.password_file`. */
+  /** The listener's own password file, or else `broker.mqtt.password_file`. */
   readonly passwordFile: string | undefined;
-  /** The listener's own setting, or else what follows from its password file and from `broker.mqtt`. */
+  /**
+   * Whether clients without a user name may connect. If the listener does not set this, it follows
+   * from the password file and from `broker.mqtt`.
+   */
   readonly allowAnonymous: boolean;
-  /** `user_from_certificate: false`. */
+  /**
+   * True if `user_from_certificate` is false, so the name in a client certificate is not used as
+   * the user name.
+   */
   readonly ignoresProvedName?: boolean;
-  /** The `allow_anonymous: true` that holds here, where one is written. */
+  /**
+   * The position and path of the `allow_anonymous: true` key that applies to this listener, if the
+   * user wrote one.
+   */
   readonly anonymousKey?: { readonly place: Place; readonly path: string };
 }
 
@@ -79,21 +100,21 @@ export interface WsListenerConfiguration extends ListenerBase {
   readonly address: Address;
   readonly tls: TlsConfiguration | undefined;
   readonly sameOrigin: boolean;
-  /** As browsers send them; empty checks nothing. */
+  /** The allowed values of the HTTP Origin header. An empty list turns this check off. */
   readonly allowedOrigins: readonly string[];
 }
 
 export interface UnixListenerConfiguration extends ListenerBase {
   readonly kind: "unix";
-  /** Absolute, or `@name` for an abstract one. */
+  /** The absolute path of the socket, or `@name` for an abstract socket. */
   readonly socket: string;
-  /** Permission bits, such as 0o660. */
+  /** The permission bits of the socket, such as 0o660. */
   readonly mode: number;
   readonly proxyProtocol: boolean;
 }
 
 export interface OperationsConfiguration extends Fields<"broker.operations"> {
-  /** At least one. */
+  /** The operations listeners. There is at least one. */
   readonly listeners: readonly OperationsListenerConfiguration[];
 }
 
@@ -102,10 +123,10 @@ export type OperationsListenerConfiguration =
   | OperationsUnixConfiguration;
 
 interface OperationsListenerBase {
-  /** Unique among the operations listeners. */
+  /** The name of the listener. It is unique among the operations listeners. */
   readonly name: string;
   readonly path: string;
-  /** The operators of this listener: its own file, else `broker.operations.password_file`. */
+  /** The listener's own password file, or else `broker.operations.password_file`. */
   readonly passwordFile: string | undefined;
 }
 
@@ -128,29 +149,29 @@ export interface TlsConfiguration {
   readonly minVersion: "1.2" | "1.3";
   readonly clientCaFile: string | undefined;
   readonly crlFile?: string;
-  /** False without `clientCaFile`. */
+  /** Whether a client must present a certificate. It is always false without `clientCaFile`. */
   readonly requireCertificate: boolean;
 }
 
 export interface AmqpConfiguration extends Fields<"broker.amqp"> {
-  /** At least one. */
+  /** The AMQP listeners. There is at least one. */
   readonly listeners: readonly TcpListenerConfiguration[];
   /** The largest message body in bytes. It is never more than `max_bytes` of the provider. */
   readonly maxMessageSize: number;
 }
 
 export interface IngestConfiguration extends Fields<"ingest"> {
-  /** At least one, in the order of the file. */
+  /** The ingest routes in the order of the file. There is at least one. */
   readonly routes: readonly IngestRoute[];
-  /** Every table that a route names, in the order of the first one that does. */
+  /** The tables that the routes write to, in the order of their first mention. */
   readonly tables: readonly IngestTableConfiguration[];
 }
 
 export interface IngestRoute {
-  /** A plain filter. */
+  /** An MQTT topic filter without braces. */
   readonly filter: string;
   readonly table: string;
-  /** Absent for JSON, which needs no decoding. */
+  /** The payload format. It is absent for JSON, which needs no conversion. */
   readonly payload?: "text" | "binary" | "cbor" | "sparkplug";
 }
 
@@ -161,7 +182,7 @@ export interface IngestTableConfiguration extends IngestTable {
 // ----------------------------------------------------------------------------------------- storage
 
 export interface StorageConfiguration extends Fields<"broker.storage"> {
-  /** By name; every provider written, also those that nothing uses. */
+  /** All configured providers by name, including unused ones. */
   readonly providers: ReadonlyMap<string, ProviderConfiguration>;
 }
 
@@ -199,11 +220,11 @@ export interface SqliteProviderConfiguration extends ProviderBase<"sqlite"> {
 }
 
 /**
- * When publishes commit:
+ * Decides when SQLite commits published messages:
  *
- * - `collecting`: at once, and what arrives while a commit runs is the next one
- * - `each`: one transaction a publish
- * - `interval`: after so many records or so long, whichever comes first
+ * - `collecting`: at once; messages that arrive during a commit form the next transaction
+ * - `each`: in a separate transaction for each message
+ * - `interval`: after `maxRecords` records or `intervalMs`, whichever comes first
  */
 export type PublishCommit =
   | { readonly kind: "collecting" }
@@ -225,31 +246,40 @@ export type ChannelConfiguration =
 
 interface ChannelConfigurationBase {
   readonly name: string;
-  /** As written, braces included; `<name>/#` where none is written. */
+  /** The channel's topic filter as written, including braces. The default is `<name>/#`. */
   readonly filter: string;
-  /** `filter` with its braces expanded: plain MQTT filters, one or more. */
+  /**
+   * The plain MQTT filters that result from expanding the braces in `filter`. There is at least
+   * one.
+   */
   readonly filters: readonly string[];
-  /** Name of a provider. */
+  /** The name of the provider that stores the channel. */
   readonly storage: string;
-  /** The channel's name in the file; for a dead-letter channel, its queue's. */
+  /**
+   * The position of the channel's name in the file. A dead-letter channel has the position of its
+   * queue.
+   */
   readonly place: Place;
 }
 
 export interface AppendChannelConfiguration extends ChannelConfigurationBase {
   readonly type: "append";
-  /** Where a reader without a stored position starts. */
+  /**
+   * Where a reader without a stored position starts: at the oldest record (`floor`) or with new
+   * records (`tail`).
+   */
   readonly start: "floor" | "tail";
   readonly retentionPeriodMs: number | undefined;
   readonly retentionBytes: number | undefined;
   readonly maxBytes: number | undefined;
-  /** The queue this dead-letter channel is derived from; undefined for a channel of the file. */
+  /** For a dead-letter channel, the name of its queue. It is undefined for other channels. */
   readonly deadLetterOf: string | undefined;
 }
 
 export interface LatestChannelConfiguration extends ChannelConfigurationBase {
   readonly type: "latest";
   readonly retentionPeriodMs: number | undefined;
-  /** How long a deletion is kept; undefined: for the channel's life. */
+  /** How long the channel remembers that a value was deleted. Undefined means forever. */
   readonly deletionRetentionPeriodMs: number | undefined;
 }
 
@@ -257,15 +287,20 @@ export interface QueueChannelConfiguration extends ChannelConfigurationBase {
   readonly type: "queue";
   readonly maxBytes: number | undefined;
   readonly visibilityTimeoutMs: number;
-  /** Undefined: a job never expires. */
+  /** The age at which an unfinished job becomes a dead letter. Undefined means never. */
   readonly jobExpiresAfterMs: number | undefined;
   readonly maxAttempts: number;
   readonly backoff: BackoffConfiguration;
-  /** The derived dead-letter channel: `<name>__dlq`, next in `channels`. */
+  /**
+   * The name of the queue's dead-letter channel, `<name>__dlq`. It follows the queue in `channels`.
+   */
   readonly deadLetter: string;
 }
 
-/** The gap before a failed job is offered again; the same shape as the queue store's `Backoff`. */
+/**
+ * The delay before a failed job is offered again. This type has the same shape as the queue store's
+ * `Backoff`.
+ */
 export type BackoffConfiguration =
   | { readonly kind: "none" }
   | { readonly kind: "linear" | "exponential"; readonly baseMs: number };

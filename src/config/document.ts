@@ -1,8 +1,8 @@
 /**
- * A YAML file as a tree of texts with their places. Nothing is interpreted here: `5`, `true` and `0660`
- * stay what they were written as, and the schema table says what they mean. Whatever would make the
- * tree say something else than the file shows (anchors, aliases, merge keys, tags, several documents)
- * is a finding.
+ * Parses a YAML file into a tree of strings with their positions. Values are not interpreted here:
+ * `5`, `true` and `0660` stay strings, and the key tables decide what they mean. Anchors, aliases,
+ * merge keys, tags other than `!include`, and multiple documents are reported as errors, because
+ * they hide what the file really says.
  */
 import {
   type Document,
@@ -21,14 +21,14 @@ import type { Findings, Place } from "./finding.ts";
 import { blankFault } from "./typos.ts";
 import { mosquittoFault } from "./mosquitto_format.ts";
 
-/** Largest file that is read; a hundred thousand channels take about half of it. */
+/** The maximum size of a YAML file. A file with 100,000 channels is about half this size. */
 export const LARGEST_FILE_BYTES = 16 * 1024 * 1024;
 
-/** No key of the table lies deeper; a file that does is not a configuration. */
+/** The maximum nesting depth of a YAML file. No configuration key is nested this deeply. */
 const DEEPEST_NESTING = 24;
 const TOO_DEEP = "is nested too deeply to be read; no key lies that deep";
 
-/** Lines of one file that are reported as not YAML. */
+/** The maximum number of YAML syntax errors that are reported for one file. */
 const MOST_SYNTAX_FAULTS = 10;
 
 export type DocumentNode = ScalarNode | MapNode | ListNode | EmptyNode;
@@ -37,9 +37,12 @@ export interface ScalarNode {
   readonly form: "scalar";
   readonly place: Place;
   readonly text: string;
-  /** Written in quotes or as a block of text: then it is neither a number nor a word like `true`. */
+  /**
+   * True if the value is in quotes or is a block scalar. Such a value is never read as a number or
+   * a boolean.
+   */
   readonly quoted: boolean;
-  /** Tagged `!include`. */
+  /** True if the value has the tag `!include`. */
   readonly include: boolean;
 }
 
@@ -61,15 +64,15 @@ export interface ListNode {
   readonly items: readonly DocumentNode[];
 }
 
-/** A key with nothing after it, or `null`. */
+/** The value of a key that has nothing after it, or has `null`. */
 export interface EmptyNode {
   readonly form: "empty";
   readonly place: Place;
 }
 
 /**
- * Reads the text of one file. Undefined when it is not YAML at all, which is then a finding; an empty
- * file is an empty node.
+ * Parses the bytes of one file. If they are not valid YAML, adds errors to `findings` and returns
+ * undefined. An empty file gives an empty node.
  */
 export function readDocument(
   bytes: Uint8Array,
@@ -105,7 +108,7 @@ export function readDocument(
       prettyErrors: false,
     });
   } catch (error) {
-    // The parser recurses into nested collections; nothing else makes it throw.
+    // The parser throws only when deeply nested collections overflow the stack.
     if (!(error instanceof RangeError)) throw error;
     findings.add(top, undefined, TOO_DEEP);
     return undefined;
@@ -118,7 +121,10 @@ export function readDocument(
   return reader.node(document.contents, top, "", 0);
 }
 
-/** What the parser makes of `{filter: a/{b,c}}`; whatever it says after that follows on from it. */
+/**
+ * Matches the parser's error for an unquoted brace, as in `{filter: a/{b,c}}`. All later errors are
+ * consequences of this one.
+ */
 const BRACKET_IN_TEXT = /^Unexpected flow-(map|seq)-start/;
 
 function syntaxFault(code: string, message: string): string {
@@ -145,7 +151,10 @@ class DocumentReader {
     return { file: this.file, line: Math.max(line, 1), column: Math.max(col, 1) };
   }
 
-  /** The first fault of each line; what follows on from one is guesswork of the parser. */
+  /**
+   * Reports the first syntax error of each line. Further errors on a line are usually consequences
+   * of the first.
+   */
   syntax(errors: readonly YAMLParseError[]): void {
     const lines = new Set<number>();
     for (const error of errors) {

@@ -1,12 +1,15 @@
-/** Parses a large YAML file on a thread of its own: the parser cannot be interrupted. */
+/** Parses a large YAML file on a worker thread, because the parser would block the event loop. */
 import { type Steps, waitFor } from "../platform/steps.ts";
 import { type DocumentNode, type MapEntry, readDocument } from "./document.ts";
 import { type Finding, Findings } from "./finding.ts";
 
-/** A smaller file is parsed in less time than a thread takes to start. */
+/** Smaller files are parsed on the event loop, which takes less time than starting a thread. */
 const LARGE_BYTES = 16 * 1024;
 
-/** The event loop takes in one piece at a time, in about a millisecond. */
+/**
+ * The worker returns the tree in pieces of this many nodes. The event loop decodes one piece in
+ * about a millisecond.
+ */
 const NODES_A_PIECE = 1_000;
 
 export interface DocumentRequest {
@@ -15,12 +18,18 @@ export interface DocumentRequest {
 }
 
 interface DocumentAnswer {
-  /** Lists of `Flat` in JSON, parents before their children; none where the file is not YAML. */
+  /**
+   * The tree as JSON arrays of `Flat` nodes, with each parent before its children. It is empty if
+   * the file is not valid YAML.
+   */
   readonly pieces: readonly string[];
   readonly found: readonly Finding[];
 }
 
-/** A node or a key. `content` is its text, or how many children follow. */
+/**
+ * One node or mapping key of the flattened tree. `content` is its text, or the number of children
+ * that follow.
+ */
 type Flat = [
   form: DocumentNode["form"] | "key",
   line: number,
@@ -30,7 +39,10 @@ type Flat = [
   include?: boolean,
 ];
 
-/** As `readDocument`. `spawn` starts a thread that answers with `answerDocument`. */
+/**
+ * Works like `readDocument`, but parses a large file on a worker thread. `spawn` must start a
+ * worker that replies with the result of `answerDocument`.
+ */
 export function* readDocumentAside(
   request: DocumentRequest,
   findings: Findings,

@@ -2,8 +2,8 @@ import { typosIn } from "./typos.ts";
 import { visible } from "../platform/visible.ts";
 
 /**
- * Where something is written: one-based, columns in UTF-16 code units; line 0 is a file of which nothing
- * could be read.
+ * A position in a file. Lines and columns start at 1, and columns count UTF-16 code units. Line 0
+ * means that the file could not be read.
  */
 export interface Place {
   readonly file: string;
@@ -11,21 +11,30 @@ export interface Place {
   readonly column: number;
 }
 
-/** Longest value quoted in a message, in UTF-16 code units: it only has to be recognised. */
+/**
+ * The maximum length of a value that an error message quotes, in UTF-16 code units. It is enough
+ * for the user to recognise the value.
+ */
 const LONGEST_QUOTE = 120;
 
-/** One thing that is wrong with a configuration. */
+/** One error in a configuration file. */
 export interface Finding {
   readonly place: Place;
-  /** The full path of the key; undefined where the file is not readable as keys at all. */
+  /**
+   * The full path of the key. It is undefined if the error is not about one key, such as a YAML
+   * syntax error.
+   */
   readonly key: string | undefined;
-  /** As written, where a value is at fault. */
+  /** The invalid value as the user wrote it, if the error is about a value. */
   readonly value?: string;
-  /** What is wrong and what to write: the end of a sentence that begins with the key and value. */
+  /**
+   * Describes the error and how to fix it. The report prints this text after the key and the value,
+   * to complete the sentence.
+   */
   readonly message: string;
 }
 
-/** Collects every finding of one load. */
+/** Collects all errors that are found while a configuration is loaded. */
 export class Findings {
   readonly #found: Finding[] = [];
   readonly #texts = new Map<string, string>();
@@ -35,7 +44,10 @@ export class Findings {
     this.#found.push({ place, key, value, message });
   }
 
-  /** What does nothing and harms nothing: a check refuses it, and a start, as it always did, goes on. */
+  /**
+   * Adds an error about a setting that has no effect and does no harm. `--check-config` fails on
+   * such an error, but the broker still starts.
+   */
   addHarmless(place: Place, key: string, message: string, value: string): void {
     this.add(place, key, message, value);
     this.#harmless++;
@@ -45,7 +57,10 @@ export class Findings {
     return this.#found.length > this.#harmless;
   }
 
-  /** Keeps the text of a YAML file, so that the report can name a slip in place of what follows from it. */
+  /**
+   * Remembers the text of a YAML file. The report searches the text for typos, so that it can show
+   * a typo instead of the errors that the typo caused.
+   */
   read(file: string, text: string): void {
     this.#texts.set(file, text);
   }
@@ -67,8 +82,8 @@ export class Findings {
   }
 
   /**
-   * The report: a header, then each file with its
-   * findings by line, the main file first and the others in the order of their first finding.
+   * Returns the error report: a header, then the errors of each file sorted by line. The main file
+   * comes first. The other files follow in the order of their first error.
    */
   report(mainFile: string): string {
     const files = new Map<string, Finding[]>([[mainFile, []]]);
@@ -98,7 +113,7 @@ function sentence(finding: Finding): string {
   return parts.join(" ");
 }
 
-/** In double quotes, control characters escaped, cut where nobody reads on. */
+/** Returns the text in double quotes, with control characters escaped. A long text is truncated. */
 export function quoted(text: string): string {
   const shown = text.length > LONGEST_QUOTE
     ? `${text.slice(0, LONGEST_QUOTE).toWellFormed()}...`
@@ -106,12 +121,15 @@ export function quoted(text: string): string {
   return `"${plain(shown)}"`;
 }
 
-/** Without anything that a terminal acts on or does not show. */
+/**
+ * Escapes control characters and invisible characters, so that the text is safe to print in a
+ * terminal.
+ */
 export function plain(text: string): string {
   return visible(text);
 }
 
-/** `the place` as it stands in a sentence about another one: file and line. */
+/** Formats a position as `file:line`, for an error message that refers to a second position. */
 export function at(place: Place): string {
   return `${plain(place.file)}:${place.line}`;
 }

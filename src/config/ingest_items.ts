@@ -1,6 +1,6 @@
 /**
- * Reads `columns`, `levels` and `index` of an ingest route. A setting is a list of texts, so each item is
- * kept as one line of YAML whose collections are JSON.
+ * Parses the `columns`, `levels` and `index` keys of an ingest route. A setting can hold only a
+ * list of strings, so each item is stored as one line of YAML, with nested values written as JSON.
  */
 import type { DocumentNode, MapNode } from "./document.ts";
 import { COLUMN_TYPES, type ColumnType, type DocumentPath } from "./ingest_table.ts";
@@ -32,7 +32,10 @@ function isType(text: string): boolean {
   return COLUMN_TYPES.some((type) => type === text);
 }
 
-/** Reads `a.b-c[0]["d.e"]`. A payload that is an array stands in its document under `payload`. */
+/**
+ * Parses a path into a payload, such as `a.b-c[0]["d.e"]`. A path that starts with an array index
+ * gets the prefix `payload`, because an array payload is stored under that key.
+ */
 export function pathOf(text: string): DocumentPath | undefined {
   if (/[\\\p{Cc}]/u.test(text)) return undefined;
   const whole = /^\$[.[]/.test(text) ? text.slice(1) : text.startsWith("[") ? text : `.${text}`;
@@ -91,12 +94,12 @@ export function readIndexes(node: DocumentNode, refuse: RefuseItem): string[] | 
   });
 }
 
-/** Takes apart an item of `index`, or a side of a pair. */
+/** Parses one stored item of `index`, or the name or value of a `name: value` pair. */
 export function itemOf<T>(text: string): T | string {
   return /^["[{]/.test(text) ? JSON.parse(text) : text;
 }
 
-/** Takes apart the items of `columns` or `levels`. */
+/** Parses the stored items of `columns` or `levels` into pairs of name and value. */
 export function pairsOf<T>(texts: readonly string[]): [name: string, value: T | string][] {
   return texts.map((text) => {
     const [, name, value] = /^("(?:[^"\\]|\\.)*"|[^:]*): (.*)$/s.exec(text)!;

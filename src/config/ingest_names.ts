@@ -1,6 +1,9 @@
-/** What ingest calls things in a database, so that the configuration can be held against it. */
+/**
+ * The names of the columns, indexes and views that ingest creates in a database. Validation uses
+ * them to find name conflicts.
+ */
 
-/** The column of a payload key: `pos.lat` is `pos_lat`. */
+/** Returns the column name for a payload key. For example, `pos.lat` becomes `pos_lat`. */
 export function columnName(key: string): string {
   return key.replaceAll(".", "_");
 }
@@ -14,7 +17,7 @@ export const FIXED_COLUMNS: readonly string[] = [
   "doc",
 ];
 
-/** An identifier in SQL, whatever it is. */
+/** Quotes any name for use as an SQL identifier. */
 export function quoted(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
@@ -27,7 +30,10 @@ export function timeIndex(table: string): string {
   return `${table}__t`;
 }
 
-/** Columns named `t` and `tt` give way to the two indexes above. */
+/**
+ * Returns the name of a column's index. Columns named `t` or `tt` get a suffix, because the time
+ * index and the topic index already use those names.
+ */
 export function columnIndex(table: string, key: string): string {
   const column = columnName(key);
   const name = `${table}__${column}`;

@@ -1,38 +1,47 @@
-/** An ingest table as the configuration describes it, and what follows from that for any database. */
+/**
+ * Describes a configured ingest table, and derives its columns and indexes. Nothing here depends on
+ * the kind of database.
+ */
 import { columnIndex, columnName } from "./ingest_names.ts";
 
 export const COLUMN_TYPES = ["TEXT", "REAL", "INTEGER", "TIMESTAMP"] as const;
 
-/** A TIMESTAMP is stored as whole milliseconds since 1970. */
+/** The type of an ingest column. A TIMESTAMP is stored as whole milliseconds since 1970. */
 export type ColumnType = typeof COLUMN_TYPES[number];
 
-/** The keys and array indexes that lead to a value of a document. */
+/** The object keys and array indexes that lead to a value in a JSON document. */
 export type DocumentPath = readonly (string | number)[];
 
 export type ColumnSource =
   | { readonly path: DocumentPath; readonly decimalComma: boolean }
-  /** A level of the topic, counted from 1. */
+  /** The column takes its value from this level of the topic. The first level is 1. */
   | { readonly level: number };
 
-/** Names were checked. */
+/** The definition of an ingest table. Its names have passed validation. */
 export interface IngestTable {
   readonly name: string;
-  /** Types by key. A key without a source is its own path, with dots for nesting. */
+  /**
+   * The type of each column, by its configured key. A key that has no entry in `sources` is also
+   * the path into the payload, with dots for nesting.
+   */
   readonly columns: ReadonlyMap<string, ColumnType>;
   readonly sources?: ReadonlyMap<string, ColumnSource>;
-  /** The key, or the keys, of each index. */
+  /** The configured indexes. Each is one column key or a list of column keys. */
   readonly index: readonly (string | readonly string[])[];
-  /** A row is left out where a stored one equals it in these columns. NULL equals nothing. */
+  /**
+   * A new row is skipped if a stored row has the same values in these columns. NULL never counts as
+   * equal.
+   */
   readonly unique?: readonly string[];
   readonly rollups?: readonly Rollup[];
 }
 
-/** A table of figures, with one row for each bucket of time and each group. */
+/** A table of aggregates, with one row for each time bucket and each group. */
 export interface Rollup {
   readonly name: string;
   readonly every: string;
   readonly timeZone: string;
-  /** These three name columns of the ingest table. */
+  /** `time`, `by` and `values` are names of columns of the ingest table. */
   readonly time: string;
   readonly by: readonly string[];
   readonly values: readonly string[];
@@ -50,7 +59,7 @@ export interface TableIndex {
   readonly columns: readonly string[];
 }
 
-/** The fixed columns that an index, a rollup or a question may name. */
+/** The types of the built-in columns that an index, a rollup or a query may use. */
 export const FIXED_TYPES: ReadonlyMap<string, ColumnType> = new Map([
   ["_topic", "TEXT"],
   ["_received_at", "TIMESTAMP"],
@@ -65,22 +74,28 @@ export function columnsOf({ columns, sources }: IngestTable): Column[] {
   }));
 }
 
-/** By column name, the fixed columns last. */
+/** Returns the type of each column by column name. The built-in columns come last. */
 export function typesOf(table: IngestTable): ReadonlyMap<string, ColumnType> {
   const configured = columnsOf(table).map(({ name, type }) => [name, type] as const);
   return new Map([...configured, ...FIXED_TYPES]);
 }
 
-/** The column that says when a row's reading was taken, unless another one is named. */
+/**
+ * Returns the default time column: the first TIMESTAMP column, or `_received_at` if there is none.
+ */
 export function timeColumnOf(table: IngestTable): string {
   return columnsOf(table).find(({ type }) => type === "TIMESTAMP")?.name ?? "_received_at";
 }
 
-/** The configured indexes, and one for `unique` where none of them serves it. */
+/**
+ * Returns the configured indexes. Adds an index for `unique` if no configured index starts with
+ * those columns.
+ */
 export function indexesOf({ name, index, unique }: IngestTable): TableIndex[] {
   const lists: (readonly string[])[] = index.map((keys) => [keys].flat().map(columnName));
   if (unique !== undefined && !lists.some((list) => beginsWith(list, unique))) lists.push(unique);
-  // An index that a longer one begins with adds nothing, and SQLite would prefer it and read the documents.
+  // An index on [a] is skipped if there is one on [a, b]. The shorter index adds nothing, and
+  // SQLite would prefer it and then have to read the documents.
   const isNeeded = (list: readonly string[]) =>
     !lists.some((other) => `${other}`.startsWith(`${list},`));
   return lists.filter(isNeeded).map((columns) => ({
@@ -89,7 +104,7 @@ export function indexesOf({ name, index, unique }: IngestTable): TableIndex[] {
   }));
 }
 
-/** Whether an index begins with these columns, in any order. */
+/** Returns true if the index starts with these columns, in any order. */
 export function beginsWith(index: readonly string[], columns: readonly string[]): boolean {
   return columns.every((column) => index.slice(0, columns.length).includes(column));
 }

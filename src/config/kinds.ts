@@ -1,6 +1,6 @@
 /**
- * The kinds of values that a key can take. Each entry says how its kind is read and refused, described and
- * written, so a new kind is one member of `Kind` and one entry here.
+ * Defines how each kind of configuration value is parsed, described and printed. A new kind needs
+ * one member of `Kind` and one entry in this file.
  */
 import { addressFault } from "./address.ts";
 import type { DocumentNode } from "./document.ts";
@@ -27,19 +27,28 @@ import type { Setting } from "./settings.ts";
 import type { Key, Kind, KindOf } from "./table/key.ts";
 import { headed, quote, yamlText } from "./yaml_text.ts";
 
-/** A kind with neither `read` nor `readItems` holds further keys, which `walk.ts` descends into. */
+/**
+ * The operations for one kind of value. A kind with neither `read` nor `readItems` contains further
+ * keys, which `walk.ts` reads.
+ */
 interface Treatment<K extends Kind> {
-  /** What a refusal tells the operator to write. */
+  /** Describes a valid value, for use in an error message. */
   wanted(kind: K): string;
-  /** What the reference says that the key takes. */
+  /** Describes the accepted values, for the manual's configuration page. */
   takes(kind: K): string;
-  /** Reads a kind that is one text. */
+  /** Parses a single value. */
   read?(kind: K, written: Written, key: Key): ParsedValue;
-  /** Reads a kind that is several texts; undefined when `node` has another form. */
+  /**
+   * Parses a list or mapping into a list of strings. Returns undefined if `node` has the wrong
+   * form.
+   */
   readItems?(kind: K, node: DocumentNode, refuse: RefuseItem): string[] | undefined;
-  /** The lines of `--check-config --output`. Without it the text is quoted where YAML needs that. */
+  /**
+   * Returns the lines that `--check-config --output` prints. By default the text is printed, in
+   * quotes if YAML needs them.
+   */
   yaml?(name: string, setting: Setting): string[];
-  /** The value in the operations API. Without it, the text as it was written. */
+  /** Returns the value for the operations API. By default it is the text as written. */
   json?(setting: Setting): unknown;
 }
 
@@ -146,12 +155,15 @@ export function treatmentOf(kind: Kind): Treatment<Kind> {
   return KINDS[kind.of];
 }
 
-/** Whether a key of this kind holds one text. */
+/** Returns true if a key of this kind holds a single value. */
 export function isScalarKind(kind: Kind): boolean {
   return treatmentOf(kind).read !== undefined;
 }
 
-/** Reads one text as a value of `key`. A fault ends a sentence: what is wrong; what to write. */
+/**
+ * Parses a single value for `key`. An invalid value gives an error message that says what is wrong
+ * and what to write.
+ */
 export function read(key: Key, written: Written): ParsedValue {
   const reading = treatmentOf(key.kind).read?.(key.kind, written, key);
   if (reading === undefined) throw new TypeError(`${key.path} holds no single text`);

@@ -1,4 +1,6 @@
-/** From a path to a configuration, or to everything that is wrong with it. */
+/**
+ * Loads a configuration file, and returns either the configuration or a report of all its errors.
+ */
 import { checkAmqp } from "./checks/amqp.ts";
 import { checkBridges } from "./checks/bridges.ts";
 import { checkChannels } from "./checks/channels.ts";
@@ -19,18 +21,18 @@ export type Loading =
   | {
     readonly configuration: Configuration;
     readonly settings: Settings;
-    /** The report of findings that stop no start. */
+    /** The report of errors that do not prevent the broker from starting, if there are any. */
     readonly harmless?: string;
   }
-  /** The whole report, several lines, each ended by a newline. */
+  /** The full error report. Each of its lines ends with a newline. */
   | { readonly findings: string };
 
 /**
- * Reads, checks and resolves a configuration file; a start and `--check-config` both come here.
- * Opens no socket and touches no storage. Never throws for what an operator wrote.
+ * Reads, validates and resolves a configuration file. Both startup and `--check-config` use this
+ * function. It opens no socket and no storage, and it never throws because of the file's content.
  *
- * @param openFiles whether a report also says which of the files that are named cannot be read; without
- * a finding they are left to whoever reads them
+ * @param openFiles if true, an error report also lists the named files that cannot be read. If the
+ *   configuration has no errors, those files are not opened here.
  */
 export function loadConfiguration(
   path: string,

@@ -1,9 +1,15 @@
-/** The files that a configuration names and that a start reads, with every key that names each. */
+/**
+ * Tracks the files that the broker reads at startup, and the configuration keys that name each
+ * file.
+ */
 import type { Findings } from "./finding.ts";
 import type { Block, Setting } from "./settings.ts";
 import { unreadable } from "./walk.ts";
 
-/** Reads the bytes of a file. @throws whatever the system says */
+/**
+ * Reads the bytes of a file.
+ * @throws the operating system's error if the file cannot be read
+ */
 export type ReadFile = (path: string) => Uint8Array;
 
 export class NamedFiles {
@@ -13,14 +19,17 @@ export class NamedFiles {
     this.#collect(settings);
   }
 
-  /** Tells `findings`, at every key that names the file, what is wrong with it and what to write. */
+  /** Adds the error message `says` to `findings`, once for each key that names the file. */
   refuse(file: string, says: string, findings: Findings): void {
     for (const { place, path } of this.#mentions.get(file)!) {
       findings.add(place, path, says, file);
     }
   }
 
-  /** The bytes of a file that some key names; undefined, with findings, when it cannot be read. */
+  /**
+   * Reads a file that a configuration key names. If the file cannot be read, adds errors to
+   * `findings` and returns undefined.
+   */
   read(file: string, readFile: ReadFile, findings: Findings): Uint8Array | undefined {
     try {
       return readFile(file);
@@ -30,7 +39,10 @@ export class NamedFiles {
     }
   }
 
-  /** Tells `findings` of every file that cannot be read. */
+  /**
+   * Tries to read every named file, and adds an error to `findings` for each one that cannot be
+   * read.
+   */
   check(readFile: ReadFile, findings: Findings): void {
     for (const file of this.#mentions.keys()) this.read(file, readFile, findings);
   }

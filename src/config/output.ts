@@ -1,6 +1,7 @@
 /**
- * A checked configuration as one document that loads again to the same thing: includes flattened,
- * defaults filled in, filters as written (`--check-config --output`).
+ * Prints a validated configuration as one YAML document, for `--check-config --output`. Included
+ * files are inlined, defaults are filled in, and filters stay as written. Loading the output gives
+ * the same configuration.
  */
 import { plain } from "./finding.ts";
 import { asYaml } from "./kinds.ts";

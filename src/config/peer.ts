@@ -1,19 +1,22 @@
-/** Where another broker is reached. */
+/** The address of the remote broker that a bridge connects to. */
 export interface PeerAddress {
-  /** As written. */
+  /** The address as it is written in the configuration file. */
   readonly text: string;
-  /** Without the brackets of an IPv6 address. */
+  /** The host name or IP address. An IPv6 address has no brackets. */
   readonly host: string;
   readonly port: number;
   readonly encrypted: boolean;
-  /** Path and query of a WebSocket; undefined for MQTT without one. */
+  /** The path and query of a WebSocket URL. It is undefined for plain TCP and TLS. */
   readonly path: string | undefined;
 }
 
 const PEER =
   /^(tcp|tls|ws|wss):\/\/(?:\[([0-9A-Fa-f:.]+)\]|([^\s/?#@:[\]]+)):(\d{1,5})(\/[!-~]*)?$/;
 
-/** The scheme names the transport; host and port are always written. */
+/**
+ * Returns an error message if the peer address is invalid. The address must have a scheme, which
+ * selects the transport, and a host and a port.
+ */
 export function peerFault(text: string): string | undefined {
   const remedy = "write tcp, tls, ws or wss, such as tls://broker.example:8883";
   const scheme = /^([a-z][a-z0-9+.-]*):\/\//i.exec(text)?.[1];
@@ -29,7 +32,7 @@ export function peerFault(text: string): string | undefined {
   return undefined;
 }
 
-/** `text` has no fault. */
+/** Parses a peer address. The text must have passed `peerFault`. */
 export function parsePeer(text: string): PeerAddress {
   const [, scheme, address, name, port, path = "/mqtt"] = PEER.exec(text)!;
   return {

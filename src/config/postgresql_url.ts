@@ -1,7 +1,10 @@
-/** PostgreSQL's connection URLs. `URL` cannot read them, since they may name several hosts. */
+/**
+ * Parses PostgreSQL connection URLs. The standard `URL` class cannot parse them, because they may
+ * name several hosts.
+ */
 
 export interface ServerAddress {
-  /** A name, an address, or the folder of a Unix socket. */
+  /** A host name, an IP address, or the directory of a Unix socket. */
   readonly host: string;
   readonly port: number;
 }
@@ -46,7 +49,10 @@ export function isPostgresqlUrl(text: string): boolean {
   return /^postgres(ql)?:\/\//.test(text);
 }
 
-/** The URL, or what is wrong with it as the end of a sentence that shows no password. */
+/**
+ * Parses a connection URL. Returns an error message if the URL is invalid. The message never
+ * contains the password.
+ */
 export function readUrl(text: string): PostgresqlUrl | string {
   try {
     return parse(text);
@@ -90,7 +96,10 @@ function parse(text: string): PostgresqlUrl | string {
   return { servers, user, password, database: decodeURIComponent(database) || user, parameters };
 }
 
-/** A URL as it may be printed. Of a malformed one it hides rather too much than too little. */
+/**
+ * Returns the URL with its password hidden, so that it can be printed. For a malformed URL, more
+ * than the password may be hidden.
+ */
 export function withoutPassword(text: string): string {
   const whole = urlFault(text) === undefined;
   return text.replace(whole ? /(password=)[^&]*/g : /(password\s*=).*/is, "$1***")

@@ -1,17 +1,20 @@
-/** Reads one written text as the table says, or says what is wrong with it and what to write. */
+/**
+ * Parses a single configuration value according to its kind. An invalid value gives an error
+ * message that says how to fix it.
+ */
 import type { DocumentNode, ScalarNode } from "./document.ts";
 import { type Key, type KindOf, NONE, type SettingValue } from "./table/key.ts";
 import { readDuration, readSize, writeDuration, writeSize } from "./units.ts";
 
 export type ParsedValue = { readonly value: SettingValue } | { readonly fault: string };
 
-/** Shown as an example, where the key can take it. */
+/** The example values for error messages. They are clamped to the range of the key. */
 const EXAMPLE_MS = 90_000;
 const EXAMPLE_BYTES = 64 * 1024 ** 2;
 
 export type Written = Pick<ScalarNode, "text" | "quoted">;
 
-/** Refuses one item of a list, or the one called `name` of a mapping. */
+/** Reports an error in one item of a list, or in the entry called `name` of a mapping. */
 export type RefuseItem = (item: DocumentNode, says: string, name?: string) => void;
 
 export function readWord(kind: KindOf<"word">, { text }: Written, key: Key): ParsedValue {
@@ -109,7 +112,7 @@ function within(
   return { value };
 }
 
-/** `a duration from 10ms to 1s, or none for no deadline`. */
+/** Describes the values that a numeric key accepts, such as `a duration from 10ms to 1s`. */
 export function range(kind: KindOf<"count" | "size" | "duration">): string {
   const noun = kind.of === "count"
     ? "a whole number"
@@ -124,7 +127,10 @@ export function range(kind: KindOf<"count" | "size" | "duration">): string {
   return `${noun} ${bounds}${none}`;
 }
 
-/** Whether the highest value is only what a Number or MQTT can hold. */
+/**
+ * Returns true if the key has no maximum of its own, and is limited only by JavaScript numbers or
+ * by MQTT.
+ */
 export function isOpen(kind: KindOf<"count" | "size" | "duration">): boolean {
   return kind.max === Number.MAX_SAFE_INTEGER ||
     (kind.of === "duration" && kind.max >= 0xffff_fffe * 1000);
@@ -173,7 +179,7 @@ function orLeaveOut(key: Key): string {
   return typeof key.default === "string" ? `, or leave the key out for ${key.default}` : "";
 }
 
-/** `a, b or c`. */
+/** Joins words in the form `a, b or c`. */
 export function list(words: readonly string[]): string {
   if (words.length < 2) return words.join("");
   return `${words.slice(0, -1).join(", ")} or ${words[words.length - 1]}`;

@@ -1,4 +1,4 @@
-/** The reference of all keys as Markdown, from the schema table alone. */
+/** Generates the manual's configuration page, as Markdown, from the key tables. */
 import { treatmentOf } from "./kinds.ts";
 import { list } from "./reading.ts";
 import type { Key } from "./table/key.ts";

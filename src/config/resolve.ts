@@ -1,4 +1,4 @@
-/** Turns settings without a finding into the configuration that the broker receives. */
+/** Converts validated settings into the configuration that the broker uses. */
 import { type PostgresqlUrl, readUrl } from "./postgresql_url.ts";
 import { expandBraces } from "../topics/braces.ts";
 import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../topics/dead_letter.ts";
@@ -30,7 +30,7 @@ import { NamedFiles } from "./named_files.ts";
 import type { Block, Settings } from "./settings.ts";
 import { DEFAULT_MQTT_ADDRESS } from "./table/listeners.ts";
 
-/** @param settings of a load that ended without a finding */
+/** Returns the resolved configuration. The settings must have passed validation. */
 export function resolve(settings: Settings, file: string): Configuration {
   const broker = settings.block("broker");
   const storage = broker.block("storage");
@@ -92,7 +92,9 @@ function resolveListener(
     case "ws": {
       const address = parseAddress(text(block, "address"));
       const allowedOrigins = block.texts("allowed_origins");
-      // Whoever lists a page of the listener itself means to choose among the names of this machine.
+      // If `allowed_origins` has an origin on the listener's own port, the user is choosing among
+      // this machine's host names. `same_origin` then defaults to false, because it would allow all
+      // of them.
       const sameOrigin = block.flag("same_origin") ??
         !allowedOrigins.some((origin) => originPort(origin) === address.port);
       return { ...base, kind, address, tls: tlsOf(block), sameOrigin, allowedOrigins };
@@ -108,7 +110,10 @@ function resolveListener(
   }
 }
 
-/** Returns the port of a checked origin, which is that of its scheme if none is written. */
+/**
+ * Returns the port of a validated origin. If the origin has no port, returns the default port of
+ * its scheme.
+ */
 function originPort(origin: string): number | undefined {
   const url = URL.parse(origin);
   if (url === null) return undefined;
@@ -133,7 +138,7 @@ function resolveAmqp(broker: Block): AmqpConfiguration | undefined {
   };
 }
 
-/** What routes say of one table belongs together, whichever of them says it. */
+/** Resolves the `ingest` block. The settings of routes that write to the same table are merged. */
 function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefined {
   if (ingest === undefined) return undefined;
   const blocks = ingest.list("routes");
@@ -159,8 +164,9 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
 }
 
 /**
- * The password file in force and whether a client without a name comes in: a listener with a file of its
- * own takes nothing over from the broker, and what nobody wrote follows from the file.
+ * Returns a listener's password file and whether it allows anonymous clients. A listener with its
+ * own password file inherits nothing from `broker.mqtt`. If `allow_anonymous` is not written,
+ * anonymous clients are allowed only when there is no password file.
  */
 function credentials(
   listener: Block | undefined,
@@ -310,7 +316,7 @@ function resolveChannel(block: Block): ChannelConfiguration {
   }
 }
 
-/** The channel that takes what a queue gives up on. */
+/** Returns the dead-letter channel of a queue, which receives the jobs that failed or expired. */
 function deadLetters(queue: QueueChannelConfiguration, block: Block): AppendChannelConfiguration {
   const filter = deadLetterFilter(queue.filter);
   return {

@@ -9,7 +9,7 @@ import {
 } from "./ingest_table.ts";
 import type { Block } from "./settings.ts";
 
-/** An ingest table as its routes describe it together. */
+/** Builds the definition of an ingest table from all routes that write to it. */
 export function resolveTable(name: string, routes: readonly Block[]): IngestTable {
   const said = (key: string) => routes.find((route) => route.settings.has(key))?.texts(key) ?? [];
   const columns = new Map<string, ColumnType>();

@@ -1,43 +1,57 @@
 /**
- * A configuration after reading, before anything is compared with anything else: each key of the table
- * that was written, or that the table fills in, with its value and its place.
+ * A parsed configuration before the checks that compare keys with each other. It holds the value
+ * and the file position of each key that was written or has a default.
  */
 import type { Place } from "./finding.ts";
 import { type Key, NONE, type SettingValue } from "./table/key.ts";
 
 export interface Setting {
   readonly key: Key;
-  /** The full path as messages name it: `channels.readings.type`, `limits.max_connections`. */
+  /**
+   * The full path of the key as error messages show it, such as `channels.readings.type` or
+   * `limits.max_connections`.
+   */
   readonly path: string;
-  /** Of the value; of the block around it for a default. */
+  /**
+   * The position of the value in the file. For a default value, it is the position of the enclosing
+   * block.
+   */
   readonly place: Place;
-  /** As in the file, or as it would be written there. */
+  /** The value as it is written in the file. A default value is in the same notation. */
   readonly text: string;
   readonly value: SettingValue;
-  /** False for what the table filled in. */
+  /** True if the user wrote the value, and false if it is a default. */
   readonly written: boolean;
 }
 
-/** The keys of one mapping. */
+/** The settings, nested blocks and lists of one YAML mapping. */
 export class Block {
   readonly settings = new Map<string, Setting>();
   readonly blocks = new Map<string, Block>();
-  /** Listeners, rows, or named things, in the order of the file. */
+  /**
+   * The keys that hold several blocks, such as listeners, routes or channels. Each list is in the
+   * order of the file.
+   */
   readonly lists = new Map<string, readonly Block[]>();
   readonly #refused = new Set<string>();
 
   constructor(
-    /** How messages name it. */
+    /** The full path of the block as error messages show it. */
     readonly path: string,
-    /** Of the key that opens it. */
+    /** The position of the key that opens the block. */
     readonly place: Place,
-    /** The chosen name of a named thing; empty otherwise. */
+    /**
+     * The name that the user gave to a channel, provider or bridge. It is empty for other blocks.
+     */
     readonly name = "",
-    /** False for a block that no file mentions. */
+    /** False if the block is not in the file and holds only defaults. */
     readonly written = true,
   ) {}
 
-  /** The key was written and refused: nothing may be concluded from its absence. */
+  /**
+   * Marks a key as invalid. The key then has no value, but later checks must not report it as
+   * missing.
+   */
   refuse(key: string): void {
     this.#refused.add(key);
   }
@@ -46,23 +60,34 @@ export class Block {
     return this.#refused.has(key);
   }
 
-  /** Something under this block was refused: it may have been meant as what is missing. */
+  /**
+   * True if a key of this block is invalid. That key may be a misspelling of one that seems to be
+   * missing.
+   */
   get blamed(): boolean {
     return this.#refused.size > 0;
   }
 
-  /** As read; `none` stays the word. Undefined when absent or refused. */
+  /**
+   * Returns the parsed value, or undefined if the key is absent or invalid. The word `none` is
+   * returned as a string.
+   */
   value(key: string): SettingValue | undefined {
     return this.settings.get(key)?.value;
   }
 
-  /** A count, size or duration; undefined for `none` too. */
+  /**
+   * Returns a count, size or duration. Returns undefined if the key is absent, invalid or `none`.
+   */
   number(key: string): number | undefined {
     const value = this.value(key);
     return typeof value === "number" ? value : undefined;
   }
 
-  /** A text; undefined for `none` too where the key gives that word a meaning. */
+  /**
+   * Returns a string value. Returns undefined if the key is absent or invalid, or if it is `none`
+   * and that word has a special meaning for the key.
+   */
   text(key: string): string | undefined {
     const setting = this.settings.get(key);
     if (typeof setting?.value !== "string") return undefined;
@@ -83,12 +108,14 @@ export class Block {
     return this.value(key) === NONE;
   }
 
-  /** Where to point for a key: its value, or the block if it is not written. */
+  /**
+   * Returns the position of a key's value, or the position of the block if the key is not written.
+   */
   placeOf(key: string): Place {
     return this.settings.get(key)?.place ?? this.place;
   }
 
-  /** A block that the table says is always there. */
+  /** Returns a nested block that is not optional and therefore always exists. */
   block(key: string): Block {
     const block = this.blocks.get(key);
     if (block === undefined) throw new TypeError(`${this.path}.${key} is not a block`);
@@ -100,9 +127,12 @@ export class Block {
   }
 }
 
-/** The whole file. */
+/** The root block, which holds the settings of the whole file. */
 export class Settings extends Block {
-  /** By full table path without `*`: `broker.storage.default`. */
+  /**
+   * Returns the setting at a full path, such as `broker.storage.default`. The path must not contain
+   * `*`.
+   */
   at(path: string): Setting | undefined {
     const segments = path.split(".");
     const last = segments.pop()!;

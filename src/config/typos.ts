@@ -1,6 +1,6 @@
 /**
- * Slips of typing and pasting that YAML reads as something else, so that whatever is found afterwards
- * misleads. They are looked for only in a file that has findings.
+ * Finds typing and pasting mistakes that change how YAML parses a file, and so cause misleading
+ * errors. Only a file that already has errors is searched.
  */
 
 export interface Typo {
@@ -9,11 +9,17 @@ export interface Typo {
   readonly message: string;
 }
 
-/** What looks like a space or like nothing, and is a letter to YAML. */
+/**
+ * Matches characters that look like a space or are invisible, but that YAML treats as ordinary
+ * text.
+ */
 const BLANK = "[\\u00a0\\u2000-\\u200b\\u202f\\u205f\\u2060\\u3000\\ufeff]";
 const BLANK_AT_AN_END = new RegExp(`^${BLANK}|${BLANK}$`);
 
-/** What is said of a text without quotes that begins or ends with such a character. */
+/**
+ * Returns an error message if an unquoted value begins or ends with an invisible character or an
+ * unusual space.
+ */
 export function blankFault(text: string): string | undefined {
   const found = BLANK_AT_AN_END.exec(text);
   return found === null ? undefined : saysOfBlank(found[0]);
@@ -26,7 +32,10 @@ function saysOfBlank(character: string): string {
     "delete it, and type a plain space where one belongs";
 }
 
-/** The first group of each pattern is the place of the slip. */
+/**
+ * The pattern and the error message of each kind of typo. The first capture group of a pattern
+ * marks the position of the typo.
+ */
 const TYPOS: readonly (readonly [RegExp, (found: string) => string])[] = [
   [new RegExp(`((?<![\\p{L}\\d])${BLANK}|${BLANK}(?![\\p{L}\\d]))`, "du"), saysOfBlank],
   [
@@ -39,13 +48,21 @@ const TYPOS: readonly (readonly [RegExp, (found: string) => string])[] = [
   [/(\r)./d, () => "ends a line with a carriage return alone; save the file with Unix line ends"],
 ];
 
-/** Quoted texts, lists of plain texts and comments, where anything may stand. */
+/**
+ * Matches quoted strings, simple inline lists and comments. They may contain any text, so they are
+ * not searched for typos.
+ */
 const FREE_TEXT = /"[^"]*"|'[^']*'|\[[^[\]{]*\]|(?<=^| )#[^\r]*/g;
 
-/** Nobody types a longer line, and the patterns stay quick. */
+/**
+ * Only this many characters of a line are searched, which keeps the patterns fast. Hand-written
+ * lines are shorter.
+ */
 const LONGEST_LINE = 2_000;
 
-/** The first slip of each kind among the lines that `suspect` accepts, by their numbers. */
+/**
+ * Returns the first typo of each kind. Only the lines whose numbers `suspect` accepts are searched.
+ */
 export function typosIn(text: string, suspect: (line: number) => boolean): Typo[] {
   const lines = text.split(/\r?\n/).map((line, i) =>
     suspect(i + 1)

@@ -1,11 +1,14 @@
-/** The notation of durations and sizes in a configuration file, both ways. */
+/** Parses and formats the durations and sizes of a configuration file. */
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 
-/** Largest first: a value is written in the largest unit that divides it. */
+/**
+ * The duration units, largest first. A value is formatted in the largest unit that divides it
+ * evenly.
+ */
 const DURATIONS: readonly (readonly [unit: string, ms: number])[] = [
   ["d", DAY],
   ["h", HOUR],
@@ -21,8 +24,8 @@ const SIZES: readonly (readonly [unit: string, bytes: number])[] = [
 ];
 
 /**
- * The longest duration any key takes: 2^32 - 1 seconds, MQTT's own ceiling and about 136 years. In
- * nanoseconds it still fits a signed 64-bit column.
+ * The longest duration that any key accepts. It is MQTT's maximum of 2^32 - 1 seconds, or about 136
+ * years. In nanoseconds it still fits in a signed 64-bit column.
  */
 export const LONGEST_DURATION_MS = 0xffff_ffff * SECOND;
 
@@ -30,7 +33,10 @@ export type DurationReading =
   | { readonly ms: number; readonly unit: string }
   | { readonly fault: "form" | "unit" | "range" };
 
-/** One whole number and one unit: `90m`, never `1h30m`; `unit` when the number stands alone. */
+/**
+ * Parses a whole number followed by one unit, such as `90m`. `1h30m` is not accepted. A number
+ * without a unit gives the error `unit`.
+ */
 export function readDuration(text: string): DurationReading {
   const match = /^(\d+)(ms|s|m|h|d)?$/.exec(text);
   if (match === null) return { fault: "form" };
@@ -40,7 +46,9 @@ export function readDuration(text: string): DurationReading {
   return Number.isSafeInteger(ms) ? { ms, unit } : { fault: "range" };
 }
 
-/** `90000` is `90s`, `86400000` is `1d`. */
+/**
+ * Formats milliseconds as a duration. For example, 90000 becomes `90s` and 86400000 becomes `1d`.
+ */
 export function writeDuration(ms: number): string {
   for (const [unit, length] of DURATIONS) {
     if (ms % length === 0 && ms >= length) return `${ms / length}${unit}`;
@@ -50,7 +58,7 @@ export function writeDuration(ms: number): string {
 
 export type SizeReading = { readonly bytes: number } | { readonly fault: "form" | "range" };
 
-/** A whole number with `KiB`, `MiB` or `GiB`, or a plain count of bytes. */
+/** Parses a size: a number of bytes, or a whole number followed by `KiB`, `MiB` or `GiB`. */
 export function readSize(text: string): SizeReading {
   const match = /^(\d+)(KiB|MiB|GiB)?$/.exec(text);
   if (match === null) return { fault: "form" };
@@ -59,7 +67,7 @@ export function readSize(text: string): SizeReading {
   return Number.isSafeInteger(bytes) ? { bytes } : { fault: "range" };
 }
 
-/** `1048576` is `1MiB`, `1000` stays `1000`. */
+/** Formats bytes as a size. For example, 1048576 becomes `1MiB` and 1000 stays `1000`. */
 export function writeSize(bytes: number): string {
   for (const [unit, length] of SIZES) {
     if (bytes % length === 0 && bytes >= length) return `${bytes / length}${unit}`;

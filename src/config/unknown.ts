@@ -1,8 +1,11 @@
-/** What to say of a key that nobody knows where it stands. */
+/** Builds the error message for an unknown configuration key. */
 import { list } from "./reading.ts";
 import { SCHEMA, type SchemaNode } from "./table/schema.ts";
 
-/** Names the known key that was meant, the place where the key belongs, or the keys of this place. */
+/**
+ * Returns the error message for an unknown key. The message suggests a similar key, or names the
+ * block that the key belongs in, or lists the keys of this block.
+ */
 export function unknownKey(key: string, schema: SchemaNode): string {
   const known = knownKeys(schema);
   const nearest = meantKey(key, schema);
@@ -16,7 +19,9 @@ export function unknownKey(key: string, schema: SchemaNode): string {
     : `is not a key here; the keys are ${list(known)}`;
 }
 
-/** The key of this place that was meant by an unknown one; undefined when none is like it. */
+/**
+ * Returns the key of this block that the user probably meant, or undefined if no key is similar.
+ */
 export function meantKey(key: string, schema: SchemaNode): string | undefined {
   const known = knownKeys(schema);
   const nearest = nearestName(key, known);
@@ -33,7 +38,10 @@ function knownKeys(schema: SchemaNode): string[] {
   return [...schema.children.keys()].filter((name) => name !== "*");
 }
 
-/** The closest of the known names, within a third of its length in edits. */
+/**
+ * Returns the known name that is most similar to `name`. The edit distance may be at most a third
+ * of the known name's length, and one edit is always allowed.
+ */
 export function nearestName(name: string, known: readonly string[]): string | undefined {
   let nearest: string | undefined;
   let least = Infinity;
@@ -47,10 +55,13 @@ export function nearestName(name: string, known: readonly string[]): string | un
   return nearest;
 }
 
-/** Longest name worth comparing: no key is nearly as long. */
+/** Names longer than this are not compared, because every real key is much shorter. */
 const LONGEST_COMPARED = 64;
 
-/** Single edits (insert, delete, replace, swap of neighbours) from one name to the other. */
+/**
+ * Returns the edit distance between two names. An edit inserts, deletes or replaces a character, or
+ * swaps two adjacent characters.
+ */
 function distance(a: string, b: string): number {
   if (a.length > LONGEST_COMPARED) return Infinity;
   let before: number[] = [];

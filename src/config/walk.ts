@@ -1,4 +1,7 @@
-/** Reads a document against the schema table: every key known, in its place, of its kind. */
+/**
+ * Reads a YAML document according to the key tables. It checks that each key is known, is in the
+ * right block, and has a valid value.
+ */
 import { readNamedFile } from "../platform/files.ts";
 import { errorText } from "../platform/log.ts";
 import type { DocumentNode, ListNode, MapEntry, MapNode, ScalarNode } from "./document.ts";
@@ -12,15 +15,24 @@ import { REFUSED_KEYS } from "./table/refused.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "./table/schema.ts";
 import { meantKey, unknownKey } from "./unknown.ts";
 
-/** What loading asks of the world around it. */
+/** The dependencies of the configuration loader. */
 export interface LoadOptions {
-  /** The bytes of a file. @throws whatever the system says */
+  /**
+   * Reads the bytes of a file.
+   * @throws the operating system's error if the file cannot be read
+   */
   readonly readFile: (path: string) => Uint8Array;
-  /** Bytes of a database file that holds nothing yet, against which `max_bytes` is checked. */
+  /**
+   * The size of an empty SQLite database in bytes. It is used to check that `max_bytes` is large
+   * enough.
+   */
   readonly emptyDatabaseBytes: number;
 }
 
-/** The command line puts the measured size of an empty database in place of the published one. */
+/**
+ * The default options. The command line replaces `emptyDatabaseBytes` with the size for the current
+ * schema.
+ */
 export const DEFAULT_LOAD_OPTIONS: LoadOptions = {
   readFile: (path) => readNamedFile(path),
   emptyDatabaseBytes: 22 * 4096,
@@ -30,7 +42,10 @@ const REFUSED: ReadonlyMap<string, string> = new Map(
   REFUSED_KEYS.map(({ path, says }) => [path, says]),
 );
 
-/** Reads the root of the main file. */
+/**
+ * Reads the root node of the main configuration file into settings, and adds all errors to
+ * `findings`.
+ */
 export function walk(root: DocumentNode, findings: Findings, options: LoadOptions): Settings {
   const settings = new Settings("", { ...root.place, line: 1, column: 1 });
   const walker = new Walker(settings, findings, options);
@@ -61,10 +76,12 @@ class Walker {
     private readonly options: LoadOptions,
   ) {}
 
-  /** Fills `block` from the entries of its mapping, then with what the table adds. */
+  /**
+   * Fills `block` from the entries of its mapping, and then adds the defaults of the missing keys.
+   */
   fill(block: Block, schema: SchemaNode, entries: readonly MapEntry[]): void {
     const written = new Map(entries.map((entry) => [entry.key, entry]));
-    // The type comes first: it decides which of the other keys may stand here.
+    // Read `type` first, because it decides which other keys are allowed.
     for (const entry of entries) {
       if (entry.key === "type") this.#entry(block, schema, entry);
     }
@@ -83,7 +100,7 @@ class Walker {
     if (child?.key === undefined) {
       block.refuse(entry.key);
       const meant = meantKey(entry.key, schema);
-      // Whose absence is then no finding of its own.
+      // Mark the key that the user probably meant, so that it is not also reported as missing.
       if (meant !== undefined) block.refuse(meant);
       const full = schema.path === "" ? entry.key : `${schema.path}.${entry.key}`;
       this.findings.add(entry.place, path, REFUSED.get(full) ?? unknownKey(entry.key, schema));
@@ -181,7 +198,9 @@ class Walker {
     this.findings.add(node.place, path, `is ${form}${why}; ${remedy}`);
   }
 
-  /** One listener is named after its kind; of several, each has a name of its own. */
+  /**
+   * Reads the listeners of one kind, written as a single mapping or as a list of named mappings.
+   */
   #listeners(
     key: Key,
     node: DocumentNode,
@@ -225,7 +244,10 @@ class Walker {
     });
   }
 
-  /** A mapping of names, or where the table allows it a list of mappings and `!include`. */
+  /**
+   * Reads named blocks such as channels. They are written as a mapping by name or, if the key
+   * allows it, as a list of such mappings and `!include` items.
+   */
   #named(
     kind: KindOf<"named">,
     node: DocumentNode,
@@ -297,7 +319,10 @@ class Walker {
     return block;
   }
 
-  /** The mapping of an included file; whatever else it holds is a finding of that file. */
+  /**
+   * Reads an included file and returns its mapping. If the file is unreadable or holds something
+   * else, reports an error and returns undefined.
+   */
   #include(item: ScalarNode, path: string, noun: string): DocumentNode | undefined {
     const directory = item.place.file.replace(/[^/]*$/, "");
     const file = item.text.startsWith("/") ? item.text : directory + item.text;
@@ -352,7 +377,10 @@ class Walker {
     }
   }
 
-  /** A key that is not written: a finding if it must be, else what the table fills in. */
+  /**
+   * Handles a key that is not in the file. Reports an error if the key is required, and otherwise
+   * fills in its default.
+   */
   #absent(block: Block, name: string, schema: SchemaNode, type: string | undefined): void {
     const { key } = schema;
     if (key === undefined) return;
@@ -377,7 +405,9 @@ class Walker {
     else if (key.default?.of !== undefined) this.#derived.push({ block, name, key, path });
   }
 
-  /** Fills in the defaults that depend on other keys, once all of those are known. */
+  /**
+   * Fills in the defaults that depend on other keys. Call this after the whole file has been read.
+   */
   finish(): void {
     for (const { block, name, key, path } of this.#derived) {
       if (typeof key.default !== "object") continue;
@@ -400,13 +430,16 @@ class Walker {
 
 const NESTED = "includes from inside an include; an included file holds names and their keys only";
 
-/** `limits.<key>` for the limits, the whole path for everything else. */
+/** Returns the path of a key for error messages. Limits are shortened to `limits.<key>`. */
 function below(block: Block, key: string): string {
   if (block.path === "") return key;
   return block.path === "broker.limits" ? `limits.${key}` : `${block.path}.${key}`;
 }
 
-/** `broker.mqtt.listen.tcp` for a listener named after its kind, else with its name in brackets. */
+/**
+ * Returns a listener's path for error messages, such as `broker.mqtt.listen.tcp[name]`. The
+ * brackets are left out if the listener has no name or is named after its kind.
+ */
 function listenerPath(path: string, listener: DocumentNode, otherwise: string | undefined): string {
   const entry = listener.form === "map"
     ? listener.entries.find(({ key }) => key === "name")
@@ -415,7 +448,10 @@ function listenerPath(path: string, listener: DocumentNode, otherwise: string | 
   return name === undefined || name === "" || path.endsWith(`.${name}`) ? path : `${path}[${name}]`;
 }
 
-/** Whether a collection can be read from `node` at all; what is wrong with it is found on the way. */
+/**
+ * Returns true if `node` has a form that a collection of this kind can be read from. Errors inside
+ * the collection are found later.
+ */
 function isOfForm(kind: Kind, node: DocumentNode): boolean {
   switch (kind.of) {
     case "block":
@@ -428,7 +464,10 @@ function isOfForm(kind: Kind, node: DocumentNode): boolean {
   }
 }
 
-/** Whether a list holds bare names, or the keys of one thing an item, where mappings of names belong. */
+/**
+ * Returns true if the user wrote a list of names, or a list of blocks, where a mapping by name is
+ * expected.
+ */
 function isListOfThings({ items }: ListNode, schema: SchemaNode): boolean {
   const keys = schema.children.get("*")?.children;
   const isKey = ({ key, value }: MapEntry) =>
@@ -445,12 +484,12 @@ function misplaced(key: Key, type: string): string {
   return `does not go with type ${type}, only with ${list(key.only ?? [])}; remove it`;
 }
 
-/** What the system said, without its code in brackets. */
+/** Returns the message of an operating system error, without the `(os error N)` suffix. */
 export function reason(error: unknown): string {
   return errorText(error).replace(/ \(os error \d+\).*$/s, "");
 }
 
-/** What is said of a file that is named and cannot be read. */
+/** Returns the error message for a configured file that cannot be read. */
 export function unreadable(error: unknown): string {
   const help = error instanceof Deno.errors.PermissionDenied
     ? "let the user that runs the broker read it"

@@ -1,2 +1,4 @@
-/** The name that makes a thread of this program parse one YAML file. */
+/**
+ * The name of the worker thread that parses one YAML file. A worker selects its role by its name.
+ */
 export const DOCUMENT_WORKER = "saguin-document";

@@ -1,8 +1,11 @@
-/** Writes names and texts as YAML that reads back the same. */
+/**
+ * Formats keys and strings as YAML, with quotes where a parser would otherwise read a different
+ * value.
+ */
 
 export const INDENT = "  ";
 
-/** A heading only where something stands under it. */
+/** Returns the heading followed by the indented lines. Returns nothing if there are no lines. */
 export function headed(heading: string, lines: readonly string[]): string[] {
   return lines.length === 0 ? [] : [heading, ...lines.map((line) => INDENT + line)];
 }
@@ -11,7 +14,10 @@ export function yamlKey(name: string): string {
   return /^[A-Za-z0-9_][A-Za-z0-9_.-]*$/.test(name) && name !== "null" ? name : quote(name);
 }
 
-/** Without quotes where every reader of YAML sees the same text. */
+/**
+ * Formats a string as a YAML value. The quotes are left out only if the string has no special
+ * characters.
+ */
 export function yamlText(text: string): string {
   return /^[A-Za-z0-9_/.][A-Za-z0-9_/.+-]*$/.test(text) && text !== "null" ? text : quote(text);
 }

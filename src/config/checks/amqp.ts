@@ -1,4 +1,4 @@
-/** What has to hold where AMQP listens. */
+/** Checks the `broker.amqp` block. */
 import { isLoopback, parseAddress } from "../address.ts";
 import type { Findings } from "../finding.ts";
 import type { Block, Settings } from "../settings.ts";
@@ -13,7 +13,7 @@ export function checkAmqp(settings: Settings, findings: Findings): void {
   checkAnonymous(amqp, broker.blocks.get("mqtt"), findings);
 }
 
-/** A queue is `durable` or it is not: a provider that cannot keep it is refused. */
+/** Rejects a memory provider for AMQP, because it cannot keep a durable queue. */
 function checkStorage(amqp: Block, providers: readonly Block[], findings: Findings): void {
   const setting = amqp.settings.get("storage");
   const provider = providers.find(({ name }) => name === setting?.value);
@@ -23,7 +23,10 @@ function checkStorage(amqp: Block, providers: readonly Block[], findings: Findin
   findings.add(setting.place, setting.path, says, setting.text);
 }
 
-/** Beyond this machine nobody comes in unasked but by somebody's decision. */
+/**
+ * Checks the AMQP listeners that have no password file. If other machines can reach such a
+ * listener, it must set `allow_anonymous: true` explicitly.
+ */
 function checkAnonymous(amqp: Block, mqtt: Block | undefined, findings: Findings): void {
   const shared = mqtt?.text("password_file") !== undefined ||
     mqtt?.refused("password_file") === true;

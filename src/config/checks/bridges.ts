@@ -1,4 +1,4 @@
-/** What the keys of a bridge say together, and its rules. */
+/** Checks the topic rules of each bridge, and that its keys are consistent with each other. */
 import { expandBraces } from "../../topics/braces.ts";
 import { deadLetterFilter } from "../../topics/dead_letter.ts";
 import { covers, filterFault, isFault, levels } from "../../topics/filter.ts";
@@ -7,7 +7,10 @@ import { at, type Findings, quoted } from "../finding.ts";
 import { parsePeer } from "../peer.ts";
 import type { Block, Settings } from "../settings.ts";
 
-/** A name becomes part of the names of stores, and those of files. */
+/**
+ * The form of a bridge name. It is restricted because the name becomes part of store names and file
+ * names.
+ */
 const NAME = /^[A-Za-z0-9_.-]{1,64}$/;
 
 export function checkBridges(settings: Settings, findings: Findings): void {
@@ -16,7 +19,10 @@ export function checkBridges(settings: Settings, findings: Findings): void {
 }
 
 class BridgeChecks {
-  /** Bridges by the session that they own at a peer. */
+  /**
+   * The bridges checked so far, by peer address and client id. Two bridges must not use the same
+   * session at a peer.
+   */
   readonly #sessions = new Map<string, Block>();
 
   constructor(private readonly settings: Settings, private readonly findings: Findings) {}
@@ -135,7 +141,7 @@ class BridgeChecks {
     this.#refuse(block, key, `is of no use without ${other}; write both`);
   }
 
-  /** Says nothing of a key that is not there. */
+  /** Reports an error about a key. Does nothing if the key is not set. */
   #refuse(block: Block, key: string, says: string): void {
     const setting = block.settings.get(key);
     if (setting !== undefined) this.findings.add(setting.place, setting.path, says, setting.text);

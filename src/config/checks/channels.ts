@@ -1,4 +1,6 @@
-/** Channel names, filters and what a channel's keys say together. */
+/**
+ * Checks the name and the filter of each channel, and that its keys are consistent with each other.
+ */
 import {
   DEAD_LETTER_LEVEL,
   DEAD_LETTER_SUFFIX,
@@ -29,7 +31,8 @@ export function checkChannels(settings: Settings, findings: Findings): void {
     const fault = nameFault(channel.name);
     if (fault !== undefined) findings.add(channel.place, channel.path, fault);
     const filter = channel.settings.get("filter");
-    // A refused name would only be refused again as the filter that it stands for.
+    // The default filter is made from the name. If the name is invalid, checking that filter would
+    // only repeat the error.
     if (filter !== undefined && (fault === undefined || filter.written)) {
       checkFilter(channel, filter, bounds, claims, findings);
     }
@@ -37,7 +40,7 @@ export function checkChannels(settings: Settings, findings: Findings): void {
   }
 }
 
-/** What is wrong with a channel's name and what to write. */
+/** Returns an error message if the channel name is invalid, otherwise undefined. */
 export function nameFault(name: string): string | undefined {
   const remedy = "write letters, digits, - _ and . only";
   if (name === "") return `is an empty channel name; ${remedy}`;
@@ -104,7 +107,9 @@ function checkFilter(
   }
 }
 
-/** Checks a filter without braces against what a channel may claim. */
+/**
+ * Returns an error message if a channel cannot use this filter. Braces must already be expanded.
+ */
 function plainFilterFault(filter: string, bounds: TopicBounds): string | undefined {
   const fault = filterFault(filter);
   if (fault !== undefined) {
@@ -124,7 +129,8 @@ function plainFilterFault(filter: string, bounds: TopicBounds): string | undefin
     return `has ${levels(filter)} levels, more than ${bounds.levels.path} ` +
       `(${bounds.levels.text}); shorten it, or raise the limit`;
   }
-  // Each wildcard level stands for one character: what is left is the shortest topic worth claiming.
+  // Each wildcard counts as one character, so this is the length of the shortest useful topic that
+  // the filter matches.
   const shortest = new TextEncoder().encode(filter).length;
   if (bounds.length !== undefined && shortest > Number(bounds.length.value)) {
     return `claims no topic that fits ${bounds.length.path} (${bounds.length.text}); ` +

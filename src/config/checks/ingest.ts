@@ -1,4 +1,7 @@
-/** Ingest routes against each other, and against the names that a database has taken. */
+/**
+ * Checks that ingest routes are consistent with each other, and that their table names are free in
+ * the database.
+ */
 import { filterFault, isSystem } from "../../topics/filter.ts";
 import type { Place } from "../configuration.ts";
 import { at, type Findings, quoted } from "../finding.ts";
@@ -9,7 +12,10 @@ import { list } from "../reading.ts";
 import { resolveTable } from "../resolve_table.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
 
-/** Tables of the broker's own in the same database; a test compares them with its schema. */
+/**
+ * The broker's own tables, which share the database with the ingest tables. A test compares this
+ * list with the real schema.
+ */
 export const BROKER_TABLES: readonly string[] = [
   "meta",
   "channels",
@@ -24,7 +30,9 @@ export const BROKER_TABLES: readonly string[] = [
   "share_returned",
 ];
 
-/** Tables of SQLite, of AMQP, and of what this broker may keep in times to come. */
+/**
+ * Table name prefixes that are reserved for SQLite, for AMQP, and for future tables of the broker.
+ */
 const RESERVED_PREFIXES: readonly string[] = ["sqlite_", "amqp_", "saguin_"];
 
 export function checkIngest(settings: Settings, findings: Findings): void {
@@ -92,7 +100,10 @@ function whyNeverMatches(filter: string, settings: Settings): string | undefined
   return undefined;
 }
 
-/** A route without a retention of its own has that of its table, where another route says it. */
+/**
+ * If a route has no `retention_period` of its own, copies the one that another route sets for the
+ * same table.
+ */
 function fillRetention(route: Block, tables: ReadonlyMap<string, DeclaredTable>): void {
   const retention = tables.get(route.text("table")?.toLowerCase() ?? "")?.said.get(
     "retention_period",
@@ -113,7 +124,10 @@ function tableFault(name: string): string | undefined {
   return undefined;
 }
 
-/** Each key an identifier, or several with dots between; each column once. */
+/**
+ * Checks that each column key is an identifier, or several joined by dots, and that no two keys
+ * give the same column name.
+ */
 function checkColumns({ said }: DeclaredTable, findings: Findings): void {
   const taken = new Map(FIXED_COLUMNS.map((column) => [column, "every ingest table"]));
   for (const setting of [said.get("levels"), said.get("columns")]) {
@@ -134,16 +148,19 @@ function checkColumns({ said }: DeclaredTable, findings: Findings): void {
   }
 }
 
-/** A table as its routes describe it together. */
+/** An ingest table, combined from all routes that write to it. */
 interface DeclaredTable {
   readonly name: string;
   readonly place: Place;
   readonly routes: Block[];
-  /** What is in force, by key. */
+  /** The effective setting for each key of the table, taken from the first route that sets it. */
   readonly said: Map<string, Setting | undefined>;
 }
 
-/** Any route may say what its table is; two that do must say the same. */
+/**
+ * Adds a route to its table. Any route may define the table's columns, indexes and retention, but
+ * two routes that set the same key must agree.
+ */
 function addRoute(
   tables: Map<string, DeclaredTable>,
   { text: name, place, path }: Setting,
@@ -164,7 +181,10 @@ function addRoute(
   }
 }
 
-/** What is in force of two settings, either of which may be missing. */
+/**
+ * Returns the first of two settings that the user wrote. Reports an error if both are written and
+ * their values differ.
+ */
 function agreed(
   earlier: Setting | undefined,
   setting: Setting | undefined,
@@ -245,7 +265,7 @@ function keysOf(setting: Setting | undefined): readonly string[] {
   return [setting?.value ?? []].flat() as string[];
 }
 
-/** Each key names a column of the table, once. */
+/** Checks that each key names a column of the table, and that no key is repeated. */
 function checkKeys(
   setting: Setting | undefined,
   { columns }: IngestTable,
@@ -275,7 +295,7 @@ function namesOf(table: IngestTable): string[] {
   ];
 }
 
-/** Tables, views and indexes share one space of names. */
+/** Checks for duplicate names. Tables, views and indexes share one namespace in the database. */
 function checkNames(tables: readonly DeclaredTable[], findings: Findings): void {
   const taken = new Map<string, DeclaredTable>();
   for (const table of tables) {

@@ -1,4 +1,4 @@
-/** Limits against each other. */
+/** Checks that the keys of `broker.limits` are consistent with each other. */
 import type { Findings } from "../finding.ts";
 import type { Settings } from "../settings.ts";
 

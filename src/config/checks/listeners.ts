@@ -1,4 +1,7 @@
-/** Listeners against each other: names, sockets, and who may come in. */
+/**
+ * Checks the listeners for duplicate names, conflicting addresses and unusable authentication
+ * settings.
+ */
 import { clash, isLoopback, parseAddress } from "../address.ts";
 import { at, type Findings, quoted } from "../finding.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
@@ -11,7 +14,7 @@ export interface ListenerBlock {
   readonly block: Block;
 }
 
-/** The listeners under a `listen` block; `taken` in the order tcp, ws, unix. */
+/** Returns the listeners of a `listen` block, in the order tcp, ws, unix. */
 export function listenersOf(listen: Block | undefined): readonly ListenerBlock[] {
   const listeners: ListenerBlock[] = [];
   for (const kind of ["tcp", "ws", "unix"] as const) {
@@ -135,14 +138,20 @@ function checkCertificateRule(listener: Block, findings: Findings): void {
   }
 }
 
-/** Whether a client can prove who it is at this listener without a password. */
+/**
+ * Returns true if a client can authenticate at this listener without a password, by a certificate
+ * or through a proxy.
+ */
 function identifies(listener: Block): boolean {
   if (listener.flag("user_from_certificate") === false) return false;
   return listener.flag("proxy_protocol") === true ||
     listener.blocks.get("tls")?.text("client_ca_file") !== undefined;
 }
 
-/** `allow_anonymous: false` admits somebody only where somebody can be known. */
+/**
+ * Reports `allow_anonymous: false` on a listener that has no way to authenticate clients, because
+ * no client could connect.
+ */
 function checkAnonymous(
   mqtt: Block,
   listeners: readonly ListenerBlock[],
@@ -169,7 +178,10 @@ function checkAnonymous(
   }
 }
 
-/** What has to hold where an ACL file decides. */
+/**
+ * Checks that, with an ACL file, some listener authenticates users or explicitly allows anonymous
+ * clients.
+ */
 function checkAccess(mqtt: Block, listeners: readonly ListenerBlock[], findings: Findings): void {
   const acl = mqtt.settings.get("acl_file");
   if (acl === undefined) return;
@@ -187,12 +199,18 @@ function checkAccess(mqtt: Block, listeners: readonly ListenerBlock[], findings:
   }
 }
 
-/** Whether the listeners of this block may be missing because of what is reported already. */
+/**
+ * Returns true if the block already has an error. That error may be the reason why its listeners
+ * are missing.
+ */
 function isBlamed(block: Block): boolean {
   return block.blamed || block.blocks.get("listen")?.blamed === true;
 }
 
-/** Beyond this machine only operators are answered. */
+/**
+ * Checks the operations listeners. One that other machines can reach must require a password or a
+ * client certificate.
+ */
 function checkOperators(
   operations: Block,
   listeners: readonly ListenerBlock[],

@@ -1,17 +1,23 @@
-/** What has to hold where PostgreSQL keeps something. */
+/** Checks the settings that matter when a provider of type postgresql is configured. */
 import type { Configuration } from "../configuration.ts";
 import { type Findings, quoted } from "../finding.ts";
 import { columnsOf } from "../ingest_table.ts";
 import { readUrl, serverText } from "../postgresql_url.ts";
 import type { Block, Settings } from "../settings.ts";
 
-/** Both are keys, and an entry of an index has some 2,700 bytes. */
+/**
+ * The highest limits that PostgreSQL supports, in bytes. Topics and client ids are index keys, and
+ * an index entry holds about 2,700 bytes.
+ */
 const LONGEST_KEYS = {
   "broker.limits.max_topic_length": 2048,
   "broker.limits.max_client_id_length": 512,
 };
 
-/** A name has 63 bytes, and rollups and views add to those of the configuration. */
+/**
+ * The maximum length of an ingest table or column name. PostgreSQL allows 63 bytes, and rollups and
+ * views add suffixes to the configured names.
+ */
 const LONGEST_NAME = 54;
 const SYSTEM_COLUMN = /^(tableoid|[xc]min|[xc]max|ctid)$/;
 
@@ -58,7 +64,7 @@ export function checkPostgresql(
   }
 }
 
-/** The names of ingest tables and columns that a SQLite file can have and PostgreSQL cannot. */
+/** Reports the ingest table and column names that are valid in SQLite but not in PostgreSQL. */
 export function checkPostgresqlNames(
   { ingest, storage }: Configuration,
   settings: Settings,

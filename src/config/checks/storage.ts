@@ -1,4 +1,7 @@
-/** Providers against each other and against the limits; stores against the providers. */
+/**
+ * Checks that storage providers are consistent with each other and with the limits, and that every
+ * provider that a key names exists.
+ */
 import { resolve } from "node:path/posix";
 import { at, type Findings, plain, quoted } from "../finding.ts";
 import { list } from "../reading.ts";
@@ -6,7 +9,7 @@ import type { Block, Setting, Settings } from "../settings.ts";
 import { writeSize } from "../units.ts";
 import { checkPostgresql } from "./postgresql.ts";
 
-/** An absolute path without `.`, `..` and doubled slashes; symbolic links stay what they are. */
+/** Removes `.`, `..` and doubled slashes from an absolute path. Symbolic links are not resolved. */
 export function cleanPath(path: string): string {
   return resolve("/", path);
 }
@@ -36,7 +39,7 @@ export function checkStorage(
   }
 }
 
-/** Every key that names a provider. */
+/** Yields every setting whose value is the name of a provider. */
 function* references(block: Block): Generator<Setting> {
   for (const setting of block.settings.values()) {
     if (setting.key.kind.of === "provider") yield setting;
@@ -47,7 +50,7 @@ function* references(block: Block): Generator<Setting> {
   }
 }
 
-/** A provider's name is a label of metrics and stands in log lines. */
+/** Checks the provider names, which appear in metric labels and in log lines. */
 function checkNames(providers: readonly Block[], findings: Findings): void {
   for (const { name, place, path } of providers) {
     // deno-lint-ignore no-control-regex

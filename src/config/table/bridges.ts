@@ -1,4 +1,4 @@
-/** Links to other brokers. */
+/** The configuration keys of bridges, which connect this broker to other brokers. */
 import { topicFault } from "../../topics/filter.ts";
 import { peerFault } from "../peer.ts";
 import type { Key } from "./key.ts";

@@ -1,4 +1,7 @@
-/** Regions of topic space that keep what is published to them. */
+/**
+ * The configuration keys of channels. A channel stores the messages that are published to its
+ * topics.
+ */
 import { writeDuration, writeSize } from "../units.ts";
 import type { Derived, Key } from "./key.ts";
 import { block, count, filter, provider, seconds, size, word } from "./kinds.ts";

@@ -1,4 +1,4 @@
-/** The AMQP 0-9-1 listener and the ingest of topics into tables. */
+/** The configuration keys of AMQP 0-9-1 and of ingest, which copies messages into SQL tables. */
 import { widthFault, zoneFault } from "../../platform/buckets.ts";
 import { amqpListenerKeys } from "./listeners.ts";
 import { DEFAULT_PERIOD } from "./channels.ts";
@@ -213,7 +213,10 @@ export const EXTENSION_KEYS = [
   },
 ] as const satisfies readonly Key[];
 
-/** A route in one string is split at its last colon: a topic level may hold one. */
+/**
+ * Parses the short form `filter:table` of a route. It splits at the last colon, because a topic may
+ * contain colons.
+ */
 function routeInShort(route: string): readonly (readonly [key: string, text: string])[] {
   const colon = route.lastIndexOf(":");
   if (colon < 0) return [["filter", route.trim()]];

@@ -1,22 +1,25 @@
 /**
- * One row of the schema table: everything that is known about a key before a file is read. Reading,
- * refusing, defaults, `--check-config --output`, the reference and the tests all come from the rows.
+ * Defines a row of the key tables. A row describes one configuration key. Parsing, error messages,
+ * defaults, the fields of the resolved configuration, `--check-config --output`, the manual's page
+ * and many tests are all derived from the rows.
  */
 
-/** `none` where it is a value: the bound, deadline or directory does not exist. */
+/** The value that turns off a limit, a timeout or a directory, for the keys that accept it. */
 export const NONE = "none";
 
-/** What a scalar key holds after reading; durations in ms, sizes in bytes. */
+/** The parsed value of a key. Durations are in milliseconds and sizes in bytes. */
 export type SettingValue = string | number | boolean | readonly string[];
 
 /**
- * The forms a key can take. `none`, where present, says what the word `none` means for the key;
- * without it the word is refused. Bounds are inclusive.
+ * The kinds of values that a key can have. If a kind has a `none` property, the key accepts the
+ * word `none`, and the property explains its meaning. `min` and `max` are inclusive.
  */
 export type Kind =
-  /** Free text. `fault` says what is wrong with one, as the end of a sentence. */
+  /** Free text. `fault` returns an error message for an invalid text. */
   | { readonly of: "text"; readonly fault?: (text: string) => string | undefined }
-  /** One of a few words; `noun` is what they are, with its article. */
+  /**
+   * One word from a fixed list. `noun` names the words in error messages, such as "a log level".
+   */
   | { readonly of: "word"; readonly noun: string; readonly words: readonly string[] }
   | { readonly of: "flag" }
   | {
@@ -30,13 +33,13 @@ export type Kind =
     readonly of: "duration";
     readonly min: number;
     readonly max: number;
-    /** True: `ms` may be written. False: the key is held in whole seconds. */
+    /** True if the unit `ms` is allowed. Otherwise the duration must be whole seconds. */
     readonly subsecond: boolean;
     readonly none?: string;
   }
   /**
-   * An absolute path; `abstract`: or `@name`, a socket without a file; `read`: of a file that is read at the
-   * start, so that it has to be there.
+   * An absolute path. With `abstract`, the key also accepts `@name` for an abstract socket. With
+   * `read`, the broker reads the file at startup, so it must exist.
    */
   | {
     readonly of: "path";
@@ -44,27 +47,36 @@ export type Kind =
     readonly abstract?: true;
     readonly read?: true;
   }
-  /** `host:port`. */
+  /** A network address in the form `host:port`. */
   | { readonly of: "address" }
-  /** A topic filter; which wildcards and braces it may hold is the business of its owner. */
+  /**
+   * A topic filter. The check of the enclosing block decides which wildcards and braces are
+   * allowed.
+   */
   | { readonly of: "filter" }
   /** The name of a storage provider. */
   | { readonly of: "provider" }
-  /** Socket permissions: octal digits in quotes. */
+  /** File or socket permissions, written as octal digits in quotes. */
   | { readonly of: "mode" }
-  /** A list of texts. */
+  /** A list of strings. */
   | { readonly of: "texts"; readonly fault?: (text: string) => string | undefined }
-  /** The parts of an ingest table. */
+  /** The next three kinds are the columns, topic levels and indexes of an ingest table. */
   | { readonly of: "columns" }
   | { readonly of: "levels" }
   | { readonly of: "indexes" }
-  /** A mapping of keys; `optional`: its absence means something, so it is not filled in. */
+  /** A mapping of keys. A missing block is filled with defaults, unless it is `optional`. */
   | { readonly of: "block"; readonly optional?: true }
-  /** One mapping, or a list of mappings with a `name` each. */
+  /** Listeners, written as one mapping or as a list of mappings that each have a `name`. */
   | { readonly of: "listeners" }
-  /** A mapping of names that the operator chooses; `include`: or a list with `!include`. */
+  /**
+   * A mapping whose keys are names that the user chooses. With `include`, a list with `!include`
+   * items is also accepted.
+   */
   | { readonly of: "named"; readonly noun: string; readonly include?: true }
-  /** A list of mappings; `short` turns an item that is one string into its keys and values. */
+  /**
+   * A list of mappings. If `short` is set, an item may be a single string, which `short` converts
+   * into keys and values.
+   */
   | {
     readonly of: "rows";
     readonly short?: (item: string) => readonly (readonly [key: string, text: string])[];
@@ -72,26 +84,33 @@ export type Kind =
 
 export type KindOf<Of extends Kind["of"]> = Extract<Kind, { of: Of }>;
 
-/** How a default is found that is not one fixed text. */
+/** A default that depends on other settings, or that the manual describes in words. */
 export interface Derived {
-  /** For the reference: `the smaller of 100KiB and limits.max_message_size`. */
+  /**
+   * The description of the default for the manual, such as `100KiB, or max_message_size if that is
+   * smaller`.
+   */
   readonly says: string;
   /**
-   * The value in the file's own notation, from the keys beside it (`near`), from anywhere (`root`, by
-   * full path) or from the chosen name around it; undefined if those are missing or refused. Without
-   * it the key stays absent.
+   * Computes the default, in the notation of the file. `near` returns a key of the same block,
+   * `root` returns a key by its full path, and `name` is the name of the enclosing block. The
+   * result is undefined if a key that it needs is missing or invalid. Without this function, the
+   * key stays absent.
    */
   readonly of?: (
     near: (key: string) => SettingValue | undefined,
     root: (path: string) => SettingValue | undefined,
     name: string,
-    /** The text of a key, by full path, where the file has it. */
+    /** Returns the text of a key by its full path, but only if the user wrote that key. */
     written: (path: string) => string | undefined,
   ) => string | undefined;
 }
 
 export interface Key {
-  /** `*` stands for a chosen name; the keys of listeners and rows follow directly after their own. */
+  /**
+   * The full path of the key. `*` stands for a name that the user chooses. Keys inside list items
+   * have no extra segment, as in `ingest.routes.filter`.
+   */
   readonly path: string;
   readonly kind: Kind;
   /**
@@ -99,23 +118,40 @@ export interface Key {
    * `fields.ts` derives. `false` means that the key is resolved by hand.
    */
   readonly field?: string | false;
-  /** Must be written: always, or where the key `type` beside it is one of these. */
+  /**
+   * True if the key is always required, or the values of the block's `type` key for which it is
+   * required.
+   */
   readonly required?: true | readonly string[];
-  /** As it would be written in the file. Neither this nor `required`: the key may be absent. */
+  /**
+   * The default value, in the notation of the file. A key that has no default and is not required
+   * may be absent.
+   */
   readonly default?: string | Derived;
-  /** Where it applies: only where the key `type` beside it is one of these. */
+  /**
+   * The values of the block's `type` key for which this key is allowed. If unset, the key is always
+   * allowed.
+   */
   readonly only?: readonly string[];
-  /** Why a value that the kind refuses cannot be had; stands between the fault and the remedy. */
+  /**
+   * The reason for the key's restrictions. An error message prints it between the error and the
+   * suggested fix.
+   */
   readonly why?: string;
-  /** The text as it may be printed, where it can hold a secret. */
+  /**
+   * Returns a version of the value that is safe to print. It is set for keys that can contain a
+   * password.
+   */
   readonly shown?: (text: string) => string;
-  /** One sentence for the reference. */
+  /** The description of the key for the manual's configuration page. */
   readonly doc: string;
 }
 
-/** A key that exists elsewhere, or could be expected, and is refused by a sentence of its own. */
+/**
+ * A key that users may expect but that is not valid in this block. It has its own error message.
+ */
 export interface RefusedKey {
   readonly path: string;
-  /** What is wrong and what to write, after the key's name. */
+  /** The error message, which is printed after the key's name. */
   readonly says: string;
 }

@@ -1,14 +1,20 @@
-/** Short ways to write the kinds of the table, with bounds in the notation of the file. */
+/**
+ * Helpers that build the `kind` of a row in the key tables. Minimums and maximums are given in the
+ * notation of the configuration file.
+ */
 import { LONGEST_DURATION_MS, readDuration, readSize } from "../units.ts";
 import type { Kind, KindOf } from "./key.ts";
 
-/** Where no rule gives a highest value: what a Number counts exactly. */
+/**
+ * The maximum for keys that have no limit of their own. It is the largest integer that a JavaScript
+ * number holds exactly.
+ */
 const UNBOUNDED = Number.MAX_SAFE_INTEGER;
 
 export const text = { of: "text" } as const satisfies Kind;
 export const flag = { of: "flag" } as const satisfies Kind;
 export const path = { of: "path" } as const satisfies Kind;
-/** A file that is read at the start. */
+/** The path of a file that the broker reads at startup. */
 export const file = { of: "path", read: true } as const satisfies Kind;
 export const address = { of: "address" } as const satisfies Kind;
 export const filter = { of: "filter" } as const satisfies Kind;
@@ -50,7 +56,7 @@ export function size<None extends string | undefined = undefined>(
   };
 }
 
-/** A duration in whole seconds, at least one. */
+/** Returns the kind for a duration in whole seconds. The default minimum is one second. */
 export function seconds<None extends string | undefined = undefined>(
   min = "1s",
   max?: string,
@@ -59,7 +65,7 @@ export function seconds<None extends string | undefined = undefined>(
   return { of: "duration", min: ms(min), max: highest(max), subsecond: false, none: none as None };
 }
 
-/** A duration that may be written in `ms`. */
+/** Returns the kind for a duration that may be written in `ms`. */
 export function milliseconds<None extends string | undefined = undefined>(
   min: string,
   max?: string,

@@ -1,14 +1,20 @@
-/** Bounds on what clients may ask for. */
+/** The configuration keys of `broker.limits`, which limit the resources that clients can use. */
 import type { Key } from "./key.ts";
 import { block, count, milliseconds, seconds, size } from "./kinds.ts";
 import { readSize, writeSize } from "../units.ts";
 
-/** The largest packet that MQTT's four length bytes can describe is just over this. */
+/**
+ * The highest packet size limit. It is about the largest size that MQTT's four length bytes can
+ * encode.
+ */
 const LARGEST_PACKET = "256MiB";
-/** The longest string MQTT can carry. */
+/** The maximum length of an MQTT string, in bytes. */
 const LONGEST_STRING = 65_535;
 
-/** The smaller or larger of a size and `max_message_size`. */
+/**
+ * Returns a function that computes a default size. `choose` picks between the size `text` and
+ * `max_message_size`.
+ */
 function against(
   choose: (a: number, b: number) => number,
   text: string,

@@ -1,8 +1,11 @@
-/** Listening endpoints: the MQTT listeners and the operations listeners. */
+/** The configuration keys of the MQTT listeners and the operations listeners. */
 import type { Key } from "./key.ts";
 import { address, block, file, flag, listeners, optionalBlock, seconds, word } from "./kinds.ts";
 
-/** Opened when no MQTT listener is written: plain TCP on all interfaces. */
+/**
+ * The address that the broker listens on if no MQTT listener is configured: plain TCP on all
+ * interfaces.
+ */
 export const DEFAULT_MQTT_ADDRESS = ":1883";
 
 function tcpKeys(listener: string): readonly Key[] {
@@ -110,7 +113,10 @@ function mqttKeys(listener: string): readonly Key[] {
 
 const OPERATOR_FILE = "Operators of this listener, in place of broker.operations.password_file.";
 
-/** A name that stands in brackets in messages and as a value in logs. */
+/**
+ * Returns an error message if a listener name is invalid. The name appears in log lines, and in
+ * brackets in error messages.
+ */
 export function nameFault(name: string): string | undefined {
   if (name.length > 128) return "is longer than 128 characters; write a shorter name";
   // deno-lint-ignore no-control-regex
@@ -207,7 +213,7 @@ export const LISTENER_KEYS = [
   },
 ] as const satisfies readonly Key[];
 
-/** `scheme://host[:port]` and nothing else. */
+/** Returns an error message unless the origin has exactly the form `scheme://host[:port]`. */
 export function originFault(origin: string): string | undefined {
   const remedy = "write scheme://host or scheme://host:port";
   if (origin === "null" || origin.includes("*")) return `is not one page's origin; ${remedy}`;
@@ -216,7 +222,7 @@ export function originFault(origin: string): string | undefined {
   return undefined;
 }
 
-/** For the AMQP listener, which has the keys of an MQTT listener over TCP. */
+/** Returns the keys of an AMQP listener, which are the same as those of an MQTT TCP listener. */
 export function amqpListenerKeys(listener: string): readonly Key[] {
   return [nameKey(listener), ...tcpKeys(listener), ...mqttKeys(listener)];
 }

@@ -1,4 +1,4 @@
-/** The process itself and what holds for every MQTT listener. */
+/** The configuration keys of the broker process, and those that apply to all MQTT listeners. */
 import type { Key } from "./key.ts";
 import { block, file, flag, path, seconds, text, word } from "./kinds.ts";
 

@@ -1,4 +1,6 @@
-/** Keys that somebody may look for where they are not, each refused with its own sentence. */
+/**
+ * Keys that users may expect in a block where they are not valid. Each has its own error message.
+ */
 import type { RefusedKey } from "./key.ts";
 
 const GATE =

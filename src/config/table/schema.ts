@@ -1,4 +1,7 @@
-/** The one table of configuration keys, in the order of the reference and of `--output`. */
+/**
+ * Joins all key tables into one list. The manual and `--check-config --output` show the keys in
+ * this order.
+ */
 import { BRIDGE_KEYS } from "./bridges.ts";
 import { CHANNEL_KEYS } from "./channels.ts";
 import { LISTENER_KEYS } from "./listeners.ts";
@@ -23,9 +26,9 @@ export type KeyRow = (typeof ROWS)[number];
 
 export const SCHEMA: readonly Key[] = ROWS;
 
-/** The table as a tree: what may stand under a key. */
+/** A node of the key tree. Its children are the keys that are allowed under it. */
 export interface SchemaNode {
-  /** Undefined for the root and for `*`, which no row describes. */
+  /** The row that describes this node. It is undefined for the root and for `*` nodes. */
   readonly key: Key | undefined;
   readonly path: string;
   readonly children: ReadonlyMap<string, SchemaNode>;

@@ -1,4 +1,7 @@
-/** Providers, and the stores that are not channels. */
+/**
+ * The configuration keys of storage providers, retained messages, QoS 2, shared subscriptions and
+ * sessions.
+ */
 import { DEFAULT_SCHEMA, schemaNameFault, urlFault, withoutPassword } from "../postgresql_url.ts";
 import type { Derived, Key } from "./key.ts";
 import {
@@ -17,7 +20,7 @@ import {
 const SQLITE = ["sqlite"] as const;
 const POSTGRESQL = ["postgresql"] as const;
 
-/** A store or channel that names no provider is kept on the default one. */
+/** The default of every `storage` key, which is the provider named by `broker.storage.default`. */
 export const DEFAULT_PROVIDER: Required<Derived> = {
   says: "broker.storage.default",
   of: (_near, root) => {
