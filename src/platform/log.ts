@@ -1,4 +1,5 @@
 import { type Clock, toMilliseconds } from "./clock.ts";
+import { LOG_HINTS } from "./log_hints.ts";
 import { visible } from "./visible.ts";
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
@@ -86,7 +87,8 @@ export class LogfmtLog implements Log {
         if (field !== undefined) line += ` ${key}=${value(field)}`;
       }
     }
-    return line + "\n";
+    const hint = LOG_HINTS.get(msg);
+    return hint === undefined ? `${line}\n` : `${line} hint=${quoted(hint)}\n`;
   }
 }
 

@@ -2,7 +2,8 @@
 import { type Check, literals, search, type Tree } from "./tree.ts";
 
 const PAGE = "rfcs/manual/log.md";
-const SOURCES = /^src\/.*\.ts$/;
+const HINTS = /^src\/platform\/log_hints\.ts$/;
+const SOURCES = /^src\/(?!platform\/log_hints).*\.ts$/;
 const STRING = /"((?:[^"\\\n]|\\.)*)"/g;
 const WARNS = String.raw`(?<!console)\.(?:warn|error)|\blog\[[^\]]+\]|\blogAnd(?:Retry|Wait)`;
 /** The first argument of a call, which may choose among several texts, and a level behind it. */
@@ -47,7 +48,8 @@ export const logMessages: Check = (tree) => {
   }
   const sources = new Map([...tree].map(([path, source]) => [path, joined(source)]));
   const written = new Set([...literals(sources, SOURCES)].map(({ text }) => text));
-  for (const { place, match: [, message] } of rows) {
+  const hinted = search(tree, HINTS, /\[\s*"(.+?)",\s/g);
+  for (const { place, match: [, message] } of [...rows, ...hinted]) {
     if (!written.has(message)) findings.push(`${place} the broker does not say "${message}"`);
   }
   return findings;

@@ -189,7 +189,7 @@ Deno.test("02b 17 SIGHUP takes everything over, and with any one file bad nothin
   );
   reloaded.write({ ...first, "saguin.yaml": limited });
   await reloaded.reload(/msg="log level" from=info to=info/);
-  const waits = /level=WARN .* waits for a restart" keys=1 first=limits\.max_keepalive$/;
+  const waits = /level=WARN .* waits for a restart" keys=1 first=limits\.max_keepalive hint=/;
   await broker.line(waits);
   using connected = await WireClient.connected(broker.port, {
     clientId: "stays",

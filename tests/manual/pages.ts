@@ -16,7 +16,8 @@ export interface Example {
 
 /** The README and every page of the manual, relative to the repository. */
 export function pages(): string[] {
-  const manual = [...Deno.readDirSync(ROOT + "rfcs/manual")].map(({ name }) => name).sort();
+  const manual = [...Deno.readDirSync(ROOT + "rfcs/manual")].map(({ name }) => name)
+    .filter((name) => name.endsWith(".md")).sort();
   return ["README.md", ...manual.map((name) => `rfcs/manual/${name}`)];
 }
 

@@ -67,3 +67,16 @@ Deno.test("05 12.1 what a client chose can neither end a line nor turn it round"
     "",
   ]);
 });
+
+Deno.test("a message that is hard to understand keeps its text and ends with a hint", () => {
+  const disk = new FullDisk();
+  const log = new LogfmtLog("b", "info", systemClock, lineWriter(disk));
+  log.warn("what the file says otherwise than at the start waits for a restart", { keys: 1 });
+  log.warn("refused a publish", { code: 135 });
+  assert.deepEqual(disk.lines(), [
+    'WARN "what the file says otherwise than at the start waits for a restart" keys=1 ' +
+    'hint="These changed settings need a restart."',
+    'WARN "refused a publish" code=135',
+    "",
+  ]);
+});
