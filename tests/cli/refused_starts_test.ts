@@ -6,6 +6,7 @@ import {
   runToEnd,
   temporaryPlace,
 } from "../support/broker_process.ts";
+import { openDatabase } from "../support/database.ts";
 
 const CHANNELS = "readings:\n  type: append";
 
@@ -68,10 +69,9 @@ Deno.test("a refused start: the port is in use, and no database is created", asy
 
 Deno.test("S89 a refused start: the database is of another user_version", async () => {
   const place = temporaryPlace();
-  const made = await new Deno.Command("sqlite3", {
-    args: [place.database, "CREATE TABLE records(x); PRAGMA user_version = 19;"],
-  }).output();
-  assert.equal(made.code, 0);
+  const database = openDatabase(place.database);
+  database.exec("CREATE TABLE records(x); PRAGMA user_version = 19;");
+  database.close();
   const bytes = Deno.readFileSync(place.database);
   const outcome = await refusedStart(place, configurationText(place, { channels: CHANNELS }));
   assertRefused(outcome, place.database, "version 19", "version 20");

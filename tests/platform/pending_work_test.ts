@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { PendingWork } from "../../src/platform/pending_work.ts";
+import { seeded } from "../support/random.ts";
 
 Deno.test("A77 a wait ends exactly when the work that began before it has ended, well or not", async () => {
   const step = fc.tuple(fc.constantFrom("begin", "wait", "resolve", "reject"), fc.nat());
@@ -29,6 +30,6 @@ Deno.test("A77 a wait ends exactly when the work that began before it has ended,
         }
       }
     }),
-    { seed: 24, numRuns: 50 },
+    { seed: seeded("pending work").seed | 0, numRuns: 50 },
   );
 });

@@ -4,6 +4,7 @@ import * as fc from "fast-check";
 import { certificatesIn } from "../../src/platform/tls/certificate.ts";
 import { verifyChain } from "../../src/platform/tls/verifier.ts";
 import { Certified, der } from "../support/certificates.ts";
+import { seeded } from "../support/random.ts";
 
 const root = Certified.authority("root");
 
@@ -61,7 +62,7 @@ Deno.test("R20 a certificate with any changed byte, or in another encoding, is r
     fc.asyncProperty(places, fc.integer({ min: 1, max: 255 }), (at, bits) => {
       assert.ok(faultOf([own.with(at, own[at] ^ bits)], "db"));
     }),
-    { seed: 1, numRuns: 500 },
+    { seed: seeded("verifier").seed | 0, numRuns: 500 },
   );
   assert.equal(faultOf([Uint8Array.of(0x30, 0x83, 0, ...own.subarray(2))], "db"), "cannot be read");
   assert.equal(faultOf([Uint8Array.of(...own, 5, 0)], "db"), "cannot be read");

@@ -429,21 +429,27 @@ Deno.test("02a 13.2 a client that stops reading holds its backlog here, is timed
 });
 
 Deno.test("a client whose publishes wait is not read ahead of, over TLS as over TCP", async () => {
-  const { broker, port } = await start({ listener: (place) => tlsKeys(place, "server", server()) });
+  const { broker, port } = await start(
+    { listener: (place) => tlsKeys(place, "server", server()) },
+    "publish_rate: 1",
+  );
   await using _ = broker;
-  const conn = await tlsConnection(port("listener"), { trust: authority });
-  const client = WireClient.over(conn);
+  using client = await tlsClient(port("listener"), { trust: authority });
   await client.connect({ clientId: "fast" });
   await client.expectConnack();
-  const before = broker.residentBytes();
+  // The rate makes the publishes wait, so the writes have to stall once the socket buffers are full.
   const payload = new Uint8Array(512 * 1024);
-  for (let i = 0; i < 100; i++) {
-    await client.publish({ topic: "nobody", payload, qos: 1, packetId: i + 1 });
-    await client.expectPuback(i + 1);
-  }
-  const grown = (broker.residentBytes() - before) / 1024 / 1024;
-  assert.ok(grown < 80, `memory grew by ${grown} MiB`);
-  client.close();
+  const most = 200;
+  let written = 0;
+  let killed = false;
+  const writing = (async () => {
+    for (; written < most; written++) await client.publish({ topic: "nobody", payload, qos: 0 });
+  })().catch((error) => assert.ok(killed, error));
+  for (let before = -1; before !== written; await sleep(500)) before = written;
+  assert.ok(written < most, `the broker took all ${most / 2} MiB`);
+  killed = true;
+  await broker.kill();
+  await writing;
 });
 
 Deno.test("02a 16.3 a bad file stops the start before a port opens, naming listener, key and file", async () => {

@@ -15,6 +15,7 @@ import type { ServerPacket } from "../../support/mqtt_bytes.ts";
 import { Receiver } from "../../support/receiver.ts";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
+import { seeded } from "../../support/random.ts";
 
 const CHANNELS = `
 events:
@@ -408,6 +409,6 @@ Deno.test("D11.15 D11.22 QoS 2 arrives once and in order, whatever is lost in ki
         await house[Symbol.asyncDispose]();
       }
     }),
-    { seed: 24, numRuns: 12, endOnFailure: true },
+    { seed: seeded("QoS 2 readers").seed | 0, numRuns: 12, endOnFailure: true },
   );
 });

@@ -16,6 +16,7 @@ import {
 import { gets, lagOf, member, sought } from "../../support/groups.ts";
 import { type House, overBoth, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
+import { seeded } from "../../support/random.ts";
 
 const CONFIG = { snapshots: true, channels: "log:\n  type: append" };
 const GROUP = "$share/g/log/x";
@@ -252,7 +253,7 @@ Deno.test("D9.28 a position with more records done leaves exactly the others ope
         assert.equal(done[at - 1] === true, at < 5 || first.includes(at) || second.includes(at));
       }
     }),
-    { seed: 1 },
+    { seed: seeded("groups at QoS 2").seed | 0 },
   );
 });
 

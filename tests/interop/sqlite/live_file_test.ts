@@ -1,6 +1,12 @@
 import assert from "node:assert/strict";
 import { type StorageFailure, type StoreSpec } from "../../../src/storage/contract.ts";
-import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
+import {
+  appendRow,
+  inTempDir,
+  message,
+  publish,
+  withProvider,
+} from "../../storage/sqlite/support/provider.ts";
 import { openDatabase } from "../../support/database.ts";
 
 const SPECS: StoreSpec[] = [{ channel: "readings", kind: "append" }];
@@ -74,10 +80,13 @@ Deno.test("X36 S119 a writer that dies fails what it was given and what waits, a
       ));
     }, {
       spawn: (name) => {
-        const worker = new Worker(new URL("./support/worker_entry.ts", import.meta.url), {
-          type: "module",
-          name,
-        });
+        const worker = new Worker(
+          new URL("../../storage/sqlite/support/worker_entry.ts", import.meta.url),
+          {
+            type: "module",
+            name,
+          },
+        );
         workers.push(worker);
         return worker;
       },

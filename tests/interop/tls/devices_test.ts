@@ -5,19 +5,19 @@ import { once } from "node:events";
 import { connect as connectTcp } from "node:net";
 import { Duplex } from "node:stream";
 import { connect } from "node:tls";
-import { tlsClient } from "../mqtt/listeners/clients.ts";
-import { BrokerProcess, configurationText, runToEnd } from "../support/broker_process.ts";
-import type { Certified } from "../support/certificates.ts";
+import { tlsClient } from "../../mqtt/listeners/clients.ts";
+import { BrokerProcess, configurationText, runToEnd } from "../../support/broker_process.ts";
+import type { Certified } from "../../support/certificates.ts";
 import {
   encodeConnect,
   encodeDisconnect,
   encodePublish,
   encodeSubscribe,
   join,
-} from "../support/mqtt_bytes.ts";
-import { freePort } from "../support/ports.ts";
-import { devices, servers, tls, write } from "../support/tls_listeners.ts";
-import { sleep, until, within } from "../support/wait.ts";
+} from "../../support/mqtt_bytes.ts";
+import { freePort } from "../../support/ports.ts";
+import { devices, servers, tls, write } from "../../support/tls_listeners.ts";
+import { sleep, until, within } from "../../support/wait.ts";
 
 function start(port: number, clients?: Certified): Promise<BrokerProcess> {
   return BrokerProcess.start((place) =>

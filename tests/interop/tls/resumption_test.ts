@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
-import type { Certified } from "../support/certificates.ts";
-import { freePort } from "../support/ports.ts";
-import { devices, others, servers, tls, write } from "../support/tls_listeners.ts";
-import { within } from "../support/wait.ts";
+import { BrokerProcess, configurationText, type Place } from "../../support/broker_process.ts";
+import type { Certified } from "../../support/certificates.ts";
+import { freePort } from "../../support/ports.ts";
+import { devices, others, servers, tls, write } from "../../support/tls_listeners.ts";
+import { within } from "../../support/wait.ts";
 
 /** Handshakes as openssl does them, with the session kept between them. */
 class Handshakes {
