@@ -1,11 +1,11 @@
 /**
  * Runs test files side by side, one process each, because most of a test's time is waiting.
- * SAGUIN_LANES says how many run at once.
+ * SAGUIN_LANES says how many run at once. SAGUIN_VERBOSE=1 also prints the output of files that pass.
  */
 import { HIGHEST, LOWEST } from "./ports.ts";
 
 const LANES = Number(Deno.env.get("SAGUIN_LANES") ?? "4");
-const SLOWEST_NAMED = 10;
+const VERBOSE = Deno.env.get("SAGUIN_VERBOSE") === "1";
 
 export interface TestFile {
   /** How the summary names the file. */
@@ -15,49 +15,67 @@ export interface TestFile {
   readonly cwd?: string;
 }
 
-/** Runs one file and prints its output in one piece when it has ended. */
-async function runFile({ name, args, cwd }: TestFile, ports: string) {
+interface FileResult {
+  readonly name: string;
+  readonly success: boolean;
+  readonly passed: number;
+  readonly failed: number;
+}
+
+/** The last line of `deno test`, such as `ok | 3 passed (8 steps) | 0 failed (1s)`. */
+const SUMMARY = /^(?:ok|FAILED) \| (\d+) passed[^|]*\| (\d+) failed.*$/m;
+
+/** Runs one file and prints one line. If the file fails, its whole output follows. */
+async function runFile({ name, args, cwd }: TestFile, ports: string): Promise<FileResult> {
   // The output goes to a file: a server that a failed test left behind would keep a pipe open.
-  const printed = Deno.makeTempFileSync({ prefix: "saguin-test-" });
+  const path = Deno.makeTempFileSync({ prefix: "saguin-test-" });
   const from = performance.now();
   const { success } = await new Deno.Command("sh", {
-    args: ["-c", 'exec "$@" >"$0" 2>&1', printed, Deno.execPath(), ...args],
+    args: ["-c", 'exec "$@" >"$0" 2>&1', path, Deno.execPath(), ...args],
     cwd,
-    env: { SAGUIN_PORTS: ports },
+    env: { SAGUIN_PORTS: ports, NO_COLOR: "1" },
     stdin: "null",
   }).spawn().status;
-  const heading = cwd === undefined ? "" : `${name}:\n`;
-  console.log(heading + Deno.readTextFileSync(printed).trimEnd());
-  Deno.removeSync(printed);
-  return { name, seconds: (performance.now() - from) / 1000, success };
+  const output = Deno.readTextFileSync(path);
+  Deno.removeSync(path);
+  const [, passed = "0", failed = "0"] = SUMMARY.exec(output) ?? [];
+  const time = `${secondsSince(from)} s`.padStart(6);
+  console.log(`${success ? "ok    " : "FAILED"} ${passed.padStart(4)} passed ${time}  ${name}`);
+  if (!success || VERBOSE) console.log(output.replace(SUMMARY, "").trimEnd() + "\n");
+  // A file can fail outside its tests, for example at an import.
+  const failures = success ? 0 : Math.max(1, Number(failed));
+  return { name, success, passed: Number(passed), failed: failures };
+}
+
+function secondsSince(from: number): string {
+  return ((performance.now() - from) / 1000).toFixed(0);
 }
 
 /**
- * Starts the files in the given order, each lane with ports of its own. Then names the slowest files
- * and those that failed. Returns whether all passed.
+ * Starts the files in the given order, each lane with ports of its own. Then names the files that
+ * failed, and prints the total in the form of `deno test`. Returns whether all passed.
  */
 export async function runSideBySide(files: readonly TestFile[]): Promise<boolean> {
   if (!Number.isInteger(LANES) || LANES < 1) {
     throw new Error("write SAGUIN_LANES as a whole number from 1 on");
   }
   if (files.length === 0) throw new Error("name at least one test file");
+  const from = performance.now();
   const waiting = [...files];
-  const ended: Awaited<ReturnType<typeof runFile>>[] = [];
+  const results: FileResult[] = [];
   const ports = Math.floor((HIGHEST - LOWEST) / LANES);
   await Promise.all(Array.from({ length: LANES }, async (_, lane) => {
     const lowest = LOWEST + lane * ports;
     for (let file = waiting.shift(); file !== undefined; file = waiting.shift()) {
-      ended.push(await runFile(file, `${lowest}-${lowest + ports}`));
+      results.push(await runFile(file, `${lowest}-${lowest + ports}`));
     }
   }));
 
-  console.log("\nThe slowest files:");
-  ended.sort((a, b) => b.seconds - a.seconds);
-  for (const { name, seconds } of ended.slice(0, SLOWEST_NAMED)) {
-    console.log(`${seconds.toFixed(0).padStart(5)} s  ${name}`);
-  }
-  const failed = ended.filter(({ success }) => !success);
-  for (const { name } of failed) console.log(`FAILED: ${name}`);
-  console.log(`${ended.length - failed.length} of ${ended.length} test files ended well`);
-  return failed.length === 0;
+  const failedFiles = results.filter(({ success }) => !success);
+  for (const { name } of failedFiles) console.log(`FAILED: ${name}`);
+  const sum = (count: "passed" | "failed") => results.reduce((all, each) => all + each[count], 0);
+  const total = `${sum("passed")} passed | ${sum("failed")} failed`;
+  const verdict = failedFiles.length === 0 ? "ok" : "FAILED";
+  console.log(`${verdict} | ${total} (${results.length} files, ${secondsSince(from)} s)`);
+  return failedFiles.length === 0;
 }
