@@ -66,7 +66,7 @@ export class SystemTopics {
       const message = messageOf(topic, value);
       const grant = session.grant(message);
       if (grant === undefined || !own.some((filter) => matches(filter, topic))) continue;
-      if (this.#lastSent.get(topic) !== value) this.#told.delete(topic);
+      if (this.#lastSent.get(topic) !== value) this.#lastSent.delete(topic);
       liveQueues.of(session)!.offer(message, { ...grant, retainAsPublished: true }, 0);
     }
   }
