@@ -85,4 +85,10 @@ async function releasedCheck(`,
     detail: "How often the proper client is answered meanwhile depends on the machine's speed.",
     replace: [["trips > 100", "trips > 0"]],
   },
+  {
+    file: "mqtt/doors/ws_door_test.ts",
+    reason: "a reworded error",
+    detail: "The reason for a refused origin uses the word listener.",
+    replace: [["allowed_origins of the door", "allowed_origins of the listener"]],
+  },
 ];
