@@ -1,4 +1,4 @@
-/** `--acl`: what a user may do, and which line of the ACL file says so. */
+/** Implements `--acl`, which shows a user's permissions and the ACL entry that grants them. */
 import { Acl } from "../auth/acl/acl.ts";
 import type { UserEntry } from "../auth/acl/document.ts";
 import {
@@ -21,9 +21,9 @@ import { atOnce } from "../platform/steps.ts";
 
 export interface AclCommand {
   readonly kind: "acl";
-  /** The broker's configuration, which names the ACL file. */
+  /** The path of the broker's configuration file, which names the ACL file. */
   readonly file: string;
-  /** Undefined: users come in on standard input, one a line. */
+  /** The user to look up. If it is undefined, users are read from standard input, one per line. */
   readonly user: string | undefined;
   readonly clientId: string | undefined;
   readonly json: boolean;
@@ -39,7 +39,7 @@ export interface AclStreams {
 const DONE = 0;
 const REFUSED = 1;
 
-/** Returns the exit code: 0 answered, 1 refused. */
+/** Runs `--acl`. Returns the exit code: 0 on success, or 1 if a file or the input is invalid. */
 export async function aclCommand(command: AclCommand, on: AclStreams): Promise<number> {
   const loading = loadConfiguration(command.file, on.options);
   if ("findings" in loading) {
@@ -91,7 +91,10 @@ export async function aclCommand(command: AclCommand, on: AclStreams): Promise<n
 
 // ------------------------------------------------------------------------------- users on stdin
 
-/** A user, and a client id after a tab; after a blank where there is no tab. */
+/**
+ * Splits an input line into a user name and an optional client id. The separator is the first tab,
+ * or the first space if there is no tab.
+ */
 function readSubject(line: string): readonly [user: string, clientId: string | undefined] {
   const tab = line.indexOf("\t");
   const at = tab < 0 ? line.indexOf(" ") : tab;
@@ -145,7 +148,10 @@ function cell(value: string | number): string {
   return plain(String(value));
 }
 
-/** What a rule denies stands among its verbs, where there is no column of its own. */
+/**
+ * Returns the verbs of a rule, followed by its denials in the form `deny:NAME`. The tab-separated
+ * output has no column for denials.
+ */
 function verbsOf({ verbs, denies }: GrantRow): readonly string[] {
   return [...verbs, ...denies.map((feature) => `deny:${feature}`)];
 }

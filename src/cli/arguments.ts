@@ -1,4 +1,4 @@
-/** The command line as one command, or one sentence about what is wrong with it. */
+/** Parses the command line into a command, or into a one-sentence error message. */
 import { parseArgs } from "node:util";
 import { nearestName } from "../config/unknown.ts";
 import { plain } from "../config/finding.ts";
@@ -31,8 +31,8 @@ export type Command =
   | { readonly kind: "help" };
 
 /**
- * Reads the arguments after the program's name. One and two leading dashes are the same; `--` ends the
- * flags.
+ * Parses the arguments that follow the program name. A flag may have one or two leading dashes, and
+ * `--` ends the flags.
  */
 export function readArguments(argv: readonly string[]): Command | { readonly refusal: string } {
   const { tokens } = parseArgs({
@@ -53,7 +53,8 @@ export function readArguments(argv: readonly string[]): Command | { readonly ref
     if (flag === undefined) return { refusal: unknownFlag(argv[token.index].split("=", 1)[0]) };
     const says = `--${flag.name}`;
     if (given.has(flag.name)) return { refusal: `${says} is given twice; give it once` };
-    // Beside --from-mosquitto the switch has a directory, which may be written with an =.
+    // With --from-mosquitto, --output takes a directory, which may be written as
+    // --output=DIRECTORY.
     const moves = tokens.some((other) =>
       other.kind === "option" && other.name === "from-mosquitto"
     );
@@ -139,8 +140,8 @@ function command(
 }
 
 /**
- * What follows the verb of `--passwd` is no flag, whatever it looks like: a password may begin with a
- * dash, and a message about an unknown flag would show it.
+ * Inserts `--` after the verb of `--passwd`, so that the remaining arguments are never parsed as
+ * flags. A password may begin with a dash, and an error about an unknown flag would print it.
  */
 function behindPasswd(argv: readonly string[]): readonly string[] {
   const end = argv.indexOf("--");
@@ -154,7 +155,10 @@ function behindPasswd(argv: readonly string[]): readonly string[] {
   return [...argv.slice(0, behind), "--", ...operands];
 }
 
-/** In `--check-config --output FILE` the switch is not the file: it changes places with the flag. */
+/**
+ * Moves flags without a value in front of a flag that takes one. In `--check-config --output FILE`,
+ * `--output` would otherwise be read as the file name.
+ */
 function switchesFirst(args: string[]): string[] {
   const flagAt = (i: number) => FLAGS.find(({ name }) => args[i] === `--${name}`);
   for (let i = 0; i + 1 < args.length && args[i] !== "--"; i++) {
@@ -165,7 +169,7 @@ function switchesFirst(args: string[]): string[] {
   return args;
 }
 
-/** What fingers type: the only flags of one letter. */
+/** The only single-letter flags. Users try these out of habit. */
 const SHORT: ReadonlyMap<string, string> = new Map([
   ["-h", "--help"],
   ["-?", "--help"],
@@ -173,7 +177,10 @@ const SHORT: ReadonlyMap<string, string> = new Map([
   ["-V", "--version"],
 ]);
 
-/** `-config` is `--config`, and `-h` and `-v` are what they are everywhere. */
+/**
+ * Rewrites flags with one dash to their long form. For example, `-config` becomes `--config` and
+ * `-h` becomes `--help`.
+ */
 function twoDashes(argv: readonly string[]): string[] {
   const end = argv.indexOf("--");
   return argv.map((argument, i) => {

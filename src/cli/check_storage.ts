@@ -1,6 +1,6 @@
 /**
- * `--check-storage`: holds what a provider keeps against itself. Reads only, reads no configuration, and
- * does not mind a broker that runs on it.
+ * Implements `--check-storage`, which checks a provider's stored data for inconsistencies. It
+ * changes nothing, needs no configuration file, and can run while a broker uses the storage.
  */
 import { plain } from "../config/finding.ts";
 import { checkDatabase } from "../storage/check/check_database.ts";
@@ -21,7 +21,10 @@ export interface CheckStreams {
 const DONE = 0;
 const FOUND = 1;
 
-/** Returns the exit code: 0 when nothing was found, 1 when something was or nothing could be read. */
+/**
+ * Runs `--check-storage`. Returns the exit code: 0 if the data is consistent, or 1 if it has errors
+ * or cannot be read.
+ */
 export async function checkStorage(
   source: string | Target,
   on: CheckStreams,

@@ -1,6 +1,9 @@
 import { sqliteCode } from "../storage/lock.ts";
 
-/** Whether the system or SQLite says this of a file: a sentence for the operator, and no fault of ours. */
+/**
+ * Returns true if the error comes from the operating system or from SQLite. Such an error is shown
+ * to the user as a message, and is not a bug in the broker.
+ */
 export function isFileError(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
   return error.name in Deno.errors || sqliteCode(error) !== undefined;

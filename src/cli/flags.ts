@@ -1,12 +1,15 @@
-/** Every flag of the command line. */
+/** Defines the command-line flags and the help text. */
 
 export interface Flag {
   readonly name: string;
-  /** What follows it, for the help text; empty when nothing does. */
+  /** The flag's arguments as the help text shows them. It is empty if the flag takes none. */
   readonly operands: string;
-  /** One a command line; the others go with a command. */
+  /**
+   * True if the flag is a command, and false if it is an option of a command. A command line has
+   * exactly one command.
+   */
   readonly command: boolean;
-  /** Commands it goes with, for a flag that is none itself. */
+  /** For an option, the commands that accept it. */
   readonly with?: readonly string[];
   readonly doc: string;
 }
@@ -123,7 +126,7 @@ export const FLAGS: readonly Flag[] = [
   { name: "help", operands: "", command: true, doc: "print this text" },
 ];
 
-/** The text of `--help`. */
+/** Returns the text that `--help` prints. */
 export function helpText(): string {
   const rows = FLAGS.map((flag): readonly [string, string] => [
     `--${flag.name}${flag.operands === "" ? "" : ` ${flag.operands}`}`,

@@ -1,4 +1,7 @@
-/** `--from-mosquitto`: reads an installation, changes nothing of it, and writes ours into a directory. */
+/**
+ * Implements `--from-mosquitto`, which translates a mosquitto installation and writes the result
+ * into a directory. The mosquitto files are not changed.
+ */
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path/posix";
 import type { Credentials } from "../auth/credentials.ts";
@@ -32,11 +35,17 @@ interface CheckedConfiguration {
 export interface MoveOptions {
   readonly stdout: (text: string) => void;
   readonly stderr: (text: string) => void;
-  /** As `--check-config`; undefined, with the findings printed, where it refuses. */
+  /**
+   * Validates a configuration file as `--check-config` does. If the file is invalid, prints the
+   * errors and returns undefined.
+   */
   readonly check: (file: string) => CheckedConfiguration | undefined;
 }
 
-/** Returns the exit code: 0 when what was written can be started, whatever had to be said of it. */
+/**
+ * Runs `--from-mosquitto`. Returns the exit code, which is 0 if the broker can start with the
+ * written files, even if notes were printed.
+ */
 export async function fromMosquitto(
   command: FromMosquittoCommand,
   on: MoveOptions,
@@ -70,7 +79,7 @@ export async function fromMosquitto(
     const checked = on.check(file);
     if (checked === undefined) {
       return refuse(
-        "the files are written, without retained messages and sessions, and need the mending above",
+        "the files are written, without retained messages and sessions, and need the fixes listed above",
       );
     }
     if (carried !== undefined) {

@@ -1,6 +1,12 @@
-/** What a command reads from its operator: the lines of standard input, and a password nobody sees. */
+/**
+ * Reads the input of commands: lines from standard input, and passwords that are typed without
+ * echo.
+ */
 
-/** Longest line that is taken; names and filters end at half of it. */
+/**
+ * The maximum length of an input line in bytes. It is twice the maximum length of a user name or a
+ * topic filter.
+ */
 const LONGEST_LINE = 128 * 1024;
 
 const NEWLINE = 0x0a;
@@ -10,21 +16,26 @@ const END_OF_INPUT = 0x04;
 const BACKSPACE = 0x08;
 const DELETE = 0x7f;
 
-/** Standard input holds a line that no name and no filter could be. */
+/** Thrown if a line of standard input is longer than any valid name or filter. */
 export class LineTooLong extends Error {}
 
 export interface Input {
-  /** Standard input line by line, without line ends. @throws LineTooLong */
+  /**
+   * Yields the lines of standard input without their line endings.
+   * @throws LineTooLong if a line exceeds the maximum length
+   */
   lines(): AsyncIterable<string>;
   /**
-   * Asks for a line after each prompt and shows none of them, not even what is typed between two;
-   * undefined when the operator gave up. What is no terminal is asked nothing: its lines are taken as
-   * they come, at least one and at most one a prompt, since nobody mistypes into a pipe.
+   * Shows each prompt and reads one line for it. Echo stays off from the first prompt to the last.
+   * Returns undefined if the user cancels.
+   *
+   * If standard input is not a terminal, no prompts are shown. This then reads at least one line
+   * and at most one per prompt, because piped input needs no confirmation.
    */
   secrets(prompts: readonly string[]): Promise<readonly string[] | undefined>;
 }
 
-/** The streams of the process. */
+/** Reads from the real standard input of the process. */
 export class TerminalInput implements Input {
   readonly #bytes = new InputBytes(Deno.stdin);
 
@@ -38,7 +49,8 @@ export class TerminalInput implements Input {
 
   async secrets(prompts: readonly string[]): Promise<readonly string[] | undefined> {
     if (!Deno.stdin.isTerminal()) return await this.#piped(prompts.length);
-    // Before the first prompt: what is typed as soon as it is seen would be echoed otherwise.
+    // Turn echo off before the first prompt is shown. Otherwise characters typed right after the
+    // prompt could be echoed.
     Deno.stdin.setRaw(true);
     try {
       const lines: string[] = [];
@@ -65,7 +77,10 @@ export class TerminalInput implements Input {
     return lines.length === 0 ? undefined : lines;
   }
 
-  /** A line in raw mode, where what the terminal did with keys is done here. */
+  /**
+   * Reads one line in raw mode. The terminal does no line editing in that mode, so this method
+   * handles Backspace, Ctrl-C and Ctrl-D.
+   */
   async #typed(): Promise<string | undefined> {
     const line: number[] = [];
     for (;;) {
@@ -93,7 +108,7 @@ function text(bytes: readonly number[]): string {
   return new TextDecoder().decode(Uint8Array.from(bytes));
 }
 
-/** Bytes of a stream, with what was read ahead kept for the next call. */
+/** A buffered reader that returns single bytes or lines from a stream. */
 export class InputBytes {
   #chunk = new Uint8Array(0);
   #at = 0;
@@ -110,7 +125,7 @@ export class InputBytes {
     return this.#chunk[this.#at++];
   }
 
-  /** The rest of a line; undefined when nothing is left. */
+  /** Reads up to the end of the current line. Returns undefined at the end of the input. */
   async line(): Promise<string | undefined> {
     const line: number[] = [];
     for (;;) {

@@ -1,4 +1,7 @@
-/** What the process does for its command line; the broker itself comes in as `start`. */
+/**
+ * Dispatches the command line to its command. The function that runs the broker is passed in as
+ * `start`.
+ */
 import {
   type Credentials,
   listenersWithoutIdentity,
@@ -27,8 +30,9 @@ import { bindingWarnings } from "../auth/acl/binding_warnings.ts";
 
 export interface Dependencies {
   /**
-   * Runs a broker until it stops; the exit code. Throws before anything listens when it cannot start:
-   * the message says what and where in one sentence.
+   * Runs a broker until it stops, and returns the exit code.
+   * @throws Error with a one-sentence message if the broker cannot start. No listener is open at
+   *   that point.
    */
   readonly start: (
     configuration: Configuration,
@@ -39,9 +43,12 @@ export interface Dependencies {
   readonly stdout: (text: string) => void;
   readonly stderr: (text: string) => void;
   readonly input: Input;
-  /** Starts a storage worker; absent where files are not real. */
+  /** Starts a worker thread. It is absent in tests that use no real files. */
   readonly spawn?: (name: string) => Worker;
-  /** Sentences about the folders that are not there; absent where files are not real. */
+  /**
+   * Returns a warning for each configured directory that does not exist. It is absent in tests that
+   * use no real files.
+   */
   readonly missingFolders?: typeof missingFolders;
   readonly options: LoadOptions;
 }
@@ -49,7 +56,7 @@ export interface Dependencies {
 const DONE = 0;
 const REFUSED = 1;
 
-/** The streams of the process, and the real files. */
+/** Returns the dependencies that use the real standard streams and the real file system. */
 export function realDependencies(
   start: Dependencies["start"],
   emptyDatabaseBytes: number,
@@ -68,14 +75,15 @@ export function realDependencies(
   };
 }
 
-/** Carries out one command line. Returns the exit code: 0 done, 1 refused. */
+/** Runs one command line. Returns the exit code: 0 on success, or 1 on failure. */
 export async function main(argv: readonly string[], on: Dependencies): Promise<number> {
   const command = readArguments(argv);
   if ("refusal" in command) {
     on.stderr(`saguin: ${command.refusal}\n`);
     return REFUSED;
   }
-  // What only one command needs is loaded by it: a broker would carry it for as long as it runs.
+  // Each command's module is imported on demand. Otherwise a running broker would keep all of them
+  // in memory.
   switch (command.kind) {
     case "version":
       on.stdout(`${versionLine()}\n`);
@@ -115,17 +123,23 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
   }
 }
 
-/** What a command line's configuration says, with the files it names about users and certificates. */
+/** A loaded configuration, together with the credentials from the files that it names. */
 interface Loaded {
   readonly configuration: Configuration;
   readonly settings: Settings;
   readonly credentials: Credentials;
   readonly harmless?: string;
-  /** What is wrong with the files that it names; empty when nothing is. */
+  /**
+   * The error report for the files that the configuration names. It is empty if they have no
+   * errors.
+   */
   readonly findings: string;
 }
 
-/** Only the findings when the configuration itself is wrong. */
+/**
+ * Loads a configuration and checks the files that it names. If the configuration itself is invalid,
+ * returns only the error report.
+ */
 function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings"> {
   const loading = loadConfiguration(file, on.options, true);
   if ("findings" in loading) return loading;
@@ -145,7 +159,10 @@ function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings">
   return { ...loading, credentials, findings: findings.empty ? "" : findings.report(file) };
 }
 
-/** The findings, or a summary; with `output` the whole document, and the summary beside it. */
+/**
+ * Runs `--check-config`, which prints the errors or a summary. With `output`, it prints the full
+ * configuration to standard output and the summary to standard error.
+ */
 function checkConfig(file: string, output: boolean, on: Dependencies): number {
   const loaded = load(file, on);
   if (!("configuration" in loaded)) {
@@ -180,7 +197,7 @@ function summaryOf(file: string, configuration: Configuration): string {
   return summary + new BridgeRoutes(configuration).summary();
 }
 
-/** What a start logs as a warning, and a check says beside its summary. */
+/** Prints, for `--check-config`, the warnings that the broker would log at startup. */
 function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
   for (const sentence of on.missingFolders?.(configuration) ?? []) {
     on.stderr(`warning: ${plain(sentence)}\n`);
@@ -207,7 +224,10 @@ function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
   }
 }
 
-/** A refusal is told twice: whole on standard error, and as a line for whoever watches the log. */
+/**
+ * Loads the configuration and runs the broker. A startup error is reported twice: in full on
+ * standard error, and as one line in the log.
+ */
 async function run(file: string, readyFile: string | undefined, on: Dependencies): Promise<number> {
   const loaded = load(file, on);
   let error = loaded.findings.trim().replace(/\n */g, " ");
@@ -226,7 +246,10 @@ async function run(file: string, readyFile: string | undefined, on: Dependencies
   return REFUSED;
 }
 
-/** What can go wrong in a start is one sentence; what cannot is a fault of ours, with its stack. */
+/**
+ * Formats a startup error. An expected error gives only its message. Any other error is a bug and
+ * gives its stack trace.
+ */
 function failure(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const expected = error instanceof StorageFailure || error.constructor === Error ||

@@ -1,6 +1,7 @@
 /**
- * `--snapshots-to-sqlite` and `--sqlite-to-snapshots`: move what a stopped broker kept from one kind of
- * provider to the other. They read no configuration.
+ * Implements `--snapshots-to-sqlite` and `--sqlite-to-snapshots`, which move the data of a stopped
+ * broker between a memory provider and a SQLite provider. These commands need no configuration
+ * file.
  */
 import { plain } from "../config/finding.ts";
 import { systemClock } from "../platform/clock.ts";
@@ -45,7 +46,10 @@ export interface MigrateStreams {
 const DONE = 0;
 const REFUSED = 1;
 
-/** Returns the exit code: 0 when something was there and all of it was moved, else 1. */
+/**
+ * Runs the migration. Returns the exit code: 0 if there was data and all of it was moved, otherwise
+ * 1.
+ */
 export async function migrate(
   { flag, from, into }: MigrateCommand,
   on: MigrateStreams,

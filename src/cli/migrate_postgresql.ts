@@ -1,4 +1,7 @@
-/** `--sqlite-to-postgresql` and `--postgresql-to-sqlite`. They read no configuration. */
+/**
+ * Implements `--sqlite-to-postgresql` and `--postgresql-to-sqlite`. These commands need no
+ * configuration file.
+ */
 import { plain } from "../config/finding.ts";
 import { systemClock } from "../platform/clock.ts";
 import { StorageFailure } from "../storage/contract.ts";
@@ -12,7 +15,10 @@ import type { MigrateStreams } from "./migrate.ts";
 import type { PostgresqlMigration } from "./postgresql_arguments.ts";
 import { ProgressLine } from "./progress_line.ts";
 
-/** Returns the exit code: 0 when everything was moved, 1 when nothing was. */
+/**
+ * Runs the migration. Returns the exit code: 0 if all data was moved, or 1 if the migration failed
+ * and nothing was moved.
+ */
 export async function migratePostgresql(
   { kind, file, target }: PostgresqlMigration,
   on: MigrateStreams,

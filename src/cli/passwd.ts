@@ -1,4 +1,7 @@
-/** `--passwd list|add|delete|scope`: looks at or changes a password file, and reads no configuration. */
+/**
+ * Implements `--passwd list|add|delete|scope`, which shows or changes a password file. It needs no
+ * configuration file.
+ */
 import { dirname } from "node:path/posix";
 import { hashPassword, readHash, writeHash } from "../auth/hash.ts";
 import { removeUser, setHash, setScope } from "../auth/password_edit.ts";
@@ -11,18 +14,18 @@ import type { Input } from "./input.ts";
 
 export const PASSWD_VERBS = ["list", "add", "delete", "scope"] as const;
 
-/** The operands behind the file have been counted; a password among them is shown nobody. */
+/** A parsed `--passwd` command. It may contain a password, which must never be printed. */
 export type PasswdCommand = { readonly kind: "passwd"; readonly file: string } & Change;
 
 type Change =
   | { readonly verb: "list" }
-  /** `password` undefined: it is asked for. */
+  /** Adds a user or changes a password. If `password` is undefined, the command prompts for it. */
   | { readonly verb: "add"; readonly user: string; readonly password: string | undefined }
   | { readonly verb: "delete"; readonly user: string }
-  /** `routes`: a comma list, or `all`. */
+  /** Sets the HTTP routes that a user may call. `routes` is a comma-separated list, or `all`. */
   | { readonly verb: "scope"; readonly user: string; readonly routes: string };
 
-/** What follows each verb. */
+/** The arguments that each verb takes. */
 const OPERANDS = {
   list: "FILE",
   add: "FILE USER [PASSWORD]",
@@ -30,7 +33,10 @@ const OPERANDS = {
   scope: "FILE USER ROUTES|all",
 } as const;
 
-/** No message of a refusal repeats an operand behind the verb: a password may have come to stand there. */
+/**
+ * Parses the arguments of `--passwd`. Error messages never quote an argument after the verb,
+ * because it could be a misplaced password.
+ */
 export function readPasswd(
   verb: string,
   operands: readonly string[],
@@ -71,13 +77,19 @@ export interface PasswdStreams {
 const DONE = 0;
 const REFUSED = 1;
 
-/** Modes and owners of a file that is there are kept; a new one is for its owner alone. */
+/**
+ * The mode of a new password file, which only its owner can read. An existing file keeps its mode
+ * and owner.
+ */
 const NEW_FILE_MODE = 0o600;
-/** Of one that root makes in a directory that hands its group down, as the package's does for the service. */
+/**
+ * The mode of a new password file that root creates in a setgid directory. The Debian package sets
+ * up such a directory so that the service's group can read the file.
+ */
 const SERVICE_FILE_MODE = 0o640;
 const SET_GROUP_ID = 0o2000;
 
-/** Returns the exit code. */
+/** Runs `--passwd` and returns the exit code. */
 export async function passwd(command: PasswdCommand, on: PasswdStreams): Promise<number> {
   try {
     const before = readText(command.file);
@@ -100,7 +112,7 @@ function refuse(on: PasswdStreams, { file }: PasswdCommand, says: string): numbe
   return REFUSED;
 }
 
-/** One user a line, with a tab and the scope where there is one. */
+/** Prints one user per line. If a user has a scope, it follows after a tab. */
 function listUsers(text: string, command: PasswdCommand, on: PasswdStreams): number {
   let code = DONE;
   for (const [at, written] of text.split("\n").entries()) {
@@ -152,7 +164,7 @@ async function ask({ input }: PasswdStreams): Promise<string | { readonly fault:
   return { fault: "the two passwords differ; nothing is changed" };
 }
 
-/** Undefined when there is no file. */
+/** Returns the text of a file, or undefined if the file does not exist. */
 function readText(path: string): string | undefined {
   let bytes: Uint8Array;
   try {
@@ -168,7 +180,10 @@ function readText(path: string): string | undefined {
   }
 }
 
-/** In one step, so that a broker that reloads meanwhile reads the one file or the other. */
+/**
+ * Replaces the file atomically, so that a broker that reloads at the same time reads either the old
+ * or the new version.
+ */
 function writeText(path: string, text: string): void {
   const bytes = new TextEncoder().encode(text);
   let real: string;

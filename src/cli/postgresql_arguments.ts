@@ -1,4 +1,4 @@
-/** The commands that name a PostgreSQL schema. */
+/** Parses the arguments of the commands that work on a PostgreSQL schema. */
 import { DEFAULT_SCHEMA, readUrl, schemaNameFault } from "../config/postgresql_url.ts";
 import type { Target } from "../storage/postgresql/connection.ts";
 

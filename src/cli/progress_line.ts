@@ -1,11 +1,14 @@
 import { plain } from "../config/finding.ts";
 
-/** A command that is over by then shows nothing. */
+/** Progress is first shown after this delay, so a fast command shows none. */
 const FIRST_AFTER_MS = 500;
 const EVERY_MS = 100;
 const COLUMNS = 79;
 
-/** One line at the bottom of a terminal that says what is under way; nothing where there is none. */
+/**
+ * Shows the progress of a command on the last line of a terminal. Prints nothing if the output is
+ * not a terminal.
+ */
 export class ProgressLine {
   #next: number;
   #shown = false;
@@ -18,7 +21,10 @@ export class ProgressLine {
     this.#next = now() + FIRST_AFTER_MS;
   }
 
-  /** Called as often as there is something new; shown ten times a second. */
+  /**
+   * Updates the progress text. It can be called at any rate, because the line is redrawn at most
+   * ten times a second.
+   */
   show(text: string): void {
     if (!this.isTerminal) return;
     const now = this.now();
@@ -28,7 +34,7 @@ export class ProgressLine {
     this.write(`\r\x1b[K${plain(text).slice(0, COLUMNS)}`);
   }
 
-  /** Takes the line away, before anything else is written. */
+  /** Erases the progress line. Call this before printing anything else. */
   clear(): void {
     if (!this.#shown) return;
     this.#shown = false;

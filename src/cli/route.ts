@@ -1,4 +1,7 @@
-/** `--route`: where a topic lands, and what a filter is served from. */
+/**
+ * Implements `--route`, which shows the channel that stores a topic, or the channels that a filter
+ * reads from.
+ */
 import { BridgeRoutes, type Crossing } from "../bridge/describe.ts";
 import { plain } from "../config/finding.ts";
 import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
@@ -13,7 +16,10 @@ import { visibleJson } from "../platform/visible.ts";
 export interface RouteCommand {
   readonly kind: "route";
   readonly file: string;
-  /** A topic or a filter; undefined: they come in on standard input, one a line. */
+  /**
+   * The topic or filter to look up. If it is undefined, they are read from standard input, one per
+   * line.
+   */
   readonly subject: string | undefined;
   readonly json: boolean;
 }
@@ -25,7 +31,7 @@ export interface RouteStreams {
   readonly options: LoadOptions;
 }
 
-/** One line of an answer; null where broadcast has nothing to name. */
+/** One line of the output. `channel` and `why` are null for a topic that belongs to no channel. */
 interface RouteLine {
   readonly subject: string;
   readonly channel: string | null;
@@ -36,7 +42,10 @@ interface RouteLine {
 const DONE = 0;
 const REFUSED = 1;
 
-/** Resolves as the broker does: over the same claims, by the same functions. */
+/**
+ * Looks up the routes of topics and filters. It uses the same functions as the running broker, so
+ * the results are the same.
+ */
 export class RouteTable {
   readonly bridges: BridgeRoutes;
   readonly #holders: TopicHolders<ChannelConfiguration>;
@@ -54,7 +63,10 @@ export class RouteTable {
     );
   }
 
-  /** A topic's holder in one row; a filter's channels in one row each, most exact claim first. */
+  /**
+   * For a topic, returns one row with the channel that stores it. For a filter, returns one row for
+   * each channel that it can match, sorted by channel name.
+   */
   rows(subject: string): RouteLine[] {
     if (/[+#]/.test(subject)) return this.#filterRows(subject);
     const claim = this.#holders.claim(subject);
@@ -74,7 +86,10 @@ export class RouteTable {
     return rows.length > 0 ? rows : [{ subject, channel: null, type: "broadcast", why: null }];
   }
 
-  /** Ingest tables that a publish to the topic is a row of; none of a job or a dead letter. */
+  /**
+   * Returns the ingest tables that a message on this topic is copied into. Jobs and dead letters
+   * are never copied.
+   */
   tables(topic: string): readonly string[] {
     if (this.#ingest.isEmpty || /[+#]/.test(topic)) return [];
     const holder = this.#holders.claim(topic)?.value;
@@ -85,7 +100,7 @@ export class RouteTable {
     return [...tables].sort();
   }
 
-  /** Every channel with the plain filters it claims topics by, braces expanded. */
+  /** Returns every channel with its topic filters, with braces expanded. */
   routes(): { channel: string; type: string; filters: readonly string[] }[] {
     return this.configuration.channels.map(({ name, type, filters }) => ({
       channel: name,
@@ -95,7 +110,10 @@ export class RouteTable {
   }
 }
 
-/** Returns the exit code: 0 answered, 1 refused. */
+/**
+ * Runs `--route`. Returns the exit code: 0 on success, or 1 if the configuration or the input is
+ * invalid.
+ */
 export async function routeCommand(command: RouteCommand, on: RouteStreams): Promise<number> {
   const loading = loadConfiguration(command.file, on.options);
   if ("findings" in loading) {
@@ -123,7 +141,9 @@ export async function routeCommand(command: RouteCommand, on: RouteStreams): Pro
   return DONE;
 }
 
-/** What no channel could hold and is not broadcast either has no route. */
+/**
+ * Returns an error message if the topic or filter has no route, because it is invalid or reserved.
+ */
 function subjectFault(subject: string): string | undefined {
   if (isSystem(subject)) {
     return "there is no $SYS tree; broker.mqtt.sys_interval serves a few such topics, outside every channel";
@@ -143,7 +163,8 @@ async function answerLines(table: RouteTable, json: boolean, on: RouteStreams): 
   try {
     for await (const line of on.input.lines()) {
       const subject = line.trim();
-      // A line that is only "#" is the filter that matches everything.
+      // Skip empty lines and comments. A line with only "#" is not a comment but the filter that
+      // matches all topics.
       if (subject === "" || (subject.startsWith("#") && subject !== "#")) continue;
       const fault = subjectFault(subject);
       if (fault !== undefined) {

@@ -2,7 +2,9 @@ import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts
 import { main, realDependencies } from "./main.ts";
 import { startBroker } from "../server/start.ts";
 
-/** Carries out a command line in this process, `spawn` starting its storage workers. The exit code. */
+/**
+ * Runs a command line in this process and returns the exit code. `spawn` starts the worker threads.
+ */
 export function run(argv: readonly string[], spawn: (name: string) => Worker): Promise<number> {
   return main(
     argv,

@@ -1,4 +1,4 @@
-/** One ACL file of mosquitto, as far as its lines can be said here. */
+/** Parses one mosquitto ACL file. Lines that saguin cannot express are reported to the user. */
 import { LONGEST_PATTERN } from "../auth/acl/pattern.ts";
 import { hasControlCharacter } from "../auth/password_lines.ts";
 import { filterFault, isSystem } from "../topics/filter.ts";
@@ -19,13 +19,16 @@ const VERBS: ReadonlyMap<string, readonly string[]> = new Map([
 ]);
 
 export class AclFile {
-  /** What stands before the first `user`. It is for clients without a name, and for nobody else. */
+  /** The rules before the first `user` line. They apply only to anonymous clients. */
   readonly anonymous: AclLine[] = [];
-  /** These hold for everybody, wherever they stand. */
+  /** The `pattern` rules. They apply to all clients, regardless of their position in the file. */
   readonly patterns: AclLine[] = [];
   readonly users = new Map<string, AclLine[]>();
 
-  /** @throws what the system says of the file */
+  /**
+   * Reads and parses the file.
+   * @throws the operating system's error if the file cannot be read
+   */
   constructor(
     path: string,
     private readonly move: MosquittoImport,
@@ -38,11 +41,12 @@ export class AclFile {
         const rule = this.#rule(line);
         if (rule !== undefined) (line.key === "topic" ? open : this.patterns).push(rule);
       } else {
-        // It may be a misspelt user, whose topics must not go to the one before.
+        // The line may be a misspelt `user` line. The topics below it must not be granted to the
+        // previous user.
         open = [];
         move.note(
           line,
-          "is none of user, topic and pattern: it and the topics below it are left out; mend the line",
+          "is none of user, topic and pattern: it and the topics below it are left out; fix the line",
         );
       }
     }
@@ -74,7 +78,7 @@ export class AclFile {
     const fault = hasControlCharacter(written)
       ? "it holds a control character"
       : filterFault(written);
-    if (fault !== undefined) return leftOut(`${fault}; mend the filter`);
+    if (fault !== undefined) return leftOut(`${fault}; fix the filter`);
     if (/^\$(share|saguin)(\/|$)/.test(written) || (isSystem(written) && !this.systemTopics)) {
       return leftOut("no message has such a topic here; nothing is needed");
     }

@@ -1,4 +1,4 @@
-/** `connection` sections as `bridges:`. */
+/** Translates mosquitto's `connection` sections into the `bridges` block of saguin.yaml. */
 import { peerFault } from "../config/peer.ts";
 import { filterFault, isSystem, topicFault } from "../topics/filter.ts";
 import { templateFault } from "../topics/template.ts";
@@ -7,10 +7,13 @@ import { freeName, type MosquittoImport, readText, type Remark } from "./move.ts
 
 const LEFT_OUT = "the bridge is left out";
 
-/** What waits on the disk for one rule while the link is down, where mosquitto kept a queue. */
+/**
+ * The size of the disk buffer for each outbound rule while the link is down. It is used where
+ * mosquitto queued messages for the bridge.
+ */
 const KEEP = "64MiB";
 
-/** For a session that never ends at mosquitto. */
+/** The session expiry to use where mosquitto's sessions never expire. */
 export const SESSION_EXPIRY = "365d";
 
 const DAY_SECONDS = 86_400;
@@ -38,7 +41,10 @@ export function translateBridges(
   return bridges;
 }
 
-/** Whether mosquitto keeps the bridge's own queue under this id, on whatever host it ran. */
+/**
+ * Returns true if `clientId` is the local client id under which mosquitto queued this bridge's
+ * messages. The host name in a generated id is ignored.
+ */
 export function isLocalId(bridge: Section, clientId: string): boolean {
   const own = bridge.get("local_clientid")?.value;
   const remote = bridge.get("remote_clientid")?.value;
@@ -150,7 +156,10 @@ interface BridgeTopicRule {
   readonly keep?: string;
 }
 
-/** `topic PATTERN [DIRECTION [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]`, where `""` is an empty word. */
+/**
+ * Translates a bridge's `topic PATTERN [DIRECTION [QOS [LOCAL_PREFIX REMOTE_PREFIX]]]` line into
+ * rules. In such a line, `""` stands for an empty word.
+ */
 function rulesOf(line: Remark, queues: boolean, move: MosquittoImport): BridgeTopicRule[] {
   const leftOut = (why: string) => move.note(line, `is left out: ${why}`) ?? [];
   const words = line.value.replace(/\s#.*/, "").match(/"[^"]*"|\S+/g)!.map((word) =>
@@ -167,7 +176,7 @@ function rulesOf(line: Remark, queues: boolean, move: MosquittoImport): BridgeTo
   }
   const [local, remote] = [localPrefix + pattern, remotePrefix + pattern];
   const fault = filterFault(local) ?? filterFault(remote);
-  if (fault !== undefined) return leftOut(`${fault}; mend the pattern or its prefixes`);
+  if (fault !== undefined) return leftOut(`${fault}; fix the pattern or its prefixes`);
   if (
     isSystem(local) || /^\$(share|saguin)/.test(remote) || /^\$|[{}]/.test(local) ||
     /[{}]/.test(remote)

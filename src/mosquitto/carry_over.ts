@@ -1,4 +1,4 @@
-/** What mosquitto.db holds, from finding the file to storing its contents in a provider. */
+/** Finds mosquitto.db, and imports its retained messages and sessions into a storage provider. */
 import { existsSync } from "node:fs";
 import { isAbsolute, join } from "node:path/posix";
 import type { Credentials } from "../auth/credentials.ts";
@@ -28,7 +28,10 @@ export interface ImportedState {
   readonly sessions: readonly SavedSession[];
 }
 
-/** What can come over and has not expired; undefined where there is no database to read. */
+/**
+ * Returns the retained messages and sessions that can be imported and have not expired. Returns
+ * undefined if there is no readable database.
+ */
 export function readCarried(
   { broker, bridges }: Installation,
   move: MosquittoImport,
@@ -146,7 +149,10 @@ function channelOf(name: string, kind: StoreKind, messages: readonly Message[]):
   };
 }
 
-/** Undefined where no password stands behind the name: the session is then the first comer's. */
+/**
+ * Returns the login that owns an imported session. Returns undefined if the user has no password at
+ * that listener. The first client that connects with the client id then gets the session.
+ */
 function loginOf(
   { user, port }: SavedSession,
   { mqtt }: Configuration,

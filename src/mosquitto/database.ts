@@ -1,7 +1,8 @@
 /**
- * Reads mosquitto.db in the formats 5 and 6, which mosquitto writes since 1.6: a header, then chunks of
- * a type and a length. A chunk is a C structure followed by its texts. Numbers of 64 bits are in the
- * writer's byte order, taken to be little-endian, and all others in the network's.
+ * Reads mosquitto.db in formats 5 and 6, which mosquitto has written since version 1.6. The file
+ * has a header followed by chunks, each with a type and a length. A chunk is a C structure followed
+ * by its strings. 64-bit numbers are in the byte order of the machine that wrote them, which is
+ * assumed to be little-endian. All other numbers are big-endian.
  */
 import { Buffer } from "node:buffer";
 import { MalformedPacket } from "../mqtt/codec/fault.ts";
@@ -10,14 +11,16 @@ import { type PacketProperties, readProperties, Section } from "../mqtt/codec/pr
 import type { StoredSubscription } from "../storage/contract.ts";
 import type { QoS } from "../storage/record.ts";
 
-/** The file is read whole, as mosquitto held it. */
+/**
+ * The maximum size of mosquitto.db. The whole file is read into memory, as mosquitto itself does.
+ */
 const LARGEST_BYTES = 2 * 1024 ** 3;
 
 const MAGIC = "\x00\xb5\x00mosquitto db";
 const VERSION_AT = MAGIC.length + 4;
 const Chunk = { Message: 2, Delivery: 3, Retained: 4, Subscription: 5, Client: 6 } as const;
 
-/** States of a QoS 2 delivery that its receiver has answered with PUBREC. */
+/** The mosquitto states of a QoS 2 delivery for which the client has already sent PUBREC. */
 const RECEIVED_STATES = [6, 9];
 
 export interface SavedMessage {
@@ -26,7 +29,7 @@ export interface SavedMessage {
   readonly qos: QoS;
   readonly retain: boolean;
   readonly publisher: string;
-  /** Seconds since 1970; 0 for never. */
+  /** The expiry time in seconds since 1970, or 0 if the message never expires. */
   readonly expiresAt: number;
   readonly properties: Readonly<PacketProperties>;
 }
@@ -34,9 +37,12 @@ export interface SavedMessage {
 export interface SavedSession {
   readonly clientId: string;
   readonly user: string;
-  /** Of the listener that it came in by; 0 where that is not known. */
+  /** The port of the listener that the client connected to, or 0 if it is unknown. */
   readonly port: number;
-  /** Seconds, and seconds since 1970; 0 where mosquitto has noted none. */
+  /**
+   * `expiry` is the session expiry interval in seconds, and `expiresAt` is the expiry time in
+   * seconds since 1970. Each is 0 if mosquitto did not store it.
+   */
   readonly expiry: number;
   readonly expiresAt: number;
   readonly subscriptions: Omit<StoredSubscription, "logOffset">[];
@@ -46,11 +52,14 @@ export interface SavedSession {
 export class SavedState {
   readonly retained: SavedMessage[] = [];
   readonly sessions = new Map<string, SavedSession>();
-  /** QoS 2 publishes that their publishers had not released. */
+  /** The number of incoming QoS 2 messages for which the publisher had not yet sent PUBREL. */
   unreleased = 0;
   readonly #messages = new Map<bigint, SavedMessage>();
 
-  /** @throws Error with what is wrong with the file */
+  /**
+   * Reads and parses the database file.
+   * @throws Error if the file is unreadable, damaged or in an unsupported format
+   */
   constructor(path: string) {
     const { isFile, size } = Deno.statSync(path);
     if (!isFile || size > LARGEST_BYTES) throw new Error("it is no plain file of at most 2GiB");
@@ -80,7 +89,7 @@ export class SavedState {
     else if (type === Chunk.Client) this.#client(chunk, version);
     else if (type === Chunk.Subscription) this.#subscription(chunk);
     else if (type === Chunk.Delivery || type === Chunk.Retained) {
-      // mosquitto leaves its own $SYS messages out of the file, and not always what points at them.
+      // mosquitto does not save its own $SYS messages, but it sometimes saves references to them.
       const saved = this.#messages.get(chunk.readBigUInt64LE(0));
       if (saved === undefined) return;
       if (type === Chunk.Delivery) this.#delivery(chunk, saved);
@@ -147,7 +156,10 @@ function message(chunk: Buffer): SavedMessage {
   };
 }
 
-/** Pieces of these lengths from `at` on, and the rest. */
+/**
+ * Splits the bytes from offset `at` into pieces of the given lengths. The remaining bytes are
+ * returned as one more piece.
+ */
 function pieces(bytes: Buffer, at: number, lengths: readonly number[]): Buffer[] {
   if (at < 0 || lengths.reduce((sum, length) => sum + length, at) > bytes.length) {
     throw new RangeError("a length reaches beyond its chunk");
@@ -155,7 +167,10 @@ function pieces(bytes: Buffer, at: number, lengths: readonly number[]): Buffer[]
   return [...lengths.map((length) => bytes.subarray(at, at += length)), bytes.subarray(at)];
 }
 
-/** Counted from the end, since the padding of the structure before them differs between processors. */
+/**
+ * Reads the two strings at the end of a chunk. They are located from the end, because the padding
+ * of the C structure before them depends on the processor.
+ */
 function lastTexts(chunk: Buffer, first: number, second: number): string[] {
   return pieces(chunk, chunk.length - first - second, [first, second]).map(String);
 }

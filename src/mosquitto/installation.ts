@@ -1,15 +1,21 @@
-/** A mosquitto.conf with its included files, sorted into what each line is about. */
+/**
+ * Reads mosquitto.conf and its included files, and groups the lines by broker, listener, bridge and
+ * plugin.
+ */
 import { join } from "node:path/posix";
 import { nearestName } from "../config/unknown.ts";
 import { keyName, type Scope } from "../config/mosquitto_format.ts";
 import { KEYS } from "./keys.ts";
 import { linesOf, type MosquittoImport, readText, type Remark } from "./move.ts";
 
-/** The lines about one listener, one bridge, one plugin, or the broker. The last of a key counts. */
+/**
+ * The lines that configure one listener, one bridge, one plugin, or the broker. If a key is
+ * repeated, its last line applies.
+ */
 export class Section {
   readonly lines: Remark[] = [];
 
-  /** `head` is the line that opens it. */
+  /** `head` is the line that starts the section, such as a `listener` line. */
   constructor(readonly head: Remark, private readonly move: MosquittoImport) {}
 
   all(key: string): Remark[] {
@@ -20,7 +26,10 @@ export class Section {
     return this.all(key).at(-1);
   }
 
-  /** The first word of the value: mosquitto overlooks the rest, where people write comments. */
+  /**
+   * Returns the key's value if it is one of `words`, and otherwise reports the line. Only the first
+   * word counts: mosquitto ignores the rest of the line, where people often write comments.
+   */
   word<T extends string>(key: string, ...words: T[]): T | undefined {
     const line = this.get(key);
     if (line === undefined) return undefined;
@@ -40,19 +49,25 @@ export class Section {
     return this.move.note(line, "is passed over; write a whole number");
   }
 
-  /** Undefined also for 0 and -1, by which mosquitto means no bound. */
+  /**
+   * Returns the value of a limit, capped at `most`. Returns undefined if the key is absent, 0 or
+   * negative, which mosquitto treats as unlimited.
+   */
   bound(key: string, most = 2 ** 31 - 1): number | undefined {
     const number = this.number(key) ?? 0;
     return number > 0 ? Math.min(number, most) : undefined;
   }
 
-  /** Says something of a key, if it is written. */
+  /** Adds a note for the user to each line that sets the key. */
   note(key: string, says: string): undefined {
     for (const line of this.all(key)) this.move.note(line, says);
   }
 }
 
-/** Before the first `listener`, any of these makes mosquitto open one more, on `port` or 1883. */
+/**
+ * If one of these keys comes before the first `listener` line, mosquitto opens an additional
+ * default listener, on `port` or 1883.
+ */
 const OPENS_DEFAULT =
   /^(port|bind_address|ca(file|path)|certfile|password_file|psk_hint|mount_point)$/;
 
@@ -60,16 +75,25 @@ export class Installation {
   readonly broker: Section;
   readonly listeners: Section[] = [];
   readonly bridges: Section[] = [];
-  /** What stands before the first `listener`. */
+  /** The listener settings that come before the first `listener` line. */
   readonly defaultListener: Section;
-  /** No listener is written: mosquitto then serves this machine alone, and asks nobody for a name. */
+  /**
+   * True if no listener is configured. mosquitto then listens only on loopback and allows anonymous
+   * clients.
+   */
   readonly localOnly: boolean;
-  /** An included file could not be read, so restrictions may be missing. */
+  /** True if an included file could not be read. Access restrictions may then be missing. */
   incomplete = false;
-  /** `owner` is the broker or a listener; undefined for one that waits for `plugin_use`. */
+  /**
+   * The loaded plugins. `owner` is the section of the broker or of a listener. It is undefined for
+   * a plugin that applies only where `plugin_use` names it.
+   */
   readonly plugins: { readonly options: Section; readonly owner: Section | undefined }[] = [];
 
-  /** @throws what the system says of the main file */
+  /**
+   * Reads the main file and its included files.
+   * @throws the operating system's error if the main file cannot be read
+   */
   constructor(private readonly move: MosquittoImport) {
     const top = { file: move.source, line: 1, key: "the default listener", value: "" };
     this.broker = new Section(top, move);
@@ -88,12 +112,12 @@ export class Installation {
     }
   }
 
-  /** Where the users and permissions of a listener are written. */
+  /** Returns the section that holds the authentication and ACL settings for a listener. */
   security(listener: Section): Section {
     return this.broker.flag("per_listener_settings") ? listener : this.broker;
   }
 
-  /** The plugins that a listener's clients meet. */
+  /** Returns the plugins that apply to a listener's clients. */
   pluginsOf(listener: Section): Section[] {
     const used = listener.all("plugin_use").map(({ value }) => value);
     return this.plugins.filter(({ options, owner }) =>
@@ -110,7 +134,7 @@ export class Installation {
     if (key === undefined) {
       const nearest = nearestName(name, [...KEYS.keys()]);
       const remedy = nearest === undefined ? "remove the line" : `did you mean ${nearest}?`;
-      // What follows an = or a colon may be a password.
+      // Hide the text after `=` or `:`, because it may be a password.
       const shown = { ...line, key: line.key.replace(/(?<=[=:]).+/, "...") };
       return move.note(shown, `is no key of mosquitto and is passed over; ${remedy}`);
     }
@@ -139,7 +163,10 @@ export class Installation {
     }
   }
 
-  /** The section of a scope that was opened last. mosquitto begins each file outside any section. */
+  /**
+   * Returns the most recently started section of the given scope. Only sections of the same file
+   * count, because mosquitto starts each file outside any section.
+   */
   #open(scope: Scope, { file }: Remark): Section | undefined {
     const here = ({ head }: Section) => head.file === file;
     const listener = this.listeners.findLast(here) ?? this.defaultListener;
@@ -178,7 +205,10 @@ export class Installation {
   }
 }
 
-/** mosquitto reads included files by the alphabet, with a capital just before its small letter. */
+/**
+ * Returns the sort key for an included file's name. mosquitto reads these files in alphabetical
+ * order, with each capital letter just before its lowercase letter.
+ */
 function sortKey(name: string): string {
   return name.replace(/./gs, (character) => character.toUpperCase() + character);
 }

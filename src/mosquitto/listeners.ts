@@ -1,4 +1,7 @@
-/** Listeners. One whose protection has no counterpart is left out, never opened without it. */
+/**
+ * Translates mosquitto's listeners. If saguin cannot reproduce a listener's security settings, the
+ * listener is left out rather than opened without them.
+ */
 import { dirname, resolve } from "node:path/posix";
 import { type Address, addressFault, clash, parseAddress } from "../config/address.ts";
 import { originFault } from "../config/table/listeners.ts";
@@ -12,12 +15,15 @@ export interface MosquittoListener {
   readonly section: Section;
   readonly name: string;
   readonly kind: "tcp" | "ws" | "unix";
-  /** Its block of saguin.yaml. */
+  /** The keys of the listener's block in saguin.yaml. */
   readonly keys: Record<string, unknown>;
   readonly aclFile: Remark | undefined;
-  /** A plugin, or a file that could not be read, may have decided what its clients could do. */
+  /**
+   * True if the clients' permissions are unknown, because a plugin or an unreadable file may have
+   * restricted them.
+   */
   readonly rulesUnknown: boolean;
-  /** Some of its clients prove a name. */
+  /** True if at least some of the listener's clients authenticate with a user name. */
   readonly named: boolean;
 }
 
@@ -47,10 +53,11 @@ export class Listeners {
     }
     for (const section of installation.listeners) this.#add(section);
     if (this.all.length > 0) return;
-    // A configuration without a listener would open one for everybody.
+    // Without any listener, saguin would open its default one to all clients. Write a loopback
+    // listener without usable accounts instead.
     const section = installation.defaultListener;
     const keys = { address: "127.0.0.1:1883", password_file: this.#passwords.copy(undefined) };
-    move.note(section.head, "is written with no user, since no other is left; mend the others");
+    move.note(section.head, "is written with no user, since no other is left; fix the others");
     this.all.push({
       section,
       name: "tcp",
@@ -228,7 +235,10 @@ export class Listeners {
     };
   }
 
-  /** Since 2.1 either file may be named as the option of a plugin. */
+  /**
+   * Returns the line that names a listener's ACL file or password file. Since mosquitto 2.1, a
+   * plugin option can also name either file.
+   */
   #file(section: Section, key: "acl_file" | "password_file"): Remark | undefined {
     const [first, ...others] = [
       this.installation.security(section).get(key),

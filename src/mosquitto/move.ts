@@ -1,11 +1,14 @@
-/** What the parts of one move from mosquitto share: where files are found, what is written, what is said. */
+/**
+ * The shared state of one import from mosquitto. It locates the input files, and collects the
+ * output files and the notes for the user.
+ */
 import { existsSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path/posix";
 import { plain } from "../config/finding.ts";
 import { reason } from "../config/walk.ts";
 import { readNamedFile } from "../platform/files.ts";
 
-/** One line of a file of mosquitto: its first word and the rest. */
+/** One line of a mosquitto file, split into its first word (`key`) and the rest (`value`). */
 export interface Remark {
   readonly file: string;
   readonly line: number;
@@ -13,7 +16,10 @@ export interface Remark {
   readonly value: string;
 }
 
-/** The lines that are no comments. A byte order mark and carriage returns count as blanks. */
+/**
+ * Parses the lines of a mosquitto file, and skips comments and empty lines. A byte order mark and
+ * carriage returns count as whitespace.
+ */
 export function linesOf(text: string, file: string): Remark[] {
   return text.split("\n").flatMap((written, i) => {
     const [, key, value] = /^([^#\s]\S*)\s*(.*)/s.exec(written.trim()) ?? [];
@@ -26,25 +32,34 @@ export function readText(path: string): string {
 }
 
 export class MosquittoImport {
-  /** What is to be written, by path. */
+  /** The text of each file to write, by path. */
   readonly files = new Map<string, string>();
   readonly #notes = new Map<string, Remark>();
 
-  /** Both paths are absolute. */
+  /**
+   * `source` is the path of mosquitto.conf and `directory` is the output directory. Both are
+   * absolute.
+   */
   constructor(readonly source: string, readonly directory: string) {}
 
-  /** Says what does not come over as it is. The value is never shown: it may be a password. */
+  /**
+   * Records a note for the user about a line that cannot be translated exactly. The line's value is
+   * not shown, because it may be a password.
+   */
   note(at: Remark, says: string): undefined {
     this.#notes.set(plain(`${at.file}:${at.line}: ${at.key.slice(0, 80)} ${says}`), at);
   }
 
-  /** By file and line. */
+  /** The notes for the user, grouped by file and sorted by line. */
   get notes(): string[] {
     return [...Map.groupBy(this.#notes, ([, at]) => at.file).values()]
       .flatMap((ofFile) => ofFile.sort(([, a], [, b]) => a.line - b.line).map(([text]) => text));
   }
 
-  /** The path that the file will have. */
+  /**
+   * Adds a file to the output, and returns the path that it will have. Nothing is written to disk
+   * yet.
+   */
   write(name: string, text: string): string {
     const path = join(this.directory, name);
     this.files.set(path, text);
@@ -52,8 +67,8 @@ export class MosquittoImport {
   }
 
   /**
-   * Where a file that a line names is. An installation that was copied, or is a container's volume,
-   * has its files near mosquitto.conf and not at the paths written there.
+   * Returns the actual path of a file that a line names. If the written path does not exist, this
+   * searches near mosquitto.conf, where a copied installation or a container volume has its files.
    */
   path(at: Remark, written = at.value): string {
     const home = dirname(this.source);
@@ -72,13 +87,17 @@ export class MosquittoImport {
     return found;
   }
 
-  /** What `read` makes of the file that a line names; `otherwise` says what follows when it throws. */
+  /**
+   * Calls `read` with the path of the file that a line names, and returns the result. If `read`
+   * throws, this adds a note and returns undefined. `otherwise` describes the consequence for that
+   * note.
+   */
   read<T>(at: Remark, otherwise: string, read: (path: string) => T): T | undefined {
     const path = this.path(at);
     try {
       return read(path);
     } catch (error) {
-      const remedy = "mend that and run the command again";
+      const remedy = "fix that and run the command again";
       return this.note(
         at,
         `names ${path}, which cannot be read (${reason(error)}): ${otherwise}; ${remedy}`,
@@ -86,7 +105,10 @@ export class MosquittoImport {
     }
   }
 
-  /** One file with the authorities of a `cafile` and a `capath`; undefined when either is unreadable. */
+  /**
+   * Returns the path of one PEM file that holds the CA certificates of `cafile` and `capath`.
+   * Returns undefined if either cannot be read.
+   */
   authorities(
     name: string,
     file: Remark | undefined,
@@ -97,7 +119,7 @@ export class MosquittoImport {
     if (own === undefined) return undefined;
     if (folder === undefined) return file && this.path(file);
     const texts = this.read(folder, otherwise, (path) =>
-      // OpenSSL believes only what is linked under the hash of its subject.
+      // OpenSSL trusts only the certificates whose file name is the hash of their subject.
       [...Deno.readDirSync(path)].filter((entry) => /^[0-9a-f]{8}\.\d+$/.test(entry.name))
         .map((entry) => readText(join(path, entry.name))));
     if (texts === undefined) return undefined;
@@ -113,7 +135,10 @@ export class MosquittoImport {
   }
 }
 
-/** `wanted`, or `wanted` with the first number under which it is not taken. */
+/**
+ * Returns `wanted` if that name is free. Otherwise appends the lowest number that gives a free
+ * name, as in `wanted-2`.
+ */
 export function freeName(wanted: string, taken: { has(name: string): boolean }): string {
   let name = wanted;
   for (let n = 2; taken.has(name); n++) name = `${wanted}-${n}`;

@@ -3,14 +3,20 @@ import { readLine, userNameFault } from "../auth/password_lines.ts";
 import { quoted } from "../config/finding.ts";
 import { type MosquittoImport, readText, type Remark } from "./move.ts";
 
-/** Copies password files, without the lines that would keep the broker from starting. */
+/**
+ * Copies mosquitto's password files. Lines that would prevent the broker from starting are left
+ * out.
+ */
 export class Passwords {
-  /** The path of each copy by that of its original. */
+  /** The path of each copy, by the path of the original file. */
   readonly #copies = new Map<string | undefined, string>();
 
   constructor(private readonly move: MosquittoImport) {}
 
-  /** The path of the copy. Without an original it admits nobody until users are added. */
+  /**
+   * Copies the password file that the line `at` names, and returns the path of the copy. Without an
+   * original file, the copy lets no client in until users are added.
+   */
   copy(at: Remark | undefined): string {
     const original = at && this.move.path(at);
     let path = this.#copies.get(original);
@@ -45,7 +51,10 @@ export class Passwords {
   }
 }
 
-/** A file without any user is refused as a mistake, so it gets one that no password opens. */
+/**
+ * Returns a placeholder user with a random hash that no password matches. It is needed because the
+ * broker rejects a password file without users.
+ */
 function nobody(): string {
   const [salt, digest] = [12, 64].map((bytes) => crypto.getRandomValues(new Uint8Array(bytes)));
   return `nobody:${writeHash({ form: "pbkdf2", iterations: 1_000, salt, digest })}\n`;

@@ -1,4 +1,7 @@
-/** acl.yaml from the ACL files of all listeners, and from the keys that are permissions here. */
+/**
+ * Builds acl.yaml from the ACL files of all listeners, and from the mosquitto.conf keys that saguin
+ * treats as permissions.
+ */
 import { quoted } from "../config/finding.ts";
 import { covers, intersects } from "../topics/filter.ts";
 import { AclFile, type AclLine } from "./acl_file.ts";
@@ -7,11 +10,14 @@ import type { MosquittoListener } from "./listeners.ts";
 import { freeName, type MosquittoImport } from "./move.ts";
 
 export class TranslatedAcl {
-  /** False: mosquitto let every client do everything. */
+  /** False if mosquitto allowed every client to do everything. */
   restricted = false;
   readonly document: object;
   readonly #roles = new Map<string, readonly object[]>();
-  /** The name of each role by its wanted name and its rules, so that listeners share what is alike. */
+  /**
+   * The name given to each role, by its preferred name and its rules. Listeners with identical
+   * rules therefore share one role.
+   */
   readonly #names = new Map<string, string>();
 
   constructor(
@@ -79,7 +85,11 @@ export class TranslatedAcl {
     };
   }
 
-  /** mosquitto asks patterns only where a user's own lines say nothing; here a denial always holds. */
+  /**
+   * Translates a `pattern deny` line for one user. mosquitto checks patterns only if none of the
+   * user's own lines match, but in saguin a deny rule always wins. The rule is therefore dropped
+   * where the user's own grant covers it, and a partial overlap is reported.
+   */
   #denial(denial: AclLine, user: string, own: readonly AclLine[]): object[] {
     const denied = denial.filter.replaceAll("%u", () => user).replace(/[^/]*%c[^/]*/g, "+");
     const verbs = denial.verbs.filter((verb) => {
@@ -117,7 +127,10 @@ export class TranslatedAcl {
       : this.#role(`no-${deny.join("-")}`, [{ broker: "features", deny }]);
   }
 
-  /** The name of a role with these rules, in a list that is empty for no rules. */
+  /**
+   * Creates or reuses a role with these rules, and returns a list that holds its name. The list is
+   * empty if there are no rules.
+   */
   #role(wanted: string, rules: readonly object[]): string[] {
     if (rules.length === 0) return [];
     const key = JSON.stringify([wanted, rules]);

@@ -1,4 +1,4 @@
-/** An installation of mosquitto as saguin.yaml, acl.yaml and the files that they name. */
+/** Translates a mosquitto installation into saguin.yaml, acl.yaml and the files that they name. */
 import { join } from "node:path/posix";
 import { Document, isScalar, visit } from "yaml";
 import { plain } from "../config/finding.ts";
@@ -16,12 +16,12 @@ export const DATABASE_NAME = "saguin.db";
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** Where mosquitto has no bound and this broker must have one. */
+/** The message size limit to use if mosquitto had none. saguin always needs a limit. */
 const MESSAGE_BYTES = 16 * MIB;
 
 const UNIT_SECONDS = { s: 1, h: 3_600, d: 86_400, w: 604_800, m: 2_592_000, y: 31_536_000 };
 
-/** Puts every file into `move`, and returns the path of saguin.yaml. */
+/** Adds all translated files to `move`, and returns the path of saguin.yaml. */
 export function translate(
   installation: Installation,
   carried: ImportedState | undefined,
@@ -94,7 +94,8 @@ function limits(
     (payload ?? Infinity) + KIB,
   );
   const message = written === Infinity ? MESSAGE_BYTES : Math.min(written, 256 * MIB);
-  // Twice what waits already, or the next message would push out what came over.
+  // The session queue must hold twice the largest imported backlog. Otherwise the next message
+  // would evict imported messages.
   const waiting = (carried?.sessions ?? []).reduce(
     (most, { waiting }) => Math.max(most, bytesOf(waiting)),
     0,
@@ -167,7 +168,10 @@ function oldestProtocol(listeners: readonly MosquittoListener[]): string | undef
   return [undefined, "3.1.1", "5"][oldest - 3];
 }
 
-/** Lists of words and single rules stand on one line, as people write them. */
+/**
+ * Formats a value as YAML below a comment header. Lists of words and single rules are written on
+ * one line, as a person would write them.
+ */
 function yamlText(value: object, comments: readonly string[]): string {
   const document = new Document(value, { aliasDuplicateObjects: false });
   visit(document, {
