@@ -5,7 +5,10 @@ import {
 } from "../../storage/acknowledged_ranges.ts";
 import type { Offset } from "../../storage/record.ts";
 
-/** Where a reader stands, as it is stored. */
+/**
+ * A reader's progress in its stored form: the lowest unacknowledged offset, and the ranges above it
+ * that are already acknowledged.
+ */
 export interface Standing {
   readonly offset: Offset;
   readonly acknowledgedRanges?: AcknowledgedRanges;
@@ -16,7 +19,7 @@ export function sameStanding(a: Standing, b: Standing): boolean {
     String(a.acknowledgedRanges ?? "") === String(b.acknowledgedRanges ?? "");
 }
 
-/** Returns `standing` with the records at `offsets` done as well. */
+/** Returns a copy of `standing` in which the records at `offsets` are acknowledged too. */
 export function withDone(standing: Standing, offsets: readonly Offset[]): Standing {
   const done = [...doneStretches(standing), ...offsets.map((at): Stretch => [at, at + 1])]
     .sort(([a], [b]) => a - b);
@@ -34,7 +37,7 @@ export function withDone(standing: Standing, offsets: readonly Offset[]): Standi
   return { offset, ...rangesField(acknowledgedRanges) };
 }
 
-/** The offsets from `from` up to, and without, `to`. */
+/** A range of offsets. `from` is inclusive and `to` is exclusive. */
 type Stretch = readonly [from: Offset, to: Offset];
 
 function doneStretches({ offset, acknowledgedRanges = [] }: Standing): Stretch[] {
@@ -47,13 +50,19 @@ function doneStretches({ offset, acknowledgedRanges = [] }: Standing): Stretch[]
   return stretches;
 }
 
-/** What a reader of an append channel has acknowledged out of order, in this run or in an earlier one. */
+/**
+ * Tracks the records that a reader of an append channel has acknowledged out of order, both before
+ * and since the last broker restart.
+ */
 export class Acknowledged {
-  /** Stretches of an earlier run that the reader has not passed yet, the nearest last. */
+  /**
+   * The acknowledged ranges loaded from storage that the reader has not reached yet. The lowest
+   * range is last.
+   */
   readonly #ahead: Stretch[];
-  /** The offset after the highest one that is done. */
+  /** The offset after the highest acknowledged one. */
   #end: Offset;
-  /** The offset after the last stretch that the constructor was given. */
+  /** The offset after the last acknowledged range that was loaded from storage. */
   readonly #restoredEnd: Offset;
 
   constructor(standing: Standing = { offset: 0 }) {
@@ -61,7 +70,10 @@ export class Acknowledged {
     this.#end = this.#restoredEnd = this.#ahead[0]?.[1] ?? 0;
   }
 
-  /** The first offset from `offset` on that an earlier run left open. Asked in ascending order. */
+  /**
+   * Returns the first offset from `offset` on that is not in an acknowledged range loaded from
+   * storage. Call it with ascending offsets.
+   */
   skip(offset: Offset): Offset {
     const ahead = this.#ahead;
     while (ahead.length > 0 && ahead[ahead.length - 1][0] <= offset) {
@@ -70,7 +82,10 @@ export class Acknowledged {
     return offset;
   }
 
-  /** True if an earlier run acknowledged `offset`, and `skip` has not passed it yet. */
+  /**
+   * Returns true if `offset` is in an acknowledged range loaded from storage that `skip` has not
+   * passed yet.
+   */
   covers(offset: Offset): boolean {
     return this.#ahead.some(([from, to]) => from <= offset && offset < to);
   }
@@ -79,17 +94,22 @@ export class Acknowledged {
     if (offset >= this.#end) this.#end = offset + 1;
   }
 
-  /** How many offsets from `next` on are done already. */
+  /** Returns the number of offsets from `next` on that are already acknowledged. */
   countFrom(next: Offset): number {
     return this.#ahead.reduce((sum, [from, to]) => sum + Math.max(0, to - Math.max(from, next)), 0);
   }
 
-  /** The standing of a reader that has read up to `next` and is done with all but `open`, ascending. */
+  /**
+   * Computes the progress to store for a reader that has read up to `next`. `open` lists its
+   * unacknowledged offsets in ascending order. `limit` caps the number of acknowledged ranges, and
+   * is `MOST_STRETCHES` by default.
+   */
   standing(open: Iterable<Offset>, next: Offset, limit?: number): Standing {
-    // Open and acknowledged stretches by turns, each given by where it begins.
+    // The start offsets of the ranges, which alternate between unacknowledged and acknowledged.
     const edges: Offset[] = [];
     const edge = (at: Offset) => edges.at(-1) === at ? edges.pop() : edges.push(at);
-    // Restored stretches may hold finished QoS 2 records, so the default limit applies only past them.
+    // Ranges loaded from storage may hold finished QoS 2 records, so the default limit applies only
+    // past them.
     let most = limit ?? (next < this.#restoredEnd ? Infinity : MOST_STRETCHES);
     for (const offset of open) {
       if (offset < this.#restoredEnd) most = limit ?? Infinity;

@@ -19,7 +19,10 @@ import type { Passing } from "../losses.ts";
 import type { Standing } from "./acknowledged.ts";
 import { PositionRounds } from "./position_rounds.ts";
 
-/** Hears of a new record; without one, of records that it has to look for with its cursor. */
+/**
+ * A callback for each new record. It gets undefined if there are new records that it must read with
+ * its own cursor.
+ */
 export type Watcher = (record: StoredRecord | undefined) => void;
 
 export interface AppendPolicy {
@@ -28,14 +31,17 @@ export interface AppendPolicy {
   readonly retentionBytes?: number;
 }
 
-/** An `append` channel at work: its log, the newest records in hand, and who reads it. */
+/**
+ * A running `append` channel. It holds the stored log, a cache of the newest records, and the
+ * channel's readers.
+ */
 export class AppendChannel {
   readonly kind = "append";
-  /** Publishes accepted; dead letters are none. */
+  /** The number of accepted publishes. Dead letters are not counted. */
   published = 0;
-  /** Records that retention removed. */
+  /** The number of records that retention has deleted. */
   retentionRemoved = 0;
-  /** Times that retention passed a reader's position. */
+  /** The number of times that retention deleted records that a reader had not read. */
   positionsLost = 0;
   readonly tail = new Tail();
   /** The offset of the `GROUP_START` position, in a channel that has one. */
@@ -44,15 +50,18 @@ export class AppendChannel {
   readonly #rounds: PositionRounds | undefined;
   readonly #watchers = new Map<Watcher, ((floor: Offset) => void) | undefined>();
   #watched: SubscriptionTree<Watcher, Watcher> | undefined;
-  /** The floor that consumers were last told of. */
+  /** The floor (the lowest retained offset) that was last reported to the consumers. */
   #floor: Offset = 0;
   #end: Offset;
-  /** The newest record that a reader may want. */
+  /** The offset of the newest record that a subscriber or a watcher may need. */
   #wanted: Offset = -Infinity;
-  /** What was delivered last: whoever is owed the same record alike shares it. */
+  /**
+   * The most recently built delivery. It is reused for the next subscriber that has the same
+   * options.
+   */
   #last: { readonly delivery: Delivery; readonly labels: Labels } | undefined;
 
-  /** `subscribers`: sessions with a filter that a topic matches. */
+  /** `subscribers` returns the sessions that have a filter matching a topic. */
   constructor(
     readonly name: string,
     readonly store: AppendStore,
@@ -67,16 +76,17 @@ export class AppendChannel {
     this.#rounds = new PositionRounds(this.#consumers, context.timers, policy.retentionPeriodMs);
   }
 
-  /** The offset after the newest record that consumers were told of. */
+  /** The offset after the newest record that has been reported to the consumers. */
   get end(): Offset {
     return this.#end;
   }
 
   /**
-   * A committed record: caught-up consumers whose filters it matches get it from hand; it is nothing
-   * to the others, however many they are. One that is told before a record stored earlier sends everybody to
-   * the store for both, and when the other is told it is known already: the order of delivery is that of
-   * storage, whatever the order of telling.
+   * Called when a record has been committed. Caught-up consumers whose filters match get it
+   * directly from memory, and other consumers cause no work.
+   *
+   * Records are always delivered in the order of storage. If one is reported before an earlier one,
+   * all consumers read both from the store, and the late report is ignored.
    */
   recorded(offset: Offset, message: Message): void {
     if (offset < this.#end) return;
@@ -91,7 +101,8 @@ export class AppendChannel {
     this.#rounds?.recorded();
     const subscribers = this.subscribers(message.topic);
     if (subscribers.length > 0 || this.#watchers.size > 0) this.#wanted = offset;
-    // Tails that hold nothing of anybody's are most of the memory of a broker with many channels.
+    // Clear a cache that holds no record for any reader. With many channels, such caches would take
+    // most of the memory.
     else if (offset - this.#wanted >= TAIL_RECORDS) return this.tail.clear();
     const record = this.tail.push(offset, message);
     const bytes = recordSize(record.message);
@@ -102,9 +113,10 @@ export class AppendChannel {
   }
 
   /**
-   * Wakes a reader that is no session, once for each of its filters that a new record matches.
-   * @param trimmed hears of each new floor
-   * @return what ends it
+   * Registers a reader that is not a session. `watcher` is called for a new record once for each of
+   * `filters` that matches it.
+   * @param trimmed is called with the new floor after retention has deleted records
+   * @return a function that unregisters the reader
    */
   watch(
     filters: readonly string[],
@@ -129,13 +141,19 @@ export class AppendChannel {
     }
   }
 
-  /** What a record of `topic` costs when it is reported (`PublishEntry.reach`). */
+  /**
+   * Returns the fan-out cost of delivering a record on `topic`, in the unit of
+   * `PublishEntry.reach`.
+   */
   reach(topic: string): number {
     if (this.#consumers.size < FEW_READERS) return 0;
     return SENT_AT_ONCE * this.subscribers(topic).length;
   }
 
-  /** Retention removed records: no position of a reader that follows may be stored below the floor. */
+  /**
+   * Called after retention has deleted records. Makes caught-up readers store their positions, so
+   * that none stays stored below the new floor.
+   */
   trimmed(): void {
     const floor = this.store.floor();
     if (floor === this.#floor) return;
@@ -144,7 +162,10 @@ export class AppendChannel {
     for (const trimmed of this.#watchers.values()) trimmed?.(floor);
   }
 
-  /** The delivery of `record`; made once for all who are owed it alike in a row. */
+  /**
+   * Builds the delivery of `record`, or reuses the previous one if the subscriber's options are the
+   * same.
+   */
   delivery(record: StoredRecord, grant: SubscriptionGrant, qos: 0 | 1 | 2, level: 4 | 5): Delivery {
     const { message } = record;
     const labels = level === 4 ? "none" : grant.several ? "with channel" : "plain";
@@ -167,12 +188,15 @@ export class AppendChannel {
         : channelLabels(record, grant.several ? this.name : undefined, undefined),
       expiry: expires ? channelExpiry(message, this.context.clock) : undefined,
     };
-    // What is left of an expiry is another at every look.
+    // A delivery with an expiry is not reused, because the remaining interval keeps changing.
     this.#last = expires ? undefined : { delivery, labels };
     return delivery;
   }
 
-  /** Retention passed the position of a session that reads here, or of a reader by its name. */
+  /**
+   * Records that retention deleted the unread records of a reader from `position` up to `floor`.
+   * `reader` is a session, or the name of another kind of reader.
+   */
   passed(
     reader: Session | string,
     kind: Passing["kind"],
@@ -185,7 +209,8 @@ export class AppendChannel {
       reader: typeof reader === "string" ? reader : sessionReader(reader.clientId),
       channel: this.name,
       kind,
-      // A session that comes back is told by Session Present; a connected one cannot be.
+      // A reconnecting client learns of the loss from Session Present 0. A connected one cannot be
+      // notified.
       reported: kind === "session",
       position,
       floor,
@@ -193,17 +218,17 @@ export class AppendChannel {
     }, limits.maxTopicLength);
   }
 
-  /** Where a reader without a position begins now. */
+  /** The offset at which a new reader without a stored position starts. */
   get start(): Offset {
     return this.policy.start === "tail" ? this.store.next() : this.store.floor();
   }
 
-  /** Where a group without a position begins now. */
+  /** The offset at which a new consumer group without a stored position starts. */
   get groupStart(): Offset {
     return Math.max(this.start, this.#groupStart ?? 0);
   }
 
-  /** How many readers have a stored position. */
+  /** The number of readers that have a stored position. */
   get readerCount(): number {
     return this.store.positionCount() - (this.#groupStart === undefined ? 0 : 1);
   }
@@ -217,8 +242,9 @@ export class AppendChannel {
   }
 
   /**
-   * The session begins to read here, or goes on if it did. `fromNow`: Retain Handling 2.
-   * `stored` is the position found for it, if any.
+   * Returns the session's consumer of this channel, and creates it if there is none.
+   * @param stored the session's stored position, if it has one
+   * @param fromNow true to start at the end of the channel (Retain Handling 2)
    */
   join(session: Session, stored: Offset | undefined, fromNow: boolean): AppendConsumer {
     const known = this.#consumers.get(session);
@@ -229,7 +255,10 @@ export class AppendChannel {
     return consumer;
   }
 
-  /** Makes the consumer of a session that came back from the store. It waits for a filter. */
+  /**
+   * Creates the consumer of a session that was restored from storage. The consumer is paused until
+   * a subscription resumes it.
+   */
   restore(session: Session, stored: Standing): AppendConsumer {
     const consumer = this.#add(session, stored.offset, stored);
     consumer.restore();
@@ -243,7 +272,10 @@ export class AppendChannel {
     return consumer;
   }
 
-  /** The session ended, or its last filter here went and it holds no position. */
+  /**
+   * Removes the session's consumer, after the session has ended or its position in this channel was
+   * deleted.
+   */
   leave(session: Session): void {
     const consumer = this.#consumers.get(session);
     if (consumer === undefined) return;
@@ -260,5 +292,8 @@ export class AppendChannel {
   }
 }
 
-/** Which labels of the broker's own a delivery carries. */
+/**
+ * Selects the `saguin-*` User Properties that a delivery carries: none, the usual ones, or those
+ * and the channel name.
+ */
 type Labels = "none" | "plain" | "with channel";

@@ -17,7 +17,7 @@ import { OpenDeliveries } from "./open_deliveries.ts";
 import { saveTo, StoredPosition } from "./stored_position.ts";
 import { sendUnstored } from "./unstored.ts";
 
-/** What a consumer needs of its channel. */
+/** The members of an append channel that an `AppendConsumer` uses. */
 interface ConsumedChannel extends ReadChannel {
   readonly name: string;
   delivery(record: StoredRecord, grant: SubscriptionGrant, qos: 0 | 1 | 2, level: 4 | 5): Delivery;
@@ -25,31 +25,37 @@ interface ConsumedChannel extends ReadChannel {
 }
 
 /**
- * One session's reading of one append channel. Two cursors: `#next`, the lowest offset not
- * handed over, and `position`, the lowest not acknowledged, which is what is stored.
+ * Delivers one append channel to one session. It has two cursors: `#next` is the lowest offset not
+ * yet sent, and `position` is the lowest offset not yet acknowledged. Only `position` is stored.
  *
- * A consumer that has everything follows: it stands at the channel's end without being told of records
- * that its filters do not match. What it stepped over that way is stored with its next acknowledgement,
- * when its connection ends, or in its turn (`PositionRounds`): one that was killed before reads
- * the same records again and steps over them again.
+ * A consumer that is caught up is "following": it moves with the end of the channel and is not
+ * notified of records that its filters do not match. That progress is stored with its next
+ * acknowledgement, when its connection ends, or periodically by `PositionRounds`. After a crash
+ * before that, it only skips the same records again.
  */
 export class AppendConsumer implements DeliverySource {
   readonly neverSkips = true;
-  /** Where it stands while it does not follow. */
+  /** The consumer's read cursor, which is used while it is not caught up. */
   readonly #cursor: AppendCursor;
   #following = false;
   #reading = false;
   #closed = false;
   #paused = false;
   readonly #open = new OpenDeliveries(this);
-  /** The filters that the cursor reads by, and which version of the session's they are. */
+  /**
+   * The cached filters that the cursor reads with. `#filterVersion` is the session's filter version
+   * that they came from.
+   */
   #filters: readonly string[] | undefined;
   #filterVersion = -1;
   readonly #position: StoredPosition;
   #acknowledged = new Acknowledged();
-  /** The record that the client may not read, and is held at; said once. */
+  /**
+   * The offset at which the consumer is blocked because the client may not read that record. It is
+   * kept so that the warning is logged only once.
+   */
   #heldAt: Offset = 0;
-  /** The number of seeks whose replies wait for the rows to be rewritten. */
+  /** The number of seeks whose replies wait for the in-flight rows to be rewritten. */
   #seeking = 0;
 
   constructor(
@@ -82,24 +88,36 @@ export class AppendConsumer implements DeliverySource {
     }, context.drain);
   }
 
-  /** It came back from the store, and waits for a filter. */
+  /**
+   * Prepares a consumer that was restored from storage: loads its acknowledged ranges, and pauses
+   * it until a subscription resumes it.
+   */
   restore(): void {
     this.#acknowledged = new Acknowledged(this.#position.stored);
     this.pause();
   }
 
-  /** At the start: false if the stored position says that `offset` is acknowledged. */
+  /**
+   * Returns false if the stored position shows that `offset` is already acknowledged. It is used at
+   * startup.
+   */
   isOpen(offset: Offset): boolean {
     return offset >= this.#position.stored.offset && !this.#acknowledged.covers(offset);
   }
 
-  /** At the start, in ascending order: `entry` has a row and is in the session's window again. */
+  /**
+   * Registers a restored delivery that has an in-flight row and is back in the session's window.
+   * Call it at startup, in ascending order of offsets.
+   */
   restoreOpen(entry: WindowEntry): void {
     this.#open.restore(entry);
     this.#next = entry.offset + 1;
   }
 
-  /** At the start, in order with `restoreOpen`: the record at `offset` has a row and is not sent again. */
+  /**
+   * Marks a record that has an in-flight row as done, so that it is not sent again. Call it at
+   * startup, in one ascending order with `restoreOpen`.
+   */
   restoreDone(offset: Offset): void {
     this.#acknowledged.note(offset);
     this.#stepTo(offset + 1);
@@ -109,12 +127,12 @@ export class AppendConsumer implements DeliverySource {
     return this.#open;
   }
 
-  /** Lowest offset not acknowledged. */
+  /** The lowest offset that the client has not acknowledged. */
   get position(): Offset {
     return this.#open.oldest ?? this.#next;
   }
 
-  /** Lowest offset not handed over. */
+  /** The lowest offset that has been neither sent nor skipped. */
   get #next(): Offset {
     return this.#following ? this.channel.end : this.#cursor.at;
   }
@@ -124,14 +142,17 @@ export class AppendConsumer implements DeliverySource {
     this.#cursor.moveTo(offset);
   }
 
-  /** Nothing is left that it was not told of: it stands at the end until it is told otherwise. */
+  /**
+   * Switches to following the end of the channel, if the consumer is caught up, connected and not
+   * paused.
+   */
   #follow(): void {
     if (this.#cursor.behind || this.#paused || this.session.link === undefined) return;
     this.#following = this.#cursor.at === this.channel.end;
     this.#cursor.drop();
   }
 
-  /** It stands where the end is now. */
+  /** Stops following the end of the channel, and leaves the cursor at the current position. */
   #standStill(): void {
     this.#cursor.moveTo(this.#next);
     this.#following = false;
@@ -142,7 +163,7 @@ export class AppendConsumer implements DeliverySource {
     return this.#position.dirty;
   }
 
-  /** The position is to be written. */
+  /** Schedules a write of the position, if the session is durable. */
   touch(): void {
     if (this.session.durable) this.#position.touch();
   }
@@ -150,8 +171,8 @@ export class AppendConsumer implements DeliverySource {
   // ----------------------------------------------------------------------------------- delivering
 
   /**
-   * A record that its filters match was committed, `bytes` its `recordSize`; taken only by a consumer
-   * that stands exactly there.
+   * Called when a record that matches the session's filters has been committed. Sends it at once if
+   * it is the consumer's next record. `bytes` is its `recordSize`.
    */
   recorded(record: StoredRecord, bytes: number): void {
     if (this.#paused || this.#reading) return;
@@ -174,14 +195,20 @@ export class AppendConsumer implements DeliverySource {
     sendUnstored(this.session, this.channel.name, message, caughtUp, this.context);
   }
 
-  /** Something was committed that it will not be handed: it reads on where it stands. */
+  /**
+   * Makes the consumer continue reading from its cursor, because committed records cannot be passed
+   * to it directly.
+   */
   sendBack(): void {
     if (this.#paused) return;
     this.#standStill();
     this.session.outbox.wait(this);
   }
 
-  /** Retention removed what is below `floor`. */
+  /**
+   * Called after retention has deleted the records below `floor`. Stores the position of a
+   * caught-up consumer if the stored one is now below the floor.
+   */
   trimmed(floor: Offset): void {
     if (this.#position.stored.offset < floor) this.storeFollowing();
   }
@@ -191,8 +218,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * No filter of the session reaches the channel any more: the position stays where it is, for it
-   * belongs to the session, not to a subscription.
+   * Pauses delivery because none of the session's filters covers the channel any more. The position
+   * is kept, because it belongs to the session and not to a subscription.
    */
   pause(): void {
     this.#standStill();
@@ -204,7 +231,7 @@ export class AppendConsumer implements DeliverySource {
     return this.#paused;
   }
 
-  /** A filter reaches the channel again. */
+  /** Resumes delivery because one of the session's filters covers the channel again. */
   unpause(): void {
     this.#paused = false;
     this.session.outbox.wait(this);
@@ -250,7 +277,10 @@ export class AppendConsumer implements DeliverySource {
     return this.#filters ??= [...subscriptions.keys()];
   }
 
-  /** Sessions that are away hold no records: there may be any number of them. */
+  /**
+   * Frees the buffered records when the connection closes, because there may be any number of
+   * offline sessions.
+   */
   detached(): void {
     this.#cursor.drop();
     this.#standStill();
@@ -258,7 +288,10 @@ export class AppendConsumer implements DeliverySource {
     if (this.position !== this.#position.stored.offset) this.touch();
   }
 
-  /** Hands `record` over, or steps over it. False: no room, it stays next. */
+  /**
+   * Sends `record`, or skips it if it is not for this session. Returns false if it cannot be sent
+   * now and must be tried again.
+   */
   #hand(record: StoredRecord, bytes: number): boolean {
     if (this.#open.withholding || this.#seeking > 0) return this.#park();
     const grant = this.session.grant(record.message);
@@ -291,7 +324,10 @@ export class AppendConsumer implements DeliverySource {
     return false;
   }
 
-  /** Never moved past what it may not read: it goes on here once that is granted. */
+  /**
+   * Blocks the consumer at a record that the client may not read. The record is never skipped, and
+   * delivery continues from it once the permission is granted.
+   */
   #stopAt({ offset, message }: StoredRecord): boolean {
     this.session.outbox.park(this);
     if (this.#heldAt !== offset) {
@@ -306,7 +342,10 @@ export class AppendConsumer implements DeliverySource {
     return false;
   }
 
-  /** A record is never skipped, so the client is told and the position stays. */
+  /**
+   * Closes the connection because `record` exceeds the client's Maximum Packet Size. The record is
+   * never skipped, so the position stays.
+   */
   #tooLarge(record: StoredRecord): boolean {
     this.session.outbox.hangUp({
       code: Reason.PacketTooLarge,
@@ -353,7 +392,10 @@ export class AppendConsumer implements DeliverySource {
     );
   }
 
-  /** Retention passed a consumer that is connected: it goes on at the floor, and that is said. */
+  /**
+   * Counts and logs that retention deleted records that this connected consumer had not been sent.
+   * The consumer continues at the floor.
+   */
   #overtaken(position: Offset, floor: Offset): void {
     this.channel.passed(this.session, "consumer", position, floor);
     this.context.log.warn("retention removed records a connected consumer had not been sent", {
@@ -386,7 +428,10 @@ export class AppendConsumer implements DeliverySource {
     return decision === "keep";
   }
 
-  /** Moves the reader to `offset`. Acknowledgements of earlier deliveries do not move it any more. */
+  /**
+   * Moves the consumer to `offset`. Acknowledgements of earlier deliveries no longer change its
+   * position.
+   */
   seek(offset: Offset): void {
     this.#acknowledged = new Acknowledged();
     this.#open.disown();
@@ -396,8 +441,8 @@ export class AppendConsumer implements DeliverySource {
   }
 
   /**
-   * As `seek`, with the position stored first. `moved` runs before anything is delivered from the new
-   * place. Rejects with the reader where it was.
+   * Stores the new position and then seeks to it. Calls `moved` before anything is delivered from
+   * there. If the write fails, it rejects and the consumer stays where it was.
    */
   async seekStored(offset: Offset, moved: () => void): Promise<void> {
     let hasRows = false;
@@ -408,7 +453,8 @@ export class AppendConsumer implements DeliverySource {
       this.seek(offset);
     });
     if (!hasRows) return;
-    // Rows from before the seek would take the reader back to its old place after a crash.
+    // After a crash, in-flight rows from before the seek would move the consumer back to its old
+    // position.
     await this.context.drain.write(logReaders.of(this.session)!.window, "answering");
     this.#seeking--;
     if (this.#closed) return;
@@ -418,13 +464,17 @@ export class AppendConsumer implements DeliverySource {
 
   // ------------------------------------------------------------------------------------ positions
 
-  /** Writes the position if it moved. Never ahead of what is acknowledged; one write at a time. */
+  /**
+   * Writes the position if it has changed. The stored position never passes an unacknowledged
+   * record, and only one write runs at a time.
+   */
   flush(priority: Priority): Promise<void> {
     return this.#position.flush(priority);
   }
 
   #standing(): Standing {
-    // The rows of QoS 2 deliveries go once this is stored, so it must then leave out no acknowledgement.
+    // The rows of finished QoS 2 deliveries are deleted once this is stored, so it must include
+    // every acknowledged range.
     const most = this.#open.usesRows ? Infinity : undefined;
     return this.#acknowledged.standing(this.#open.offsets(), this.#next, most);
   }

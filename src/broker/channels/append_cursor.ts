@@ -4,40 +4,46 @@ import { matchesAny } from "../../storage/index/selector.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
 import type { Tail } from "../tail.ts";
 
-/** One read of a reader that is behind: records and bytes. */
+/**
+ * The maximum number of records in one storage read for a reader that is behind. `READ_BYTES`
+ * limits their total size.
+ */
 const READ_RECORDS = 256;
 const READ_BYTES = 1024 * 1024;
 
 const NONE: readonly StoredRecord[] = [];
 
-/** What a cursor needs of an append channel. */
+/** The members of an append channel that an `AppendCursor` uses. */
 export interface ReadChannel {
   readonly store: AppendStore;
   readonly tail: Tail;
-  /** The offset after the newest record that readers were told of. */
+  /** The offset after the newest record that has been reported to the readers. */
   readonly end: Offset;
 }
 
 /**
- * Reads the records of an append channel that some filters take, in order, for a session, a bridge rule or
- * a group. It steps over the others without reading them. It knows nothing of acknowledgements, and
- * stores no position.
+ * Iterates in order over the records of an append channel that match a set of filters, for a
+ * session, a bridge rule or a consumer group. Other records are skipped without being loaded. The
+ * cursor does not track acknowledgements and stores no position.
  *
- * A reader takes what `peek` shows and moves past it. When there is nothing to see and it is `behind`, it
- * awaits `fetch`; otherwise it waits to be told of a record by the channel.
+ * A reader gets the next record with `peek` and then moves past it. If `peek` returns nothing and
+ * the cursor is `behind`, the reader awaits `fetch`. Otherwise it waits for the channel to report a
+ * new record.
  */
 export class AppendCursor {
   #at: Offset;
-  /** What the filters take of the offsets below `#batchEnd`. */
+  /** The records from the last read. They are the ones below `#batchEnd` that match the filters. */
   #batch = NONE;
   #batchAt = 0;
   #batchEnd: Offset = 0;
-  /** Moves whenever a read that is under way becomes worthless. */
+  /** Increases whenever the result of a read in progress must be discarded. */
   #epoch = 0;
 
   /**
-   * @param filters undefined for every record; when its answer changes, the reader calls `drop`
-   * @param passed reports that retention removed the unread records from `position` up to `floor`
+   * @param filters returns the filters, or undefined to read every record; the reader must call
+   *   `drop` when they change
+   * @param passed is called when retention has deleted the unread records from `position` up to
+   *   `floor`
    */
   constructor(
     private readonly channel: ReadChannel,
@@ -48,7 +54,7 @@ export class AppendCursor {
     this.#at = start;
   }
 
-  /** The lowest offset that was neither taken nor stepped over. */
+  /** The lowest offset that has been neither consumed nor skipped. */
   get at(): Offset {
     return this.#at;
   }
@@ -57,7 +63,7 @@ export class AppendCursor {
     return this.#at < this.channel.end;
   }
 
-  /** The next record that the filters take, if it is in memory. The cursor then stands at it. */
+  /** Returns the next matching record if it is in memory, and moves the cursor to its offset. */
   peek(): StoredRecord | undefined {
     for (; this.#batchAt < this.#batch.length; this.#batchAt++) {
       const record = this.#batch[this.#batchAt];
@@ -81,14 +87,17 @@ export class AppendCursor {
     this.#at = offset;
   }
 
-  /** Forgets what was read, and what is being read. */
+  /** Discards the buffered records and the result of any read in progress. */
   drop(): void {
     this.#batch = NONE;
     this.#batchEnd = 0;
     this.#epoch++;
   }
 
-  /** If retention has passed the cursor, reports the loss and goes on at the floor. */
+  /**
+   * If retention has deleted records that the cursor had not read, reports the loss and moves the
+   * cursor to `floor`.
+   */
   stepToFloor(floor: Offset): void {
     const position = this.#at;
     if (floor <= position) return;
@@ -97,8 +106,8 @@ export class AppendCursor {
   }
 
   /**
-   * Reads on from where it stands; `peek` may still have nothing to show afterwards. When retention has
-   * passed the cursor, it reports the loss and steps to the floor.
+   * Reads the next batch of records from the store. `peek` may still return nothing afterwards. If
+   * retention has deleted unread records, it reports the loss and moves to the floor.
    *
    * @throws StorageFailure; the next call tries again
    */
@@ -115,7 +124,7 @@ export class AppendCursor {
     this.#batchAt = 0;
     this.#batchEnd = "next" in read ? read.next as Offset : from;
     if (read.records.length > 0 || this.#batchEnd > from || from >= end) return;
-    // A damaged stretch that holds nothing must not be read over and over.
+    // Fail here, or a damaged range without records would be read in an endless loop.
     throw new StorageFailure("failed", "a channel read came back empty below its next offset");
   }
 }

@@ -2,23 +2,26 @@ import type { Offset } from "../../storage/record.ts";
 import { EARLY_REPORTS, Watermark } from "../broadcast/watermark.ts";
 
 /**
- * Which changes of a `latest` channel the broker was told of. No value is sent after a newer one of its
- * topic whatever the order of the reports. Only while one is missing does anything have to be
- * remembered, so the usual report costs one comparison, and no view keeps a table of all topics.
+ * Tracks which commits of a `latest` channel have been reported, so that no value is sent after a
+ * newer value of its topic even if reports arrive out of order. Topics are remembered only while an
+ * earlier report is missing. A normal report therefore costs one comparison, and no subscriber
+ * needs a table of all topics.
  */
 export class Arrivals {
   readonly #reported: Watermark;
   #end: Offset;
-  /** The newest early report of a topic. */
+  /**
+   * For each topic, the highest offset that was reported while an earlier report was still missing.
+   */
   readonly #newest = new Map<string, Offset>();
 
-  /** `next`: the store's next offset, before anything is reported. */
+  /** `next` is the store's next offset before anything has been reported. */
   constructor(next: Offset) {
     this.#reported = new Watermark(next);
     this.#end = next;
   }
 
-  /** One past the highest offset reported. */
+  /** The offset after the highest one that has been reported. */
   get end(): Offset {
     return this.#end;
   }
@@ -28,7 +31,10 @@ export class Arrivals {
     return this.#reported.has(offset);
   }
 
-  /** False: a newer change of the same topic was reported before. */
+  /**
+   * Records that the change at `offset` was committed. Returns false if a newer change of the same
+   * topic has already been reported.
+   */
   report(offset: Offset, topic: string): boolean {
     if (offset >= this.#end) this.#end = offset + 1;
     this.#reported.report(offset);

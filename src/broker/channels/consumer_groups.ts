@@ -16,20 +16,33 @@ import type { HandedByGroup } from "./group_handovers.ts";
 import { GroupReader } from "./group_reader.ts";
 import { saveTo } from "./stored_position.ts";
 
-/** Groups without a member that keep their positions: clients choose the names, and may make up any. */
+/**
+ * The maximum number of groups without members that keep their positions. The limit is needed
+ * because clients can create groups under any name.
+ */
 const MOST_EMPTY_GROUPS = 1_000;
 
-/** After a start every group is kept at least this long, whatever the clock says of its last member. */
+/**
+ * The minimum time in ms for which a group without members is kept after a broker start, however
+ * long ago its last member was seen.
+ */
 const RETURN_MS = 3_600_000;
 
 /**
- * The shared groups that read append channels: where a new one begins, and when its positions are
- * forgotten. They outlive the sessions of its members by `limits.max_session_expiry`.
+ * Manages the read positions of consumer groups, which are shared groups that read append channels.
+ * It decides where a new group starts and when its positions are deleted. They are kept for
+ * `limits.max_session_expiry` after the last member has left.
  */
 export class ConsumerGroups {
-  /** By the group's name, `$share/<ShareName>/<filter>`. */
+  /**
+   * The readers of each group, one for each channel. The key is the group's name,
+   * `$share/<ShareName>/<filter>`.
+   */
   readonly #readers = new Map<string, GroupReader[]>();
-  /** Those without a member, the one that has been so longest first. */
+  /**
+   * The expiry timers of the groups without members, by group name. The group that has been empty
+   * longest is first.
+   */
   readonly #empty = new Map<string, Timer>();
 
   constructor(
@@ -48,8 +61,9 @@ export class ConsumerGroups {
   }
 
   /**
-   * Gives the group a stored position in each append channel that its filter reaches. The caller holds the
-   * group's lock until its member has joined. `fromNow`: a new position is at the end.
+   * Gives a group a stored position in each append channel that its filter covers. The caller must
+   * hold the group's lock until its member has joined. If `fromNow` is true, a new position is at
+   * the end of the channel.
    * @throws StorageFailure
    */
   async open(name: string, fromNow: boolean): Promise<void> {
@@ -62,7 +76,10 @@ export class ConsumerGroups {
     }
   }
 
-  /** The SUBSCRIBE that opened these is over; a group that nobody joined has no member from now on. */
+  /**
+   * Called when the SUBSCRIBE that opened these groups has finished. Starts the expiry timer of
+   * each group that no member joined.
+   */
   opened(names: readonly string[]): void {
     for (const name of names) this.#membersChanged(name);
   }
@@ -76,7 +93,10 @@ export class ConsumerGroups {
     group.membersChanged = () => this.#membersChanged(name);
   }
 
-  /** Resolves when what the groups of `session` have acknowledged is stored, or the store has refused. */
+  /**
+   * Stores the positions of the groups that `session` belongs to. Resolves when the writes have
+   * succeeded or failed.
+   */
   async flush(session: Session): Promise<void> {
     if (this.#readers.size === 0) return;
     const readers = [...session.subscriptions.keys()].flatMap((filter) => this.#of(filter));
@@ -120,7 +140,11 @@ export class ConsumerGroups {
     }
   }
 
-  /** Removes a group's position in one channel. False: it has a member. @throws StorageFailure */
+  /**
+   * Deletes a group's position in one channel. Returns false and deletes nothing if the group has a
+   * member.
+   * @throws StorageFailure
+   */
   async forget(reader: GroupReader): Promise<boolean> {
     const { group, group: { name } } = reader;
     const unlock = await this.shares.lock([name]);
@@ -146,9 +170,9 @@ export class ConsumerGroups {
   // ------------------------------------------------------------------------------- start and stop
 
   /**
-   * Brings the positions back, after the sessions and before the first publish. A stored group without a
-   * position comes from a version that copied records into the broadcast log: what it was owed is there,
-   * so it reads the channel from its end.
+   * Restores the groups' positions at startup, after the sessions and before the first publish. A
+   * stored group without a position was written by a version that copied channel records into the
+   * broadcast log. Its pending messages are in that log, so it starts at the end of the channel.
    */
   async restore(
     channels: readonly AppendChannel[],
@@ -183,7 +207,7 @@ export class ConsumerGroups {
     }
   }
 
-  /** Stores every position, and reads no more. */
+  /** Stores the position of every group and stops all reading, at shutdown. */
   async stop(): Promise<void> {
     for (const timer of this.#empty.values()) timer.cancel();
     await Promise.all([...this.readers()].map(async (reader) => {

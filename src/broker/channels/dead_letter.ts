@@ -17,21 +17,27 @@ import { retryLater } from "../../platform/retry.ts";
 
 export type DeadLetterReason = "attempts_exhausted" | "expired";
 
-/** Jobs moved at once by a sweep: their payloads are in memory together. */
+/**
+ * The number of jobs that a sweep moves in one batch. Their payloads are all in memory at the same
+ * time.
+ */
 const SWEEP_JOBS = 32;
 
-/** Where a job comes from and how it ended, for the headers of its letter. */
+/**
+ * The queue that a failed job came from, and why and when it failed. These values go into the
+ * headers of its dead letter.
+ */
 export interface JobFailure {
   readonly queue: string;
-  /** The queue's filter, one expansion of it. */
+  /** One of the queue's expanded topic filters. It is used to build the dead letter's topic. */
   readonly filter: string;
   readonly reason: DeadLetterReason;
   readonly at: Nanoseconds;
 }
 
 /**
- * The dead letter of a job: same message, same receipt time, one topic level more, and
- * after the publisher's User Properties those of the broker.
+ * Builds the dead letter for a job. It keeps the job's message and receipt time, adds one level to
+ * the topic, and appends `saguin-dlq-*` User Properties after the publisher's.
  */
 export function deadLetter(job: Job, { queue, filter, reason, at }: JobFailure): Message {
   const headers: [string, string][] = [
@@ -52,36 +58,51 @@ export function deadLetter(job: Job, { queue, filter, reason, at }: JobFailure):
   };
 }
 
-/** UTC with exactly three digits of a second: what the oldest parsers accept. */
+/**
+ * Formats a time as RFC 3339 in UTC with exactly three fractional digits, which even old parsers
+ * accept.
+ */
 function rfc3339(at: Nanoseconds): string {
   return new Date(toMilliseconds(adjustForClockStep(at))).toISOString();
 }
 
-/** `job` as it is once this delivery has counted, where its store has not counted it. */
+/**
+ * Returns `job` with the delivery number `attempt` counted, if the store has not counted it yet.
+ */
 export function withAttempt(job: Job, attempt: number, at: Nanoseconds): Job {
   if (job.attempts >= attempt) return job;
   const firstDelivered = job.firstDelivered === 0n ? at : job.firstDelivered;
   return { ...job, attempts: attempt, firstDelivered, lastDelivered: at };
 }
 
-/** What a queue's moves are made of. */
+/** The settings of a queue that control dead-lettering. */
 export interface DeadLetterPolicy {
   readonly filter: string;
-  /** Undefined: a job never expires. */
+  /** The age in ms at which a job expires, or undefined if jobs never expire. */
   readonly jobExpiresAfterMs: number | undefined;
   readonly maxAttempts: number;
 }
 
-/** Moves jobs of one queue to its dead-letter channel, whole or not at all. */
+/**
+ * Moves the failed and expired jobs of one queue to its dead-letter channel. Each move is atomic.
+ */
 export class DeadLetterMoves {
-  /** Jobs moved, and those of them that had expired. */
+  /**
+   * The number of jobs moved to the dead-letter channel. `expired` counts those that were moved
+   * because they had expired.
+   */
   moved = 0;
   expired = 0;
-  /** Of the expired, those that were with nobody: no delivery ended in them. */
+  /**
+   * The number of jobs that expired while waiting in the queue, and not while a worker held them.
+   */
   expiredWaiting = 0;
   #sweep: Promise<number> | undefined;
   #retrying = false;
-  /** Reads beside each other end in any order, and the letters would be stored in that. */
+  /**
+   * Serializes the reads of jobs. Concurrent reads could finish in any order, which would reorder
+   * the dead letters.
+   */
   readonly #reads = new Serial();
 
   constructor(
@@ -91,13 +112,18 @@ export class DeadLetterMoves {
     private readonly context: Context,
   ) {}
 
-  /** The moment before which a job must have been received to be too old; 0n when none ever is. */
+  /**
+   * Returns the cutoff time: a job received before it has expired. Returns 0n if jobs never expire.
+   */
   #cutoff(now: Nanoseconds): Nanoseconds {
     const { jobExpiresAfterMs } = this.policy;
     return jobExpiresAfterMs === undefined ? 0n : now - fromMilliseconds(jobExpiresAfterMs);
   }
 
-  /** A job without a receipt time is never too old. */
+  /**
+   * Returns true if the job is older than the queue's expiry setting. A job without a receipt time
+   * never expires.
+   */
   isOverdue({ timestamp }: Message): boolean {
     if (this.policy.jobExpiresAfterMs === undefined || timestamp === 0n) return false;
     return ageOf(timestamp, this.context.clock.wall()) >
@@ -105,8 +131,9 @@ export class DeadLetterMoves {
   }
 
   /**
-   * Moves the job that is out under `lease`. `attempt`: the delivery to count if the store has not
-   * counted it. False: the job stays as it was, and is tried again.
+   * Moves the job that is held under `lease` to the dead-letter channel. `attempt` is the delivery
+   * to count if the store has not counted it yet. Returns false if the job was not moved, and a
+   * move that failed is retried later.
    */
   async moveHeld(
     lease: Lease,
@@ -125,7 +152,10 @@ export class DeadLetterMoves {
     }
   }
 
-  /** Moves a job that is too old to be offered; nobody has had it under `lease`. False as above. */
+  /**
+   * Moves a job that was found to be expired when it was about to be offered, so no worker got it
+   * under `lease`. Returns false if the job was not moved.
+   */
   async moveOffered(lease: Lease): Promise<boolean> {
     const moved = await this.moveHeld(lease, "expired", undefined);
     if (moved) this.expiredWaiting++;
@@ -163,7 +193,7 @@ export class DeadLetterMoves {
     this.#retrySoon();
   }
 
-  /** Arms a sweep a little later: something that should have moved has not. */
+  /** Schedules a sweep after a short delay, to retry a move that failed. */
   #retrySoon(): void {
     if (this.#retrying) return;
     this.#retrying = true;
@@ -175,8 +205,9 @@ export class DeadLetterMoves {
   }
 
   /**
-   * Moves what is too old at `now` or has no attempt left, those with a worker excepted. Resolves with
-   * how many went; one sweep at a time, a second call gets the outcome of the first.
+   * Dead-letters the jobs that have expired at `now` or have no attempts left, except those that a
+   * worker holds. Resolves to the number of jobs moved. A call during a running sweep gets that
+   * sweep's result.
    */
   sweep(now: Nanoseconds): Promise<number> {
     this.#sweep ??= this.#moveOverdue(now).finally(() => this.#sweep = undefined);
@@ -204,7 +235,7 @@ export class DeadLetterMoves {
           if (outcome.value) moved++;
         }
         total += moved;
-        // A page of which nothing went was taken by workers meanwhile.
+        // If no job of a page was moved, workers have taken them meanwhile.
         if (jobs.length < SWEEP_JOBS || moved === 0) return total;
       }
     } catch (error) {

@@ -1,4 +1,7 @@
-/** Deletes what channels and the retained store keep of some topics, in small transactions. */
+/**
+ * Erases the stored messages of selected topics from channels and from the retained store, in small
+ * transactions.
+ */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { LatestStore } from "../../storage/contract.ts";
 import type { AppendChannel } from "./append.ts";
@@ -7,7 +10,11 @@ import type { Channel } from "./channel.ts";
 const RECORDS_A_WRITE = 250;
 const BYTES_A_WRITE = 1024 * 1024;
 
-/** Jobs stay, and so does what is on its way to a client. @throws StorageFailure */
+/**
+ * Erases the append channel records, latest values and retained messages that match `filter`, and
+ * returns their numbers. Queue jobs and messages already being delivered are not erased.
+ * @throws StorageFailure
+ */
 export async function eraseTopics(
   channels: readonly Channel[],
   retained: LatestStore,

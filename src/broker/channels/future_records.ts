@@ -1,6 +1,7 @@
 /**
- * Records that an earlier run stamped later than now. They are not rewritten, since it may be this run's
- * clock that is wrong. Retention and seeks step over them.
+ * Handles records from an earlier run whose timestamps are in the future. The timestamps are not
+ * rewritten, because the current clock may be the wrong one. Retention and seeks by time step over
+ * such records.
  */
 import {
   adjustForClockStep,
@@ -15,14 +16,17 @@ import type { Offset } from "../../storage/record.ts";
 const OFFSETS_A_REMOVAL = 1_000;
 const VALUES_A_PAGE = 256;
 
-/** 0n where there is no record. */
+/** Returns the timestamp of the record at `offset`, or 0n if there is no such record. */
 async function stampAt(store: AppendStore, offset: Offset): Promise<Nanoseconds> {
   if (offset >= store.next()) return 0n;
   const window = await store.readFrom(offset, 1, 1);
   return window.belowFloor ? 0n : adjustForClockStep(window.records[0]?.message.timestamp ?? 0n);
 }
 
-/** Where the stretch of records ends that begins at `from` and whose stamps pass `within`. */
+/**
+ * Returns the end (exclusive) of the run of records that starts at `from` and whose timestamps
+ * satisfy `within`. It uses an exponential search.
+ */
 async function endOfStretch(
   store: AppendStore,
   from: Offset,
@@ -43,8 +47,9 @@ async function endOfStretch(
 }
 
 /**
- * Removes the records from the future that stand first, once they are known to be too old: they are older
- * than this run, which has lasted `runMs`, and older than the record behind them.
+ * Deletes the records with future timestamps at the start of a channel, once they are certainly
+ * older than `periodMs`. That is the case if the broker's uptime `runMs` exceeds the period, or if
+ * the record after them has expired.
  */
 export async function trimFuture(
   store: AppendStore,
@@ -52,26 +57,27 @@ export async function trimFuture(
   periodMs: number,
   runMs: number,
 ): Promise<Removed> {
-  const went = { removed: 0, freed: 0 };
+  const total = { removed: 0, freed: 0 };
   const floor = store.floor();
   const end = await endOfStretch(store, floor, (stamp) => isFromTheFuture(stamp, clock.wall()));
-  if (end === floor) return went;
+  if (end === floor) return total;
   if (runMs <= periodMs) {
     const behind = await stampAt(store, end);
-    if (behind === 0n || behind >= clock.wall() - fromMilliseconds(periodMs)) return went;
+    if (behind === 0n || behind >= clock.wall() - fromMilliseconds(periodMs)) return total;
   }
   for (let from = floor; from < end; from += OFFSETS_A_REMOVAL) {
     const length = Math.min(OFFSETS_A_REMOVAL, end - from);
     const { removed, freed } = await store.removeMany(Array.from({ length }, (_, i) => from + i));
-    went.removed += removed;
-    went.freed += freed;
+    total.removed += removed;
+    total.freed += freed;
   }
-  return went;
+  return total;
 }
 
 /**
- * `firstAtOrAfter`, where a record from the future counts as lying as far back as its stamp lies ahead.
- * Whoever asks for a time in the future means the stamps as they are.
+ * Finds the first record at or after `time`, like `firstAtOrAfter`. A record whose timestamp is
+ * some interval in the future counts as that interval in the past. If `time` itself is in the
+ * future, timestamps are compared unchanged.
  */
 export async function firstSince(
   store: AppendStore,
@@ -90,18 +96,21 @@ export async function firstSince(
   }
 }
 
-/** Removes the values from the future, once this run alone has outlasted their retention. Reads all values. */
+/**
+ * Deletes the values whose timestamps are in the future. Call it once the broker's uptime exceeds
+ * their retention period. It reads every value in the store.
+ */
 export async function removeFutureValues(store: LatestStore, clock: Clock): Promise<Removed> {
-  const went = { removed: 0, freed: 0 };
+  const total = { removed: 0, freed: 0 };
   const scan = store.scan("#", 0, false);
   for (;;) {
     const page = await scan.next(VALUES_A_PAGE);
-    if (page.length === 0) return went;
+    if (page.length === 0) return total;
     const { removed, freed } = await store.removeMany(
       page.filter(({ message }) => isFromTheFuture(message.timestamp, clock.wall()))
         .map(({ message: { topic }, offset }) => ({ topic, offset })),
     );
-    went.removed += removed;
-    went.freed += freed;
+    total.removed += removed;
+    total.freed += freed;
   }
 }

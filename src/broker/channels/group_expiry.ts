@@ -10,7 +10,7 @@ import type { Context } from "../context.ts";
  */
 export class GroupExpiry {
   #timer: Timer | undefined;
-  /** When the timer fires, on the monotonic clock. */
+  /** The time in ms on the monotonic clock at which the timer fires. */
   #timerDue = Infinity;
 
   /** `onExpiry` is called when a record that was passed to `watch` has expired. */
@@ -24,7 +24,10 @@ export class GroupExpiry {
     return this.#leftMs(message) <= 0;
   }
 
-  /** The group is stuck at this record, so nothing else would make it look at the record again. */
+  /**
+   * Sets a timer for the expiry of a record at which the group is blocked. Without the timer,
+   * nothing would make the group check that record again.
+   */
   watch(message: Message): void {
     const { clock, timers } = this.context;
     const leftMs = this.#leftMs(message);
@@ -42,7 +45,10 @@ export class GroupExpiry {
     this.#timer?.cancel();
   }
 
-  /** Infinity for a record that never expires. Most are such, and cost no reading of the clock. */
+  /**
+   * Returns the ms until a record expires, or Infinity if it never does. Most records never expire,
+   * and the clock is not read for them.
+   */
   #leftMs({ properties: { messageExpiry = Infinity }, timestamp }: Message): number {
     const { deliverExpired, expiresAfterMs = Infinity } = this.configuration;
     const lifeMs = Math.min(messageExpiry * 1_000, expiresAfterMs);

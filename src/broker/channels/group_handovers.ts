@@ -12,45 +12,56 @@ import type { WindowEntry, WindowSource } from "../session/window.ts";
 import type { GroupLane, OpenRecord } from "./group_lanes.ts";
 import type { StoredPosition } from "./stored_position.ts";
 
-/** What the handovers ask of the group's reader. */
+/** The members of a `GroupReader` that `GroupHandovers` uses. */
 export interface HandoverOwner {
   readonly channel: string;
   readonly group: string;
   readonly position: StoredPosition;
-  /** The next stored position has to count this record as done, though it is still open. */
+  /**
+   * Called when the next stored position must count this record as done, although it has not been
+   * sent yet.
+   */
   reserved(open: OpenRecord): void;
-  /** The record belongs to a session now, and the group is done with it. */
+  /**
+   * Called when the record has been handed over to a session, so that the group is done with it.
+   */
   handedOver(open: OpenRecord): void;
-  /** The record was never sent, so it is the group's again. */
+  /** Called when the record was never sent, so that the group must requeue it. */
   returned(open: OpenRecord): void;
-  /** The lane's member has one delivery less to finish. */
+  /** Called when the member that serves `lane` has one unfinished delivery fewer. */
   leaves(lane: GroupLane): void;
 }
 
-/** A record that a session got from a group before the start. The stored position may not say so. */
+/**
+ * A record that a consumer group handed over to a session before the broker restarted. The group's
+ * stored position may not reflect that yet.
+ */
 export interface HandedByGroup {
   readonly channel: string;
   readonly group: string;
   readonly offset: Offset;
   readonly session: Session;
-  /** Undefined if the channel no longer has the record. */
+  /** The restored window entry, or undefined if the channel no longer has the record. */
   readonly entry: WindowEntry | undefined;
 }
 
 interface Handover {
   readonly session: Session;
-  /** Undefined for a session that is not stored. */
+  /** The session's in-flight rows, or undefined if the session is not stored. */
   readonly rows: ChannelRows | undefined;
-  /** Set until the handover is stored. */
+  /** The record being handed over. It is undefined once the handover is stored. */
   open: OpenRecord | undefined;
-  /** Set while the exchange keeps an ordered group's slice with this member. */
+  /**
+   * The record's lane, for as long as this exchange ties an ordered group's slice to the member.
+   */
   lane: GroupLane | undefined;
 }
 
 /**
- * The records that one group sends from one append channel at QoS 2. Such a record never goes to a second
- * member (MQTT-4.8.2-5), so the handover is stored before the PUBLISH leaves. The group is then done with
- * the record, and the session finishes the exchange whenever it is connected.
+ * Sends the records of one append channel to the members of one consumer group at QoS 2. Such a
+ * record must never go to a second member (MQTT-4.8.2-5), so the handover is stored before the
+ * PUBLISH is sent. The group is then done with the record, and the session finishes the exchange
+ * whenever it is connected.
  *
  * ```
  * stored session:  store its in-flight row  --> PUBLISH --> ... --> store the position --> remove the row
@@ -62,9 +73,9 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   readonly channel: string;
   readonly group: string;
   readonly #handovers = new TurnoverMap<WindowEntry, Handover>();
-  /** How many handovers to each session are being stored. */
+  /** The number of handovers that are being stored, for each session. */
   readonly #storing = new Map<Session, number>();
-  /** The open records that the stored position counts as done. */
+  /** The offsets of the unsent records that the stored position counts as done. */
   readonly #reserved = new Set<Offset>();
   /** The deliveries that wait for the next write of the position. */
   #waiting: WindowEntry[] = [];
@@ -75,7 +86,10 @@ export class GroupHandovers implements WindowSource, RowOrigin {
     this.group = owner.group;
   }
 
-  /** While this is true, a record at a lower QoS would overtake one that has not left yet. */
+  /**
+   * Returns true while a handover to `session` is being stored. A record sent at a lower QoS
+   * meanwhile would overtake it.
+   */
   isStoring(session: Session): boolean {
     return this.#storing.has(session);
   }
@@ -103,7 +117,7 @@ export class GroupHandovers implements WindowSource, RowOrigin {
 
   async #storePositionThenSend(): Promise<void> {
     this.#writing = true;
-    // The records of the same turn share the write.
+    // Yield once, so that records added by the currently running code share the write.
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const batch = this.#waiting;
@@ -132,7 +146,10 @@ export class GroupHandovers implements WindowSource, RowOrigin {
     if (open !== undefined) this.owner.handedOver(open);
   }
 
-  /** Returns the record if its handover was still being stored. */
+  /**
+   * Marks a handover as no longer being stored. Returns its record, or undefined if it was not
+   * being stored.
+   */
   #endStoring(handover: Handover | undefined): OpenRecord | undefined {
     if (handover?.open === undefined) return undefined;
     const { session, open } = handover;
@@ -160,7 +177,10 @@ export class GroupHandovers implements WindowSource, RowOrigin {
     this.#remove(entry)?.rows?.remove(entry);
   }
 
-  /** A record that the client may no longer read is not sent again. PUBREL ends its exchange. */
+  /**
+   * Keeps the entry when the session is resumed. If the client may no longer read the record, the
+   * exchange is ended with PUBREL and the PUBLISH is not resent.
+   */
   resend(entry: WindowEntry): boolean {
     const { session } = this.#handovers.get(entry)!;
     if (entry.state === "sent" && !session.mayRead(entry.delivery.message.topic, this.channel)) {
@@ -170,7 +190,10 @@ export class GroupHandovers implements WindowSource, RowOrigin {
     return true;
   }
 
-  /** The record stays with the session, but its slice is free for the members that are connected. */
+  /**
+   * Called when the member's connection closes. Frees the record's slice for the connected members.
+   * The record stays with the session, unless it is unsent and the session is not stored.
+   */
   takesBack(entry: WindowEntry): boolean {
     const handover = this.#handovers.get(entry);
     if (handover === undefined) return false;
@@ -185,7 +208,8 @@ export class GroupHandovers implements WindowSource, RowOrigin {
     if (handover === undefined) return;
     const open = this.#endStoring(handover);
     if (open !== undefined) return this.owner.returned(open);
-    // The session's rows go now, and only the position is left to say that the record was sent.
+    // The session's in-flight rows are deleted now, so only the group's position can show that the
+    // record was sent.
     if (this.owner.position.dirty) this.owner.position.hurry();
     if (entry.state !== "sent") return;
     this.context.counters.shareDropped("member_ended");
@@ -212,7 +236,7 @@ export class GroupHandovers implements WindowSource, RowOrigin {
 
   // -------------------------------------------------------------------------------- start and seek
 
-  /** Takes over an exchange that the start has put back into the session's window. */
+  /** Takes over a QoS 2 exchange that was restored into the session's window at startup. */
   restore(session: Session, entry: WindowEntry): void {
     const rows = logReaders.of(session)!.window.channelRows;
     entry.source = this;
@@ -221,10 +245,11 @@ export class GroupHandovers implements WindowSource, RowOrigin {
   }
 
   /**
-   * The group starts again at `offset`. What has not left is cancelled. Open exchanges go on, but their
-   * rows must not tell a later start that records from `offset` on are done.
+   * Called when the group seeks to `offset`. Cancels the handovers that have not been sent.
+   * Exchanges in progress continue, but their rows are detached so that a restart does not count
+   * records from `offset` on as done.
    *
-   * @return the sessions whose rows have changed
+   * @return the sessions whose in-flight rows have changed
    */
   seek(offset: Offset): Set<Session> {
     const changed = new Set<Session>();

@@ -2,21 +2,30 @@ import { Fifo } from "../../platform/fifo.ts";
 import type { StoredRecord } from "../../storage/record.ts";
 import type { Session } from "../session/session.ts";
 
-/** A record that a group has read and nobody has acknowledged. */
+/** A record that a consumer group has read and no member has acknowledged yet. */
 export interface OpenRecord {
   readonly record: StoredRecord;
-  /** Its `recordSize`. */
+  /** The size of the record in bytes, as `recordSize` computes it. */
   readonly bytes: number;
   readonly lane: GroupLane;
 }
 
-/** The records of one slice, which leave in order. A group that is not ordered has one slice. */
+/**
+ * The queue of a consumer group's waiting records in one slice of topics. They are sent in order. A
+ * group that is not ordered has a single slice.
+ */
 export class GroupLane {
-  /** Who was sent the last of them, and how many are unacknowledged. */
+  /**
+   * The session that was sent this lane's last record. `out` is the number of the lane's records in
+   * flight.
+   */
   holder: Session | undefined;
   out = 0;
   readonly #fresh = new Fifo<OpenRecord>();
-  /** What members gave back, which is older than all that is fresh. Once sorted, the oldest is last. */
+  /**
+   * The requeued records, which are older than all records in `#fresh`. When sorted, the oldest is
+   * last.
+   */
   readonly #returned: OpenRecord[] = [];
   #sorted = true;
 
@@ -38,19 +47,25 @@ export class GroupLane {
     this.#sorted = false;
   }
 
-  /** Removes what `first` has shown. */
+  /** Removes the record that `first` returned. */
   shift(): void {
     if (this.#returned.pop() === undefined) this.#fresh.shift();
   }
 }
 
-/** What waits for members, by slice, so that a slow member holds up its own slices and no others. */
+/**
+ * Holds a consumer group's waiting records in one lane for each slice of topics, so that a slow
+ * member blocks only its own slices.
+ */
 export class Lanes {
-  /** Records that wait, and their bytes. */
+  /** The number of waiting records. `bytes` is their total size. */
   length = 0;
   bytes = 0;
   readonly #lanes: (GroupLane | undefined)[] = [];
-  /** Every lane in which something waits is in one of these two. */
+  /**
+   * The lanes that are ready to be tried. Every lane with waiting records is either here or in
+   * `#blocked`.
+   */
   readonly #due = new Fifo<GroupLane>();
   readonly #blocked: GroupLane[] = [];
 
@@ -65,13 +80,16 @@ export class Lanes {
     this.bytes += open.bytes;
   }
 
-  /** Members may have room again. */
+  /** Makes the blocked lanes ready again, because members may have free capacity. */
   unblock(): void {
     for (const lane of this.#blocked) this.#due.push(lane);
     this.#blocked.length = 0;
   }
 
-  /** Offers the first records of the lanes in turn until `hand` takes one. False: it took none. */
+  /**
+   * Offers the first record of each ready lane to `hand`, round-robin, until it accepts one.
+   * Returns false if it accepted none.
+   */
   offer(hand: (open: OpenRecord) => boolean): boolean {
     for (let lane = this.#due.peek(); lane !== undefined; lane = this.#due.peek()) {
       const open = lane.first!;

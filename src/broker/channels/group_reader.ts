@@ -21,17 +21,21 @@ import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { logAndWait } from "../../platform/retry.ts";
 
 /**
- * How far a group reads ahead of its members: the next read is under way while they are served, and an
- * ordered group finds records for those that have room.
+ * The maximum number of records that a group reads ahead of its members. Reading ahead overlaps
+ * storage reads with delivery, and lets an ordered group find records for the members that have
+ * capacity.
  */
 const AHEAD_RECORDS = 2_048;
 const AHEAD_BYTES = 1024 * 1024;
 
-/** So many acknowledgements are written without waiting for the interval: a crash would repeat them. */
+/**
+ * After this many acknowledgements, the position is written without waiting for the commit
+ * interval. That limits the duplicates after a crash.
+ */
 const UNWRITTEN_RECORDS = 2_048;
 
 export interface GroupReaderOptions extends ShareConfiguration {
-  /** The group's filter reaches more than one channel. */
+  /** True if the group's filter covers more than one channel. */
   readonly several: boolean;
 }
 
@@ -39,18 +43,22 @@ export interface GroupReaderOptions extends ShareConfiguration {
 export interface Lag {
   /** The lowest offset that is not acknowledged. */
   readonly position: Offset;
-  /** Unacknowledged records; what is not read yet counts whether the filter matches it or not. */
+  /**
+   * The number of unacknowledged records. Records that are not read yet are counted whether or not
+   * they match the filter.
+   */
   readonly records: number;
-  /** The age of the oldest of them. */
+  /** The age in seconds of the oldest unacknowledged record. */
   readonly seconds: number;
-  /** Those that are with a member. */
+  /** The number of records that are in flight to members. */
   readonly inFlight: number;
 }
 
 /**
- * One shared group's reading of one append channel: a stored position, and which member holds which
- * record now. Only the position outlives the broker; what a member had at QoS 1 is then handed out anew.
- * A record that goes at QoS 2 is done once `GroupHandovers` has stored that it belongs to its member.
+ * Delivers one append channel to one consumer group. It keeps the group's position, and tracks
+ * which member holds which record. Only the position is stored, so records in flight at QoS 1 are
+ * redelivered after a restart. A QoS 2 record is done once `GroupHandovers` has stored that it
+ * belongs to its member.
  *
  * ```
  * unread --cursor--> waiting in its lane --hand--> with a member --PUBACK--> done
@@ -61,26 +69,28 @@ export interface Lag {
 export class GroupReader implements Feed, WindowSource {
   readonly position: StoredPosition;
   readonly #cursor: AppendCursor;
-  /** In ascending order. */
+  /** The records that are read and not yet acknowledged, in ascending order of offsets. */
   readonly #open = new TurnoverMap<Offset, OpenRecord>();
   #lanes = new Lanes();
   #acknowledged: Acknowledged;
-  /** Moves with every seek: what was sent before it counts no more. */
+  /**
+   * Increases with every seek. Acknowledgements of deliveries from an earlier epoch are ignored.
+   */
   #epoch = 0;
   /**
-   * `following` has read everything and stands at the channel's end, wherever that moves. `resting` has
-   * no member to read for and holds no records.
+   * The reader's state. In `following` it has read everything and moves with the end of the
+   * channel. In `resting` the group has no connected member, and the reader buffers no records.
    */
   #state: "reading" | "following" | "resting" | "closed" = "reading";
   #fetching = false;
-  /** The time of the record that the cursor showed last. */
+  /** The timestamp of the record that the cursor returned last. It is used for the lag metric. */
   #stamp: Nanoseconds = 0n;
   #heldAt: Offset = 0;
   readonly #unwatch: () => void;
   readonly #expiry: GroupExpiry;
-  /** Made for the first record that goes at QoS 2. */
+  /** Handles the QoS 2 deliveries. It is created when the first record is sent at QoS 2. */
   #handovers: GroupHandovers | undefined;
-  /** The number of seeks that are not answered yet. Nothing is handed out meanwhile. */
+  /** The number of seeks that have not been answered yet. No record is delivered meanwhile. */
   #seeks = 0;
 
   constructor(
@@ -152,7 +162,10 @@ export class GroupReader implements Feed, WindowSource {
     this.group.pump();
   }
 
-  /** The next record that is open. Where that has to be fetched, the group is pumped once it is there. */
+  /**
+   * Returns the next unacknowledged record if it is in memory. If it must be fetched, returns
+   * undefined and wakes the group when the read has finished.
+   */
   #peek(): StoredRecord | undefined {
     if (this.#state === "following" || this.#fetching) return undefined;
     this.#state = "reading";
@@ -198,7 +211,10 @@ export class GroupReader implements Feed, WindowSource {
     });
   }
 
-  /** With nobody connected it lets go of its records, and knows only the time of the oldest. */
+  /**
+   * Frees the buffered records while no member is connected. Only the timestamp of the oldest is
+   * kept, for the lag metric.
+   */
   #rest(): void {
     if (this.#open.size > 0 && this.#inFlight === 0) {
       this.#begin(this.#acknowledged.standing(this.#open.keys(), this.#next, Infinity));
@@ -247,7 +263,11 @@ export class GroupReader implements Feed, WindowSource {
     return lanes.offer(this.#hand);
   }
 
-  /** False: it has to wait. A slice goes to another member only when the last one has nothing of it. */
+  /**
+   * Sends a record to a member, or drops it if it has expired. Returns false if the record must
+   * wait. In an ordered group, a slice moves to another member only when none of its records is in
+   * flight.
+   */
   readonly #hand = (open: OpenRecord): boolean => {
     const { record, bytes, lane } = open;
     const { members } = this.group;
@@ -302,7 +322,10 @@ export class GroupReader implements Feed, WindowSource {
     }, this.context);
   }
 
-  /** At the start: these records are with sessions, whatever the stored position says. */
+  /**
+   * Marks the records that were handed over to sessions before the restart as done, even if the
+   * stored position does not show that.
+   */
   restoreHandovers(handed: readonly HandedByGroup[]): void {
     this.#begin(withDone(this.position.stored, handed.map(({ offset }) => offset)));
     this.position.touch();
@@ -319,21 +342,26 @@ export class GroupReader implements Feed, WindowSource {
     return this.channel.delivery(record, grant, sentAt, session.outbox.level);
   }
 
-  /** No connected member may read the record and can take it. True: the group goes on without it. */
+  /**
+   * Handles a record that no connected member can receive, because of its permissions or its
+   * Maximum Packet Size. Returns true if the group skips the record, and false if the group waits
+   * at it.
+   */
   #skipOrHold(record: StoredRecord): boolean {
     const { offset, message } = record;
     const sessions = this.group.members.all.map(({ session }) => session);
     const mayRead = (session: Session) => session.mayRead(message.topic, this.channel.name);
-    // Anybody may join where filters are narrowed, but only a reader of the channel may pass a record.
+    // Where filters are narrowed, any client may join, so only members that may read the channel
+    // can cause a skip.
     const narrowedAway = (session: Session) =>
       session.access?.rules.narrows &&
       session.access.rules.verbs(this.channel.name).includes("read") && !mayRead(session);
     const tooLarge = sessions.some((session) => session.outbox.connected && mayRead(session));
     if (tooLarge && !sessions.some(({ durable }) => durable)) {
       this.context.counters.sessionDeliveriesDropped.add("no_shared_member");
-      this.#saySkipped(record);
+      this.#logSkipped(record);
     } else if (sessions.length === 0 || !sessions.every(narrowedAway)) {
-      if (offset > this.#heldAt) this.#sayHeld(record);
+      if (offset > this.#heldAt) this.#logHeld(record);
       this.#expiry.watch(message);
       return false;
     }
@@ -341,14 +369,14 @@ export class GroupReader implements Feed, WindowSource {
     return true;
   }
 
-  #saySkipped({ offset, message }: StoredRecord): void {
+  #logSkipped({ offset, message }: StoredRecord): void {
     this.context.log.warn(
       "a group skipped a record that exceeds the Maximum Packet Size of its members",
       { channel: this.channel.name, group: this.group.name, topic: message.topic, offset },
     );
   }
 
-  #sayHeld({ offset, message }: StoredRecord): void {
+  #logHeld({ offset, message }: StoredRecord): void {
     this.#heldAt = offset;
     this.context.log.warn(
       "held a group at a record that no connected member may read or can take",
@@ -363,7 +391,10 @@ export class GroupReader implements Feed, WindowSource {
 
   // ---------------------------------------------------------------------- what members are done with
 
-  /** The record is with its member no more; undefined for one from before a seek. */
+  /**
+   * Marks a delivery as no longer in flight, and returns its record. Returns undefined for a
+   * delivery from before a seek.
+   */
   #leaves({ offset, epoch }: WindowEntry): OpenRecord | undefined {
     const open = epoch === this.#epoch ? this.#open.get(offset) : undefined;
     if (open !== undefined) this.#leavesLane(open.lane);
@@ -417,8 +448,9 @@ export class GroupReader implements Feed, WindowSource {
   // ------------------------------------------------------------------------------------ the position
 
   /**
-   * Stores the new position, then moves. `moved` runs before anything is delivered from there.
-   * @throws StorageFailure; the group is then where it was
+   * Stores the new position and then moves the group to it. Calls `moved` before anything is
+   * delivered from there.
+   * @throws StorageFailure; the group then stays where it was
    */
   async seek(offset: Offset, moved: () => void): Promise<void> {
     let sessions: Set<Session> | undefined;
@@ -435,14 +467,20 @@ export class GroupReader implements Feed, WindowSource {
     this.group.pumpSoon();
   }
 
-  /** A row from before a seek would make a restart take its record for done. Members may have such rows too. */
+  /**
+   * Writes the in-flight rows of `sessions` and of all members after a seek. A row from before the
+   * seek would make a restart count its record as done.
+   */
   async #storeRows(sessions: Set<Session>): Promise<void> {
     for (const { session } of this.group.members.all) sessions.add(session);
     const windows = [...sessions].flatMap((session) => logReaders.of(session)?.window ?? []);
     await Promise.all(windows.map((window) => this.context.drain.write(window, "answering")));
   }
 
-  /** Removes the stored position. @throws StorageFailure; the group then reads on */
+  /**
+   * Deletes the group's stored position and closes the reader.
+   * @throws StorageFailure; the group then continues to read
+   */
   forget(): Promise<void> {
     return this.position.forget(async () => {
       await this.channel.store.dropPosition(groupReader(this.group.name), "departed");

@@ -4,8 +4,9 @@ import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 
 /**
- * QoS 2 exchanges that a restart found open, and that a durable session finishes without a reader. Those
- * of a consumer group that still exists pass on to its `GroupHandovers`.
+ * The window source for restored QoS 2 exchanges that a durable session must finish although no
+ * channel reader owns them. If an exchange belongs to a consumer group that still exists, its
+ * `GroupHandovers` takes it over.
  */
 export class HandedRecords implements WindowSource {
   readonly neverSkips = true;
@@ -26,7 +27,10 @@ export class HandedRecords implements WindowSource {
     this.#rows.remove(entry);
   }
 
-  /** A record that the client may no longer read is not sent again. PUBREL ends its exchange. */
+  /**
+   * Keeps the entry when the session is resumed. If the client may no longer read the record, the
+   * exchange is ended with PUBREL and the PUBLISH is not resent.
+   */
   resend(entry: WindowEntry): boolean {
     const { topic } = entry.delivery.message;
     if (entry.state === "sent" && !this.session.mayRead(topic, this.channel.name)) {

@@ -13,29 +13,44 @@ import type { Session } from "../session/session.ts";
 import { Arrivals } from "./arrivals.ts";
 import { LatestView, type ViewRequest } from "./latest_view.ts";
 
-/** Topics whose viewers are remembered between two changes of any subscription. */
+/**
+ * The maximum number of topics whose matching views are cached. The cache is cleared when a session
+ * joins or leaves.
+ */
 const CACHED_TOPICS = 8_192;
 
-/** A change that took no offset stands this far behind the newest one. */
+/**
+ * A deletion that used no offset is ordered this far after the newest offset, so that it falls
+ * between two real offsets.
+ */
 const BETWEEN_OFFSETS = 0.5;
 
 export interface LatestPolicy {
-  /** Age at which a value ceases to exist; undefined: never. */
+  /** The age in ms at which a value is deleted, or undefined if values are kept forever. */
   readonly retentionPeriodMs: number | undefined;
-  /** The same for stored deletions. */
+  /**
+   * The age in ms at which a stored deletion marker is removed, or undefined if markers are kept
+   * forever.
+   */
   readonly deletionRetentionPeriodMs: number | undefined;
 }
 
-/** A `latest` channel at work: its values, and the sessions that look at them. */
+/**
+ * A running `latest` channel. It holds the store with the newest value of each topic, and one view
+ * for each subscribed session.
+ */
 export class LatestChannel {
   readonly kind = "latest";
-  /** Publishes accepted. */
+  /** The number of accepted publishes. */
   published = 0;
-  /** Waiting values that a newer one replaced. */
+  /** The number of values that were replaced by a newer value while they waited to be sent. */
   superseded = 0;
-  /** Values and deletions that retention removed. */
+  /** The number of values and deletion markers that retention has removed. */
   retentionRemoved = 0;
-  /** Readers that are no session hear of every change; offset 0 is a deletion of nothing. */
+  /**
+   * The callbacks of readers that are not sessions. They are called for every change, with offset 0
+   * for the deletion of a topic that had no value.
+   */
   readonly watchers: ((offset: Offset, message: Message) => void)[] = [];
   readonly arrivals: Arrivals;
   readonly #sentBeforeStart = new WeakMap<Session, Set<Offset>>();
@@ -43,7 +58,7 @@ export class LatestChannel {
   readonly #filters = new SubscriptionTree<LatestView, LatestView>();
   readonly #viewers = new Map<string, readonly LatestView[]>();
 
-  /** The provider that keeps `store` is open. */
+  /** The storage provider of `store` must already be open. */
   constructor(
     readonly name: string,
     readonly store: LatestStore,
@@ -57,8 +72,9 @@ export class LatestChannel {
   // -------------------------------------------------------------------------------------- changes
 
   /**
-   * A committed change; an empty payload is a stored deletion. Every offset of the store is reported
-   * once, in about the order of commits: one that comes after a newer change of its topic is let go.
+   * Called when a change has been committed. An empty payload is a stored deletion. Every offset is
+   * reported once, roughly in commit order, and a change that is reported after a newer change of
+   * its topic is ignored.
    */
   recorded(offset: Offset, message: Message): void {
     const { log } = this.context;
@@ -68,7 +84,7 @@ export class LatestChannel {
     if (this.arrivals.report(offset, message.topic)) this.#changed(offset, message, offset);
   }
 
-  /** An empty publish to a topic without a value: nothing was stored, and it is delivered. */
+  /** Delivers an empty publish to a topic that had no value. Nothing was stored for it. */
   deletedNothing(message: Message): void {
     this.#changed(0, message, this.arrivals.end - 1 + BETWEEN_OFFSETS);
   }
@@ -87,7 +103,10 @@ export class LatestChannel {
     for (const view of this.#viewersOf(message.topic)) view.passOn(message);
   }
 
-  /** What a change of `topic` costs when it is reported (`PublishEntry.reach`). */
+  /**
+   * Returns the fan-out cost of delivering a change of `topic`, in the unit of
+   * `PublishEntry.reach`.
+   */
   reach(topic: string): number {
     return this.#views.size < FEW_READERS ? 0 : SENT_AT_ONCE * this.#viewersOf(topic).length;
   }
@@ -115,8 +134,9 @@ export class LatestChannel {
   }
 
   /**
-   * The session looks at the channel through these filters too. They are recorded with the session,
-   * and their SUBACK is written. A session that is away is served when it comes back.
+   * Adds filters to the session's view of the channel, and creates the view if needed. The session
+   * must already hold these subscriptions, and their SUBACK must be written. An offline session is
+   * served when it reconnects.
    */
   join(session: Session, requests: readonly ViewRequest[]): LatestView {
     let view = this.#views.get(session);
@@ -136,12 +156,18 @@ export class LatestChannel {
     return view;
   }
 
-  /** At the start: the session has open QoS 2 exchanges for these values, so its state leaves them out. */
+  /**
+   * Records at startup that the session has unfinished QoS 2 exchanges for the values at `offsets`,
+   * so that they are not sent again as current state.
+   */
   sentBeforeStart(session: Session, offsets: readonly Offset[]): void {
     this.#sentBeforeStart.set(session, new Set(offsets));
   }
 
-  /** A filter that was unsubscribed grants nothing; here it is only room that it takes. */
+  /**
+   * Removes unsubscribed filters from a view once there are many of them. They cause no deliveries
+   * and only use memory.
+   */
   #forgetUnsubscribed(view: LatestView, session: Session): void {
     if (view.filters.size < 2 * session.subscriptions.size) return;
     for (const filter of view.filters) {
@@ -151,7 +177,10 @@ export class LatestChannel {
     }
   }
 
-  /** The session ended, or its last filter here went: its mark goes too. */
+  /**
+   * Removes the session's view and its pending changes, after the session has ended or has removed
+   * its last filter on this channel.
+   */
   leave(session: Session): void {
     const view = this.#views.get(session);
     if (view === undefined) return;
@@ -164,7 +193,7 @@ export class LatestChannel {
 
   // ------------------------------------------------------------------------------------ retention
 
-  /** True when retention no longer lets the value, or the deletion, exist. */
+  /** Returns true if a value or deletion marker is older than its retention period. */
   isPast(message: Message): boolean {
     const { retentionPeriodMs, deletionRetentionPeriodMs } = this.policy;
     const periodMs = message.payload.byteLength === 0
@@ -175,7 +204,7 @@ export class LatestChannel {
   }
 
   /**
-   * Removes what is past retention.
+   * Removes the values and deletion markers that are older than their retention period.
    * @throws StorageFailure; the next sweep tries again
    */
   async sweep(now: Nanoseconds): Promise<void> {
@@ -195,7 +224,7 @@ export class LatestChannel {
   }
 }
 
-/** What is older than this is past its period; 0n for no period. */
+/** Returns the time before which a record is older than `periodMs`, or 0n if there is no period. */
 function cutoff(now: Nanoseconds, periodMs: number | undefined): Nanoseconds {
   if (periodMs === undefined) return 0n;
   const before = now - fromMilliseconds(periodMs);

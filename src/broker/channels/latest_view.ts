@@ -31,10 +31,13 @@ import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { ValueSender } from "./value_sender.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 
-/** Part of `limits.session_queue_bytes` that changes of one channel may wait in; the store has the rest. */
+/**
+ * The fraction of `limits.session_queue_bytes` that a session may use to queue the changes of one
+ * channel. Further changes are read back from the store.
+ */
 const WAITING_SHARE = 1 / 4;
 
-/** What a view needs of its channel. */
+/** The members of a latest channel that a `LatestView` uses. */
 interface ViewedChannel {
   readonly name: string;
   readonly store: LatestStore;
@@ -44,54 +47,67 @@ interface ViewedChannel {
   view(session: Session): LatestView | undefined;
 }
 
-/** What a filter of a SUBSCRIBE asks of a channel. */
+/** One filter of a SUBSCRIBE, with its options for a latest channel. */
 export interface ViewRequest {
   readonly filter: string;
-  /** Current values are wanted. */
+  /** True if the subscriber wants the current values first. */
   readonly stateScan: boolean;
-  /** Stored deletions are wanted among the current values. */
+  /** True if stored deletions are sent together with the current values. */
   readonly deletions: boolean;
 }
 
 /**
- * What one session sees of a `latest` channel: the state first, then changes.
+ * Delivers a `latest` channel to one session: first the current values, and then the changes.
  *
- * Everything it owes is in one of four places, served in this order: a pass over the store, the pass
- * after it, changes waiting in memory (one a topic), and `#spilled`, an offset from which on changes
- * are read back from the store because memory has no room for them. While a pass runs, changes wait:
- * a page read from the store is newer than all that was handed over before the pass began, and older
- * than or equal to what waits, so a topic never goes backwards and no view remembers every
- * topic. What is remembered is bounded by what is under way: values a read found before their commit
- * was reported (`#ahead`), and topics that are unacknowledged (`#onWire`).
+ * Pending values are in one of four places, which are served in this order: the running scan of the
+ * store, the next scan, the changes queued in memory (one for each topic), and the changes from the
+ * offset `#spilled` on, which did not fit in memory and are read back from the store.
  *
- * While the session is away only `#mark` moves: the lowest offset it is owed.
+ * Changes wait while a scan runs. A scanned value is newer than everything sent before the scan
+ * began, and is not newer than a queued change. A topic therefore never goes back to an older
+ * value, and the view need not remember every topic. It remembers only the values that a scan found
+ * before their commit was reported (`#ahead`), and the topics in flight (`#onWire`).
+ *
+ * While the session is offline, only `#mark` changes. It is the lowest offset that the session
+ * still has to receive.
  */
 export class LatestView implements DeliverySource {
   readonly neverSkips = true;
-  /** Filters of the session that were joined here. The channel keeps them in step. */
+  /** The session's filters that cover this channel. `LatestChannel` maintains the set. */
   readonly filters = new Set<string>();
   readonly #waiting: WaitingValues;
   #scan: LatestScan | undefined;
   #nextScan: LatestScan | undefined;
   #spilled: Offset = NOTHING;
   #mark: Offset = NOTHING;
-  /** Lowest offset that could not be delivered at all; only a served SUBSCRIBE clears it. */
+  /**
+   * The lowest offset of a value that was too large for the client. Only a new SUBSCRIBE that asks
+   * for the current values clears it.
+   */
   #held: Offset = NOTHING;
   /**
-   * The lowest offset that the client might not read when it was to be sent, of all topics and of those
-   * that are sent at QoS 1 or 2: it is owed until that is granted.
+   * The lowest offset that was not sent because the client lacked the read permission.
+   * `#refusedKept` is the same for QoS 1 and 2 values only. These values stay pending until the
+   * permission is granted.
    */
   #refused: Offset = NOTHING;
   #refusedKept: Offset = NOTHING;
-  /** Deletions that were owed when the connection went: those made while away are not. */
+  /**
+   * The offset range of the deletions that were pending when the connection closed. Deletions made
+   * while the session is offline are not delivered.
+   */
   #owedDeletions: OwedDeletions | undefined;
-  /** No connection was served yet since the last one went, or since the session was restored. */
+  /**
+   * True from a disconnect or a broker restart until the view starts to serve the next connection.
+   */
   #resuming: boolean;
-  /** The connection this view gave up on: nothing more is sent on it. */
+  /**
+   * The connection that this view closed because a value was too large. Nothing more is sent on it.
+   */
   #givenUp: ClientLink | undefined;
   readonly #ahead = new ValuesAhead();
   readonly #onWire = new TopicsOnWire();
-  /** A read failed and is not yet to be tried again. */
+  /** True while the view waits to retry a failed read. */
   #readFailed = false;
   #closed = false;
   readonly #sender: ValueSender;
@@ -100,7 +116,10 @@ export class LatestView implements DeliverySource {
     private readonly channel: ViewedChannel,
     private readonly session: Session,
     private readonly context: Context,
-    /** Offsets of the values whose QoS 2 exchanges the start of the broker found open. */
+    /**
+     * The offsets of the values whose QoS 2 exchanges were still unfinished when the broker
+     * started.
+     */
     private readonly sentBeforeStart?: Set<Offset>,
   ) {
     this.#waiting = new WaitingValues(session.outbox.queueBytes * WAITING_SHARE);
@@ -108,22 +127,25 @@ export class LatestView implements DeliverySource {
     this.#resuming = session.link === undefined;
   }
 
-  /** Changes waiting in memory. */
+  /** The number of changes that are queued in memory. */
   get waiting(): number {
     return this.#waiting.size;
   }
 
   /**
-   * The lowest offset the session is owed and does not have on its wire; infinite for
-   * nothing.
+   * The lowest offset that is pending for the session and not in flight, or Infinity if there is
+   * none.
    */
   get mark(): Offset {
     return Math.min(this.#owedFrom(), this.#held);
   }
 
-  /** The mark without what could not be delivered at all. */
+  /**
+   * Returns the lowest pending offset like `mark`, but ignores values that were too large for the
+   * client.
+   */
   #owedFrom(): Offset {
-    // What a QoS 0 filter reaches is served whole at every resume, wherever the mark stands.
+    // QoS 0 filters do not count, because all their values are sent again at every resume.
     const counts = (filter: string) => (this.session.subscriptions.get(filter)?.qos ?? 0) > 0;
     return Math.min(
       this.#mark,
@@ -135,7 +157,7 @@ export class LatestView implements DeliverySource {
     );
   }
 
-  get #away(): boolean {
+  get #offline(): boolean {
     return this.session.link === undefined || this.session.link === this.#givenUp;
   }
 
@@ -146,7 +168,10 @@ export class LatestView implements DeliverySource {
 
   // -------------------------------------------------------------------------------------- joining
 
-  /** One pass over the filters that want one; the SUBACK is written. */
+  /**
+   * Schedules one scan of the current values for the filters that ask for them. Call it after the
+   * SUBACK is written.
+   */
   join(requests: readonly ViewRequest[]): void {
     const wanting = requests.filter(({ stateScan }) => stateScan);
     if (wanting.length === 0) return;
@@ -157,14 +182,18 @@ export class LatestView implements DeliverySource {
     }
     const scan = this.#scanToJoin();
     for (const { filter, deletions } of wanting) {
-      // A running pass has nothing to add to the whole state of the same filter.
+      // A running scan of the same filter can be dropped, because the new scan sends all current
+      // values.
       if (this.#scan?.owedDeletions === undefined) this.#scan?.drop(filter);
       scan.add({ filter, from: FIRST_OFFSET, deletions });
     }
     this.session.outbox.wake(this);
   }
 
-  /** A state pass that has not begun, so that many SUBSCRIBEs queue one. */
+  /**
+   * Returns a scan of the current values that has not begun, and creates one if needed. Many
+   * SUBSCRIBEs thus share one scan.
+   */
   #scanToJoin(): LatestScan {
     if (this.#nextScan !== undefined) return this.#nextScan;
     if (this.#scan?.kind === "state" && !this.#scan.begun) return this.#scan;
@@ -185,8 +214,9 @@ export class LatestView implements DeliverySource {
   // -------------------------------------------------------------------------------------- changes
 
   /**
-   * A committed change of a topic that a filter here reaches. `order` is its place among the changes
-   * of the topic: the offset, or past one for a deletion that took none.
+   * Sends or queues a committed change of a topic that matches the view's filters. `order` is its
+   * position among the topic's changes: its offset, or a fraction after the newest offset for a
+   * deletion that used none.
    */
   changed(record: StoredRecord, order: number): void {
     const { topic } = record.message;
@@ -194,11 +224,11 @@ export class LatestView implements DeliverySource {
     if (this.#ahead.reported(topic, order)) return;
     const grant = this.session.grant(record.message);
     if (grant === undefined) {
-      // The session's own change, withheld: what waits of the topic is not its value any more.
+      // The change is not sent (No Local), but it makes any queued value of the topic out of date.
       this.#waiting.delete(topic);
       return;
     }
-    if (this.#away) {
+    if (this.#offline) {
       if (grant.qos > 0 && record.offset > 0) this.#mark = Math.min(this.#mark, record.offset);
       return;
     }
@@ -211,7 +241,7 @@ export class LatestView implements DeliverySource {
 
   /** Sends a QoS 0 publish that could not be stored, unless it would overtake a stored one. */
   passOn(message: Message): void {
-    if (this.#away) return;
+    if (this.#offline) return;
     const caughtUp = !this.#busy && !this.#sender.storing;
     sendUnstored(this.session, this.channel.name, message, caughtUp, this.context);
   }
@@ -224,7 +254,7 @@ export class LatestView implements DeliverySource {
       this.channel.superseded++;
     }
     if (this.#spilled !== NOTHING) {
-      // What follows a spilled change is read back with it.
+      // Once a change has been spilled, later changes are read back from the store with it.
       this.#waiting.delete(topic);
       this.#spill(record.offset);
     } else if (!this.#waiting.put(record, order)) {
@@ -234,7 +264,7 @@ export class LatestView implements DeliverySource {
 
   #spill(offset: Offset): void {
     if (offset > 0) this.#spilled = Math.min(this.#spilled, offset);
-    // A deletion of nothing is in no store to be read back from.
+    // The deletion of a missing value is not stored, so it cannot be read back and is dropped.
     else shedForRoom(this.session, this.context);
   }
 
@@ -242,7 +272,7 @@ export class LatestView implements DeliverySource {
 
   pump(): void {
     for (let steps = 0; steps < QUANTUM; steps++) {
-      if (this.#closed || this.#away) return;
+      if (this.#closed || this.#offline) return;
       if (!this.session.outbox.canSend()) break;
       const outcome = this.#step();
       if (outcome === "idle") return;
@@ -288,12 +318,15 @@ export class LatestView implements DeliverySource {
     return "idle";
   }
 
-  /** Hands over a value of a pass, or steps over it. False: no room. */
+  /**
+   * Sends a value that a scan returned, or skips it. Returns false if the session has no capacity
+   * for it now.
+   */
   #serve(scan: LatestScan, record: StoredRecord): boolean {
     const { offset, message: { topic } } = record;
     const waiting = this.#waiting.get(topic);
     const newerWaits = waiting !== undefined && waiting.order > offset;
-    // The session itself sends what it did not see acknowledged.
+    // Skip values that are still in flight, because the session's outbox resends those.
     const sent = scan.kind === "resume" && (this.#onWire.carries(topic, offset) ||
       (this.sentBeforeStart?.has(offset) === true &&
         this.session.mayRead(topic, this.channel.name)));
@@ -326,7 +359,7 @@ export class LatestView implements DeliverySource {
     });
   }
 
-  /** The changes that memory had no room for, from the store. */
+  /** Starts a scan that reads from the store the changes that did not fit in memory. */
   #readBack(): void {
     const from = this.#spilled;
     this.#spilled = NOTHING;
@@ -334,23 +367,26 @@ export class LatestView implements DeliverySource {
     this.#scan = this.#newScan("changes", filters, { from, below: NOTHING });
   }
 
-  /** A value that nobody here is granted any more, or that is past retention, is let go. */
+  /**
+   * Sends one value to the session. Skips it if no subscription matches any more, its retention
+   * period is over, or the client may not read it. Returns "blocked" if there is no capacity now.
+   */
   #hand(
     record: StoredRecord,
     order: number,
     granted: SubscriptionGrant | undefined,
     retained: boolean,
-  ): "sent" | "let go" | "blocked" {
+  ): "sent" | "skipped" | "blocked" {
     const { session } = this;
     const { message } = record;
     const grant = granted ?? session.grant(message);
-    if (grant === undefined) return "let go";
-    // What was granted in the turn of its commit has no age yet.
-    if (granted === undefined && this.channel.isPast(message)) return "let go";
+    if (grant === undefined) return "skipped";
+    // A change that comes straight from its commit cannot be past retention yet.
+    if (granted === undefined && this.channel.isPast(message)) return "skipped";
     const qos = Math.min(grant.qos, message.qos) as 0 | 1 | 2;
     if (!session.mayRead(message.topic, this.channel.name)) {
       this.#refuse(record.offset, qos);
-      return "let go";
+      return "skipped";
     }
     const bytes = recordSize(message);
     if (qos === 0 && this.#sender.storing) {
@@ -364,7 +400,7 @@ export class LatestView implements DeliverySource {
       : this.#sender.send(order, delivery, bytes);
     if (!sent) {
       this.#tooLarge(record);
-      return "let go";
+      return "skipped";
     }
     if (qos !== 0) this.#onWire.enter(message.topic, order);
     this.context.counters.delivered++;
@@ -377,7 +413,10 @@ export class LatestView implements DeliverySource {
     if (qos > 0) this.#refusedKept = Math.min(this.#refusedKept, offset);
   }
 
-  /** What could not be read is read from the store again, as changes that waited there. */
+  /**
+   * Schedules the values that the client was not allowed to read to be read from the store again,
+   * like spilled changes.
+   */
   permissionsChanged(): void {
     this.#spilled = Math.min(this.#spilled, this.#refused);
     this.#refused = NOTHING;
@@ -400,7 +439,10 @@ export class LatestView implements DeliverySource {
     };
   }
 
-  /** A value that is too large is never skipped: the client is told, and the mark stays below. */
+  /**
+   * Closes the connection because a value exceeds the client's Maximum Packet Size. The value is
+   * never skipped and stays pending.
+   */
   #tooLarge(record: StoredRecord): void {
     const { session, channel } = this;
     if (record.offset > 0) this.#held = Math.min(this.#held, record.offset);
@@ -430,9 +472,10 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * A value that was superseded is not sent again, nor one past retention. At QoS 2 the
-   * exchange is ended with PUBREL instead of being dropped: the client may hold the identifier and
-   * would take the next message under it for a repeat.
+   * Decides whether an in-flight value is resent when the session is resumed. A value that was
+   * superseded or is past retention is not. At QoS 2 its exchange is ended with PUBREL, because the
+   * client may still hold the packet identifier and would treat the next message with it as a
+   * duplicate.
    */
   resend(entry: WindowEntry): boolean {
     if (entry.state !== "sent") return true;
@@ -448,14 +491,20 @@ export class LatestView implements DeliverySource {
     return false;
   }
 
-  /** What was sent before the last filter here went: a view that came after it knows better. */
+  /**
+   * Decides whether to resend an entry of a view that has been closed. If the session has a newer
+   * view of the channel, the old value is not resent.
+   */
   #resendLeft(entry: WindowEntry): boolean {
     return this.channel.view(this.session) === undefined || endedByRelease(entry);
   }
 
   // ------------------------------------------------------------------------------------- resuming
 
-  /** The connection is gone: what was owed on it is a mark now, and takes no memory. */
+  /**
+   * Called when the connection closes. Frees the queued changes and scans, and keeps only the
+   * lowest pending offset.
+   */
   detached(): void {
     this.#owedDeletions = this.#deletionsOwed();
     this.#mark = this.#owedFrom();
@@ -481,8 +530,8 @@ export class LatestView implements DeliverySource {
   }
 
   /**
-   * The session is served again, without a SUBSCRIBE: what a QoS 0 filter reaches whole, the
-   * rest at and above the mark.
+   * Starts the scan for a session that reconnected without a new SUBSCRIBE. QoS 0 filters get all
+   * current values, and other filters get the values from the lowest pending offset on.
    */
   #resume(): void {
     this.#resuming = false;
@@ -503,7 +552,7 @@ export class LatestView implements DeliverySource {
     if (filters.length > 0) this.#scan = this.#newScan("resume", filters, owedDeletions);
   }
 
-  /** Nothing is sent any more. */
+  /** Closes the view, so that it sends nothing more, and frees its memory. */
   close(): void {
     this.#closed = true;
     this.#scan = undefined;
@@ -514,7 +563,10 @@ export class LatestView implements DeliverySource {
   }
 }
 
-/** Makes an unanswered QoS 2 exchange one that only PUBREL and PUBCOMP are left of. */
+/**
+ * Makes a QoS 2 exchange continue with PUBREL instead of resending its PUBLISH. Returns false and
+ * does nothing for a QoS 1 entry.
+ */
 function endedByRelease(entry: WindowEntry): boolean {
   if (entry.qos !== 2) return false;
   entry.state = "released";

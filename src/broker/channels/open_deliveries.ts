@@ -6,7 +6,7 @@ import type { Delivery } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry, WindowSource } from "../session/window.ts";
 
-/** What `OpenDeliveries` needs of its consumer. */
+/** The members of an append consumer that `OpenDeliveries` uses. */
 interface ChannelReader extends WindowSource {
   readonly session: Session;
   readonly channel: { readonly name: string };
@@ -14,17 +14,17 @@ interface ChannelReader extends WindowSource {
 }
 
 /**
- * The deliveries of one append consumer that are not acknowledged, in the order of their offsets. Those
- * from before a seek stay in the session's window, but are not among these.
+ * The unacknowledged deliveries of one append consumer, in offset order. Deliveries from before a
+ * seek stay in the session's window but are not in this list.
  *
- * For a durable session, a QoS 2 delivery gets an in-flight row before it is sent, and so does every older
- * delivery that is still open. A restart relies on this: below the highest row, what has no row is done.
- * A reader that gets nothing at QoS 2 has no rows.
+ * For a durable session, a QoS 2 delivery gets an in-flight row before it is sent, and so does
+ * every older unacknowledged delivery. After a restart, any record below the highest row that has
+ * no row is therefore known to be done. A consumer that gets nothing at QoS 2 has no rows.
  */
 export class OpenDeliveries implements RowOrigin {
   #oldest: WindowEntry | undefined;
   #newest: WindowEntry | undefined;
-  /** Undefined until the first delivery gets a row. */
+  /** The session's in-flight rows. Undefined until the first delivery needs a row. */
   #rows: ChannelRows | undefined;
   #withholding = false;
 
@@ -50,26 +50,33 @@ export class OpenDeliveries implements RowOrigin {
     for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) yield entry.offset;
   }
 
-  /** True once any delivery has had a row. */
+  /** True once any delivery of this consumer has had an in-flight row. */
   get usesRows(): boolean {
     return this.#rows !== undefined;
   }
 
-  /** A delivery waits for its row to be stored, and nothing may overtake it. */
+  /**
+   * True while a delivery waits for its in-flight row to be stored. No other delivery may overtake
+   * it.
+   */
   get storing(): boolean {
     return this.#newest?.state === "storing";
   }
 
-  /** Deliveries of an earlier connection wait until the client may read them. */
+  /**
+   * True while deliveries from an earlier connection are held back because the client may not read
+   * them.
+   */
   get withholding(): boolean {
     return this.#withholding;
   }
 
-  /** Sends at QoS 1 or 2. Returns false if the record is larger than the client takes. */
+  /** Sends a record at QoS 1 or 2. Returns false if it exceeds the client's Maximum Packet Size. */
   send(offset: Offset, delivery: Delivery, bytes: number): boolean {
     const { consumer, consumer: { session } } = this;
     const needsRow = delivery.qos === 2 && logReaders.of(session)?.window.kept === true;
-    // Releases that stored no rows took the identifier from the offset, and a client may still hold it.
+    // Releases that stored no rows derived the identifier from the offset, and a client may still
+    // hold it.
     const packetId = needsRow ? session.outbox.window.idOf(offset) : undefined;
     const entry = needsRow || this.storing
       ? this.#useRows().send(consumer, this, offset, delivery, bytes, packetId)
@@ -86,7 +93,10 @@ export class OpenDeliveries implements RowOrigin {
     }
   }
 
-  /** At the start, in ascending order: `entry` has a row and is in the session's window again. */
+  /**
+   * Registers a restored delivery that has an in-flight row and is back in the session's window.
+   * Call it at startup, in ascending order of offsets.
+   */
   restore(entry: WindowEntry): void {
     this.#useRows().restore(entry, this);
     this.#append(entry);
@@ -107,13 +117,16 @@ export class OpenDeliveries implements RowOrigin {
     return entry.older !== undefined || this.#oldest === entry;
   }
 
-  /** PUBREC arrived. Calls `proceed` once PUBREL may leave. */
+  /** Handles a PUBREC. Calls `proceed` once the PUBREL may be sent. */
   received(entry: WindowEntry, proceed: () => void): void {
     if (this.#rows === undefined) proceed();
     else this.#rows.received(entry, proceed);
   }
 
-  /** The delivery is acknowledged. Returns false if it no longer counts for the position. */
+  /**
+   * Removes an acknowledged delivery. Returns false if it no longer affects the consumer's
+   * position, as after a seek.
+   */
   finish(entry: WindowEntry): boolean {
     this.#rows?.remove(entry);
     if (!this.#has(entry)) return false;
@@ -128,8 +141,8 @@ export class OpenDeliveries implements RowOrigin {
   }
 
   /**
-   * Decides about an entry when the session is resumed. `reread` drops it and all later ones: the consumer
-   * reads again from its offset.
+   * Decides what happens to an in-flight entry when the session is resumed. "reread" drops it and
+   * all later entries, and the consumer reads again from its offset.
    */
   resend(entry: WindowEntry): "keep" | "drop" | "reread" {
     if (!this.#has(entry)) {
@@ -149,7 +162,10 @@ export class OpenDeliveries implements RowOrigin {
     return "keep";
   }
 
-  /** Sends withheld deliveries again. Returns the first that the client still may not read. */
+  /**
+   * Resends the withheld deliveries in order. Stops at the first one that the client still may not
+   * read, and returns it.
+   */
   sendWithheld(): WindowEntry | undefined {
     if (!this.#withholding) return undefined;
     for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) {
@@ -165,12 +181,18 @@ export class OpenDeliveries implements RowOrigin {
     return this.consumer.session.mayRead(delivery.message.topic, this.channel);
   }
 
-  /** The connection is gone. The next one decides anew what is withheld. */
+  /**
+   * Called when the connection closes. The next connection decides again which deliveries are
+   * withheld.
+   */
   detached(): void {
     this.#withholding = false;
   }
 
-  /** The reader moves elsewhere: what is open says nothing about its position any more. */
+  /**
+   * Detaches all unacknowledged deliveries after a seek, so that they no longer affect the
+   * consumer's position.
+   */
   disown(): void {
     this.consumer.session.outbox.dropUnsent(this.consumer);
     for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) {
@@ -180,7 +202,7 @@ export class OpenDeliveries implements RowOrigin {
     this.forget(0);
   }
 
-  /** Takes the deliveries from `offset` on out of the list. */
+  /** Removes the deliveries from `offset` on from the list. */
   forget(offset: Offset): void {
     while (this.#newest !== undefined && this.#newest.offset >= offset) {
       const entry: WindowEntry = this.#newest;

@@ -1,23 +1,30 @@
 import type { Timers } from "../../platform/timers.ts";
 
-/** So many readers are looked at in one go, which bounds what a fleet of any size writes. */
+/**
+ * The maximum number of readers that are checked in one step. This limits the rate of writes,
+ * however many clients there are.
+ */
 const READERS_A_STEP = 256;
 const LONGEST_STEP_MS = 10_000;
 
 interface Follower {
-  /** Has its position written if it stands at the channel's end and the stored one does not. */
+  /**
+   * Schedules a write of the reader's position if the reader is caught up and its stored position
+   * is behind.
+   */
   storeFollowing(): void;
 }
 
 /**
- * Goes round the readers of a channel with retention while records come, so that their stored positions
- * keep up with what they step over. After a power cut, retention would pass an old position and end the
- * session of a reader that had missed nothing.
+ * Periodically stores the positions of the caught-up readers of a channel with retention, while
+ * records arrive. Those readers skip non-matching records without storing that. After a power cut,
+ * retention would otherwise overtake the old stored position and end the session of a reader that
+ * had missed nothing.
  */
 export class PositionRounds {
   readonly #stepMs: number;
   #round: Iterator<Follower> | undefined;
-  /** Records have come since the last round began. */
+  /** True if records have arrived since the last round began. */
   #due = false;
   #armed = false;
 
@@ -47,7 +54,7 @@ export class PositionRounds {
     if (this.#round === undefined) this.#due = false;
     const round = this.#round ?? this.readers.values();
     this.#round = undefined;
-    for (let looked = 0; looked < READERS_A_STEP; looked++) {
+    for (let checked = 0; checked < READERS_A_STEP; checked++) {
       const next = round.next();
       if (next.done) return;
       next.value.storeFollowing();

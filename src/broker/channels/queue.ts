@@ -26,27 +26,30 @@ import { UnresolvedDeadLetters } from "./unresolved_dead_letters.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 import { RETRY_MS } from "../../platform/retry.ts";
 
-/** How long new jobs and new workers wait, so that those who come together share. Fixed. */
+/**
+ * The delay in ms before new jobs and new workers are matched, so that workers that arrive together
+ * share the jobs. It is not configurable.
+ */
 const TICK_MS = 200;
 
 export interface JobPolicy {
   readonly visibilityTimeoutMs: number;
-  /** Undefined: a job never expires. */
+  /** The age in ms at which a job expires, or undefined if jobs never expire. */
   readonly jobExpiresAfterMs: number | undefined;
   readonly maxAttempts: number;
   readonly backoff: Backoff;
 }
 
 /**
- * A `queue` channel at work: its jobs, its worker pool, who holds what under which Delivery ID.
- * Which job may be offered next, and which delivery of it is the current one, is the
- * store's business.
+ * A running `queue` channel. It offers jobs to its pool of workers, and tracks which worker holds
+ * which job under which Delivery ID. The store decides which job is offered next and which delivery
+ * of a job is the current one.
  */
 export class QueueChannel implements WorkerEvents {
   readonly kind = "queue";
-  /** Publishes accepted. */
+  /** The number of accepted publishes. */
   published = 0;
-  /** Publishes whose RETAIN flag was dropped. */
+  /** The number of publishes whose RETAIN flag was ignored. */
   retainIgnored = 0;
   readonly statistics: QueueStatistics;
   readonly moves: DeadLetterMoves;
@@ -56,14 +59,23 @@ export class QueueChannel implements WorkerEvents {
   readonly #outcomes: JobOutcomes;
   #serving = false;
   #tick: Timer | undefined;
-  /** Idle workers are served: set by the tick, until the jobs or the workers run out. */
+  /**
+   * True while idle workers are being served. The tick timer sets it, and it is cleared when jobs
+   * or workers run out.
+   */
   #ticking = false;
   #tickAt = 0;
-  /** Monotonic ms before which a store that failed is not asked again. */
+  /**
+   * After a storage failure, the time in ms on the monotonic clock before which the store is not
+   * asked for jobs again.
+   */
   #restUntil = 0;
   #stopped = false;
 
-  /** `filter`: the queue's, one expansion of it. `deadLetters`: the derived channel. */
+  /**
+   * `filter` is one of the queue's expanded topic filters, and `deadLetters` is its dead-letter
+   * channel.
+   */
   constructor(
     readonly name: string,
     readonly store: QueueStore,
@@ -81,34 +93,37 @@ export class QueueChannel implements WorkerEvents {
     this.statistics = this.#outcomes.statistics;
   }
 
-  /** Jobs that are with a worker. */
+  /** The number of jobs that workers currently hold. */
   get inFlight(): number {
     return this.#held.size;
   }
 
-  /** What is with a worker now. */
+  /** The jobs that workers currently hold. */
   get held(): Iterable<LeasedJob> {
     return this.#held.values();
   }
 
-  /** Some worker of either protocol has a job, or waits for one. */
+  /** True if any MQTT or AMQP worker holds a job or is waiting for one. */
   get served(): boolean {
     return this.#held.size > 0 || this.#workers.someIdle || this.#workers.someDue;
   }
 
-  /** Sessions in the pool, those that are away included. */
+  /** The number of sessions in the worker pool, including offline ones. */
   get workers(): number {
     return this.#workers.size;
   }
 
   // -------------------------------------------------------------------------------------- workers
 
-  /** A job was stored: the tick serves it. */
+  /** Called when a job has been stored. Schedules the tick that offers it to a worker. */
   recorded(_offset: Offset, _message: Message): void {
     this.#armTick();
   }
 
-  /** The session takes work, from the next tick on. It may be away still. */
+  /**
+   * Adds a session to the worker pool. It is offered jobs from the next tick on, or once it
+   * connects if it is offline.
+   */
   join(session: Session): void {
     let worker = this.#workers.get(session);
     if (worker === undefined) {
@@ -126,7 +141,10 @@ export class QueueChannel implements WorkerEvents {
     this.#armTick();
   }
 
-  /** UNSUBSCRIBE or the session's end: no further offer. A job it holds stays with it. */
+  /**
+   * Stops offering jobs to a session that has unsubscribed or ended. A job that it holds stays with
+   * it.
+   */
   leave(session: Session): void {
     const worker = this.#workers.get(session);
     if (worker === undefined) return;
@@ -135,7 +153,7 @@ export class QueueChannel implements WorkerEvents {
     if (worker.held === undefined) this.#workers.forget(worker);
   }
 
-  /** The connection of the session ended or was taken over: what it held is returned. */
+  /** Requeues the job that a session holds, after its connection has closed or been taken over. */
   connectionEnded(session: Session): void {
     const worker = this.#workers.get(session);
     if (worker === undefined) return;
@@ -149,19 +167,26 @@ export class QueueChannel implements WorkerEvents {
 
   // ------------------------------------------------------------------ workers of another protocol
 
-  /** Takes its turn with the sessions, from the next tick on. */
+  /**
+   * Adds a worker of another protocol to the pool. From the next tick on, it shares the jobs with
+   * the MQTT sessions.
+   */
   enter(worker: Worker): void {
     this.#arrive(worker);
   }
 
-  /** No further offer. A job it holds stays with it until it is settled. */
+  /**
+   * Stops offering jobs to a worker of another protocol. A job that it holds stays with it until it
+   * is settled.
+   */
   exit(worker: Worker): void {
     worker.subscribed = false;
     this.#workers.put(worker, "away");
   }
 
   /**
-   * One job at once, out of turn, for a worker that is in no pool; undefined when there is none now.
+   * Leases one job at once to a worker that is not in the pool. Resolves to undefined if no job is
+   * available now.
    * @throws StorageFailure
    */
   async lend(worker: Worker): Promise<LeasedJob | undefined> {
@@ -181,8 +206,8 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * What became of a job: done, failed, or `untouched`, which counts no attempt. Nothing for one that
-   * was taken from its worker meanwhile. Resolves when it is stored.
+   * Records the outcome of a leased job: done, failed, or `untouched`, which does not count as an
+   * attempt. Does nothing if the lease has already ended. Resolves when the outcome is stored.
    */
   settle(held: LeasedJob, verdict: JobVerdict | "untouched"): Promise<void> {
     if (this.#held.get(held.deliveryId) !== held) return Promise.resolve();
@@ -200,7 +225,10 @@ export class QueueChannel implements WorkerEvents {
 
   // --------------------------------------------------------------------------------------- offers
 
-  /** Armed only while there is a worker to serve and a job that is with nobody. */
+  /**
+   * Starts the tick timer, but only if a worker is idle and the queue has a job that no worker
+   * holds.
+   */
   #armTick(): void {
     if (this.#tick !== undefined || this.#serving || this.#stopped) return;
     if (!this.#workers.someIdle || this.store.depth() <= this.#held.size) return;
@@ -213,7 +241,10 @@ export class QueueChannel implements WorkerEvents {
     });
   }
 
-  /** Offers jobs while there are any and somebody whose turn it is. One run at a time. */
+  /**
+   * Offers jobs until there is no job left or no worker to serve. Only one such loop runs at a
+   * time.
+   */
   async #serve(): Promise<void> {
     if (this.#serving || this.#stopped) return;
     this.#serving = true;
@@ -234,8 +265,9 @@ export class QueueChannel implements WorkerEvents {
   }
 
   /**
-   * A backoff gap ends at a tick: what came back since the last one is not for the worker that
-   * is served in the turn of its answer, or a failed job would return to it at once.
+   * Returns the time by which a job's backoff must have ended for it to be offered now. A job that
+   * came back since the last tick must wait for the next one, or a failed job would return at once
+   * to the worker that just answered.
    */
   #readyBefore(): number {
     return this.#workers.someDue ? this.context.clock.monotonic() - TICK_MS : this.#tickAt;
@@ -246,7 +278,7 @@ export class QueueChannel implements WorkerEvents {
     else this.#ticking = false;
   }
 
-  /** The store failed: nobody is served before it had a little time. */
+  /** Pauses offering jobs for a short time after a storage failure. */
   #rest(): void {
     this.#restUntil = this.context.clock.monotonic() + RETRY_MS;
     this.#workers.allIdle();
@@ -261,12 +293,15 @@ export class QueueChannel implements WorkerEvents {
     } else if (!this.#handOver(offer)) await this.#putBack(offer, -Infinity);
   }
 
-  /** What nobody was sent is available as it was. */
+  /** Returns a job that was not sent to any worker to the queue, without counting an attempt. */
   async #putBack(offer: Offer, gapFrom: number): Promise<void> {
     await this.store.release(offer, { spend: false, at: 0n, gapFrom });
   }
 
-  /** False: nobody can take it now. */
+  /**
+   * Sends a job to the next worker that has capacity for it. Returns false if no worker can take it
+   * now.
+   */
   #handOver(offer: Offer): boolean {
     const bytes = recordSize(offer.message);
     for (;;) {
@@ -318,7 +353,7 @@ export class QueueChannel implements WorkerEvents {
     return held;
   }
 
-  /** The visibility timeout begins. */
+  /** Starts the visibility timeout of a leased job. */
   #startClock(held: LeasedJob): void {
     const { clock, timers } = this.context;
     const { visibilityTimeoutMs } = this.policy;
@@ -332,13 +367,16 @@ export class QueueChannel implements WorkerEvents {
 
   // ------------------------------------------------------------------------- acknowledgement, answer
 
-  /** PUBACK: the attempt counts and the visibility timeout begins. */
+  /**
+   * Handles the PUBACK for a job. The attempt is then counted and the visibility timeout starts.
+   */
   acknowledged(worker: QueueWorker, entry: WindowEntry): void {
     const { held } = worker;
     if (held === undefined || held.acknowledged) return;
     if (held.offer.epoch !== entry.epoch || held.offer.offset !== entry.offset) return;
     held.acknowledged = held.uncounted = true;
-    // An `ack` in the same read needs neither clock nor count, since it removes the job.
+    // Defer this, because an `ack` in the same socket read deletes the job and makes it
+    // unnecessary.
     queueMicrotask(() => this.#countAttempt(held));
   }
 
@@ -362,7 +400,10 @@ export class QueueChannel implements WorkerEvents {
     this.#arrive(worker);
   }
 
-  /** A worker's answer. Resolves when its outcome is stored: to false when its lease is over. */
+  /**
+   * Handles a worker's `ack` or `return` response to a job. Resolves when the outcome is stored, to
+   * false if the job's lease had already ended.
+   */
   async answer(
     session: Session,
     correlationData: Uint8Array | undefined,
@@ -380,7 +421,7 @@ export class QueueChannel implements WorkerEvents {
     return held !== undefined || deliveryId === "";
   }
 
-  /** The worker is done with a job, and free for the next. */
+  /** Ends a worker's lease on a job, stores the outcome, and offers the worker the next job. */
   #end(held: LeasedJob, verdict: JobVerdict | "untouched"): Promise<void> {
     const { worker } = held;
     if (verdict === "ack" && held.uncounted) {
@@ -408,7 +449,7 @@ export class QueueChannel implements WorkerEvents {
     });
   }
 
-  /** The Delivery ID is dead from here on, and the worker free. */
+  /** Ends a delivery, which invalidates its Delivery ID and frees the worker. */
   #endDelivery(held: LeasedJob): void {
     const { worker } = held;
     this.#countAttempt(held);
@@ -419,7 +460,7 @@ export class QueueChannel implements WorkerEvents {
     else this.#workers.forget(worker);
   }
 
-  /** Dead-letters what is too old at `now` or has no attempt left. */
+  /** Dead-letters the jobs that have expired at `now` or have no attempts left. */
   async sweep(now: Nanoseconds): Promise<void> {
     await this.moves.sweep(now);
   }
@@ -433,13 +474,19 @@ export class QueueChannel implements WorkerEvents {
     this.#tick = undefined;
   }
 
-  /** No further offer; resolves when what was under way is stored. Jobs held stay in the store. */
+  /**
+   * Stops offering jobs, and resolves when all pending outcomes are stored. Jobs that workers hold
+   * stay in the store.
+   */
   async stop(): Promise<void> {
     this.stopOffering();
     await this.settled();
   }
 
-  /** Resolves when every outcome so far is stored; undefined when all are. */
+  /**
+   * Returns a promise that resolves when every job outcome so far is stored, or undefined if they
+   * already are.
+   */
   settled(): Promise<void> | undefined {
     return this.#outcomes.settled();
   }

@@ -1,17 +1,23 @@
-/** A job on its way to an MQTT session, and the answer on its way back. */
+/** Builds the MQTT delivery of a queue job, and parses the worker's response. */
 import type { Clock } from "../../platform/clock.ts";
 import type { Offer } from "../../storage/contract.ts";
 import { channelExpiry, channelLabels } from "../session/delivery.ts";
 import type { Session } from "../session/session.ts";
 
-/** Random bytes of a Delivery ID; as text twice as many, the most that is allowed. */
+/**
+ * The number of random bytes in a Delivery ID. Its text form is twice as long, which is the maximum
+ * length allowed.
+ */
 export const DELIVERY_ID_BYTES = 16;
 
 export type JobVerdict = "ack" | "return";
 
 const ENCODER = new TextEncoder();
 
-/** What `session` is sent of an offer of `queue`, to be answered under `deliveryId`. */
+/**
+ * Builds the PUBLISH that offers a job of `queue` to `session`. The worker must respond with
+ * `deliveryId` as Correlation Data.
+ */
 export function jobDelivery(
   queue: string,
   offer: Offer,
@@ -35,18 +41,26 @@ export function jobDelivery(
   } as const;
 }
 
-/** The Delivery ID in Correlation Data; empty for what cannot be one. */
+/**
+ * Returns the Delivery ID in a response's Correlation Data, or an empty string if the data has the
+ * wrong length.
+ */
 export function deliveryIdOf(correlationData: Uint8Array | undefined): string {
   if (correlationData?.byteLength !== 2 * DELIVERY_ID_BYTES) return "";
   return textOf(correlationData);
 }
 
-/** Of a few bytes. Spreading them would run their iterator, which costs several times as much. */
+/**
+ * Converts a few ASCII bytes to a string. It avoids the spread syntax, whose iterator is several
+ * times slower.
+ */
 function textOf(bytes: Uint8Array): string {
   return Reflect.apply(String.fromCharCode, undefined, bytes);
 }
 
-/** Undefined for a payload that is no answer. */
+/**
+ * Parses the payload of a worker's response. Returns undefined if it is neither `ack` nor `return`.
+ */
 export function verdictOf(payload: Uint8Array): JobVerdict | undefined {
   if (payload.byteLength !== 3 && payload.byteLength !== 6) return undefined;
   const text = textOf(payload);

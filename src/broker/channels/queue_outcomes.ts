@@ -7,7 +7,9 @@ import type { Context } from "../context.ts";
 import type { DeadLetterMoves } from "./dead_letter.ts";
 import type { LeasedJob } from "./queue_worker.ts";
 
-/** Plain counts since the start, rendered when somebody asks. */
+/**
+ * A queue's job counters since the broker started. They are formatted only when they are requested.
+ */
 export interface QueueStatistics {
   delivered: number;
   acknowledged: number;
@@ -15,10 +17,16 @@ export interface QueueStatistics {
   redelivered: number;
 }
 
-/** How a worker came to lose a job it had not resolved. */
+/**
+ * The reason why a worker's lease ended without an `ack`: the worker returned the job, the
+ * visibility timeout ran out, or the connection closed.
+ */
 type LeaseEnd = "return" | "timeout" | "connection";
 
-/** Stores what became of jobs that workers have no more: done, available again, or a dead letter. */
+/**
+ * Stores the outcome of each job whose lease has ended: the job is done, is available again, or
+ * becomes a dead letter.
+ */
 export class JobOutcomes {
   readonly statistics: QueueStatistics = {
     delivered: 0,
@@ -28,7 +36,7 @@ export class JobOutcomes {
   };
   readonly #unsettled = new PendingWork();
 
-  /** `available` hears of a job that can be offered again. */
+  /** `available` is called when a job can be offered again. */
   constructor(
     private readonly name: string,
     private readonly store: QueueStore,
@@ -60,7 +68,7 @@ export class JobOutcomes {
     if (outcome === "spent") {
       await this.moves.moveHeld(offer, "attempts_exhausted", undefined);
     } else if (outcome === "available") {
-      // A connection that ends returns what it held.
+      // A job requeued by a closed connection counts as returned.
       if (loss === "timeout") this.statistics.redelivered++;
       else this.statistics.returned++;
       this.step("a job came back", held, loss);
@@ -71,7 +79,7 @@ export class JobOutcomes {
   async #release(held: LeasedJob, loss: LeaseEnd, spend: boolean) {
     const { offer, offeredAt } = held;
     const { clock } = this.context;
-    // The gap runs from when the worker last had the job.
+    // The backoff starts when the worker returned the job, or otherwise when it was offered.
     const gapFrom = loss === "return" ? clock.monotonic() : offeredAt;
     try {
       return await this.store.release(offer, { spend, at: clock.wall(), gapFrom });
@@ -83,8 +91,8 @@ export class JobOutcomes {
   }
 
   /**
-   * Resolves when every answer, acknowledgement and return so far has its outcome, whatever workers do
-   * meanwhile. Undefined when all have.
+   * Returns a promise that resolves when all job outcomes that are pending now are stored, without
+   * waiting for later ones. Returns undefined if none is pending.
    */
   settled(): Promise<void> | undefined {
     return this.#unsettled.finished();
@@ -97,7 +105,7 @@ export class JobOutcomes {
   readonly #failed = (error: unknown) =>
     this.report("a job could not be settled", undefined, error);
 
-  /** One line a step of a job, for who asks for as much. */
+  /** Logs one step in the life of a job, at debug level. */
   step(msg: string, { offer, worker }: LeasedJob, why?: LeaseEnd): void {
     const { log } = this.context;
     if (!log.enabled("debug")) return;

@@ -6,67 +6,91 @@ import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
 import type { DeliverySource } from "../session/outbox.ts";
 
-/** A job with a worker: from its offer until an answer, the timeout, or the connection's end. */
+/**
+ * A job that a worker holds. The lease lasts from the offer until the worker's response, the
+ * visibility timeout, or the end of the connection.
+ */
 export interface LeasedJob {
   readonly offer: Offer;
-  /** Correlation Data of this delivery, as text; unguessable, one for each attempt. */
+  /**
+   * The Correlation Data of this delivery, as text. It is random, and different for each attempt.
+   */
   readonly deliveryId: string;
   readonly worker: Worker;
-  /** Monotonic ms. */
+  /** The time of the offer, in ms on the monotonic clock. */
   readonly offeredAt: number;
-  /** PUBACK came: the attempt counts and the visibility timeout runs. */
+  /**
+   * True once the PUBACK has arrived, so that the attempt counts and the visibility timeout is
+   * running.
+   */
   acknowledged: boolean;
-  /** It came in this turn, and the store has not been told yet. */
+  /** True if the PUBACK has just arrived and the attempt has not been recorded in the store yet. */
   uncounted: boolean;
   timeout: Timer | undefined;
-  /** Monotonic ms at which the visibility timeout ends; set with `timeout`. */
+  /**
+   * The time in ms on the monotonic clock at which the visibility timeout ends. It is set together
+   * with `timeout`.
+   */
   until: number;
 }
 
 export type WorkerState = "away" | "idle" | "due" | "blocked" | "busy";
 
-/** Somebody in the pool of a queue, whatever protocol it speaks: it holds one job at most. */
+/** A consumer in a queue's worker pool, of any protocol. It holds at most one job at a time. */
 export interface Worker {
-  /** The pool's. */
+  /** The worker's state in the pool. Only `Workers` changes it. */
   state: WorkerState;
-  /** False once it takes no more; it stays known while it holds a job. */
+  /**
+   * False once the worker accepts no more jobs. It stays in the pool for as long as it holds one.
+   */
   subscribed: boolean;
   held: LeasedJob | undefined;
-  /** Bytes of the job that found no room; 0 when none did. */
+  /** The size in bytes of the job that the worker had no capacity for, or 0 if there is none. */
   needed: number;
-  /** What operators know it by. */
+  /** The name under which the worker is shown to operators. */
   readonly holder: string;
-  /** It says when it has received a job, which is when the attempt counts. */
+  /**
+   * True if the worker confirms the receipt of a job. The attempt then counts only from that
+   * confirmation.
+   */
   readonly acknowledges: boolean;
-  /** It can be offered jobs. */
+  /** True if the worker can currently be offered jobs. */
   readonly live: boolean;
-  /** Room for a job; for one of `needed` bytes where such a one did not fit. */
+  /**
+   * True if the worker has capacity for a job. If an earlier job did not fit, the capacity must be
+   * at least `needed` bytes.
+   */
   readonly hasRoom: boolean;
   fits(bytes: number): boolean;
-  /** Sends a job there is room for. False: this worker can never be sent it. */
+  /**
+   * Sends a job for which the worker has capacity. Returns false if this job can never be sent to
+   * this worker.
+   */
   send(offer: Offer, deliveryId: string, bytes: number): boolean;
-  /** It found no room: it calls `roomMade` of its queue when there may be some. */
+  /**
+   * Makes a worker without capacity call its queue's `roomMade` when capacity may have become free.
+   */
   waitForRoom(): void;
 }
 
-/** What a worker tells its queue. */
+/** The members of a queue channel that a `QueueWorker` uses. */
 export interface WorkerEvents {
-  /** The queue's. */
+  /** The name of the queue. */
   readonly name: string;
-  /** A job as it is sent to an MQTT session. */
+  /** Builds the PUBLISH that offers a job to an MQTT session. */
   delivery(
     offer: Offer,
     session: Session,
     deliveryId: string,
   ): Delivery;
-  /** The session was resumed, or room was made in it. */
+  /** Called when the worker's session has been resumed or has free capacity again. */
   roomMade(worker: Worker): void;
-  /** PUBACK of a delivery, a dead one maybe. */
+  /** Called on the PUBACK of a job's delivery, even if that delivery has already ended. */
   acknowledged(worker: QueueWorker, entry: WindowEntry): void;
 }
 
 /**
- * One session in the worker pool of one queue.
+ * An MQTT session in the worker pool of one queue. It has these states:
  *
  * ```
  *          join, resume           tick             offer sent
@@ -76,23 +100,30 @@ export interface WorkerEvents {
  *     | connection ended      to offer    ^ |
  *     '---- (any state)       room made --' '--> blocked (no room)
  * ```
- * `due` is served in the same turn, `idle` on the tick.
+ * A `due` worker is served at once, and an `idle` worker at the next tick.
  */
 export class QueueWorker implements DeliverySource, Worker {
   readonly acknowledges = true;
   state: WorkerState = "away";
-  /** False once it unsubscribed; it stays known while it holds a job, which it may still answer. */
+  /**
+   * False once the session has unsubscribed. The worker stays in the pool while it holds a job,
+   * which it may still answer.
+   */
   subscribed = true;
   held: LeasedJob | undefined;
   needed = 0;
-  /** The connection that was told to end: it is offered nothing more. */
+  /**
+   * The connection that is being closed because a job was too large for it. It is offered no more
+   * jobs.
+   */
   dismissed: ClientLink | undefined;
 
   constructor(readonly session: Session, private readonly events: WorkerEvents) {}
 
   /**
-   * Somebody to offer jobs to: connected, able to answer, which a 3.1.1 client is not, and allowed to.
-   * Whoever is not any more is asked again when the ACL file has been read again.
+   * True if the session can be offered jobs: it is subscribed, connected with MQTT 5 (3.1.1 cannot
+   * respond to jobs), and permitted to consume. A worker without that permission is checked again
+   * after a reload of the ACL file.
    */
   get live(): boolean {
     const { link, access } = this.session;
@@ -118,7 +149,7 @@ export class QueueWorker implements DeliverySource, Worker {
     if (session.outbox.send(this, offer.offset, offer.epoch, delivery, bytes) !== undefined) {
       return true;
     }
-    // The job is not for this client, and it is told so.
+    // The job exceeds the client's Maximum Packet Size, so disconnect the client with that reason.
     this.dismissed = session.link;
     session.outbox.hangUp({
       code: Reason.PacketTooLarge,
@@ -145,16 +176,22 @@ export class QueueWorker implements DeliverySource, Worker {
     proceed();
   }
 
-  /** The job went back with the connection, and another worker may have it (MQTT 5 section 4.8.2). */
+  /**
+   * Never resends a job. It was requeued when the connection closed, and another worker may have it
+   * (MQTT 5 section 4.8.2).
+   */
   resend(_entry: WindowEntry): boolean {
     return false;
   }
 }
 
-/** The worker pool of one queue, and whose turn it is. */
+/** The worker pool of one queue. It decides which worker gets the next job. */
 export class Workers {
   readonly #bySession = new Map<Session, QueueWorker>();
-  /** In the order their turn comes: who became free first, or waits longest. */
+  /**
+   * The idle workers in FIFO order, so that the one that has waited longest is served first. `#due`
+   * is ordered the same way.
+   */
   readonly #idle = new Set<Worker>();
   readonly #due = new Set<Worker>();
 
@@ -162,7 +199,7 @@ export class Workers {
     return this.#bySession.get(session);
   }
 
-  /** Sessions. */
+  /** The number of MQTT sessions in the pool. */
   get size(): number {
     return this.#bySession.size;
   }
@@ -187,7 +224,7 @@ export class Workers {
     worker.session.outbox.removeSource(worker);
   }
 
-  /** Moves `worker` to `state`, behind whoever is in it already. */
+  /** Sets the state of `worker`, and puts it behind the workers that are already in that state. */
   put(worker: Worker, state: WorkerState): void {
     this.#idle.delete(worker);
     this.#due.delete(worker);
@@ -197,14 +234,18 @@ export class Workers {
     else if (state === "due") this.#due.add(worker);
   }
 
-  /** Nothing can be offered now: whoever was due waits for the tick, ahead of nobody. */
+  /**
+   * Makes all `due` workers wait for the next tick, behind the idle ones. It is called when no job
+   * can be offered.
+   */
   allIdle(): void {
     for (const worker of this.#due) this.put(worker, "idle");
   }
 
   /**
-   * The worker to serve next: the due ones first, then, on a tick, the idle ones. Those found gone or
-   * without room are set aside. It keeps its state until it is `put` elsewhere.
+   * Returns the worker to serve next: a `due` one first, and an idle one only during a tick.
+   * Workers that are found offline or without capacity are moved to `away` or `blocked`. The
+   * returned worker keeps its state until `put` changes it.
    */
   next(ticking: boolean): Worker | undefined {
     for (const worker of this.#due) {
@@ -224,7 +265,10 @@ export class Workers {
     return false;
   }
 
-  /** The worker's window or socket is full: it is due again once `needed` bytes find room. */
+  /**
+   * Blocks a worker whose window or socket buffer is full. It becomes `due` again when it has
+   * capacity for `needed` bytes.
+   */
   block(worker: Worker, needed: number): void {
     this.put(worker, "blocked");
     worker.needed = needed;

@@ -5,10 +5,16 @@ import type { Offset } from "../../storage/record.ts";
 import type { AckDrain, Flushable } from "../drain.ts";
 import { sameStanding, type Standing } from "./acknowledged.ts";
 
-/** Writes a position. @throws StorageFailure */
+/**
+ * A function that writes a reader's position to storage.
+ * @throws StorageFailure
+ */
 export type SavePosition = (standing: Standing, priority: Priority) => Promise<void>;
 
-/** Saves the position of `reader` in an append channel, with the present time as its "last seen". */
+/**
+ * Returns a function that saves the position of `reader` in an append channel, with the current
+ * time as its "last seen".
+ */
 export function saveTo(
   store: AppendStore,
   reader: string,
@@ -20,11 +26,11 @@ export function saveTo(
 }
 
 export interface PositionOptions {
-  /** Names the reader and its channel in the log. */
+  /** Names the reader and its channel in log lines. */
   readonly label: string;
-  /** What the store holds at the beginning. */
+  /** The position that the store holds initially. */
   readonly stored: Standing;
-  /** Where the reader stands now. It must never be ahead of what is acknowledged. */
+  /** Returns the reader's current position. It must never be past an unacknowledged record. */
   current(): Standing;
   readonly save: SavePosition;
   /** While this returns false, `flush` writes nothing and the position stays dirty. */
@@ -34,14 +40,15 @@ export interface PositionOptions {
 }
 
 /**
- * The stored position of a session, a consumer group or a bridge rule in one channel. It decides when
- * the position is written and runs one write at a time. The reader itself works out where it stands.
+ * The stored position of a session, a consumer group or a bridge rule in one channel. This class
+ * decides when the position is written, and runs one write at a time. The reader itself computes
+ * the position.
  */
 export class StoredPosition implements Flushable {
   readonly #writes = new Serial();
   #stored: Standing;
   #unwritten = 0;
-  /** The next flush writes even if the position has not moved. */
+  /** True if the next flush must write even if the position has not moved. */
   #forced = false;
   #writing = false;
   #closed = false;
@@ -54,7 +61,7 @@ export class StoredPosition implements Flushable {
     return this.options.label;
   }
 
-  /** The position as a restart would find it. */
+  /** The last position that was stored, which is the one a restart would load. */
   get stored(): Standing {
     return this.#stored;
   }
@@ -68,24 +75,32 @@ export class StoredPosition implements Flushable {
     return this.#unwritten;
   }
 
-  /** The position may have moved. It is written with the next batch of acknowledgements. */
+  /**
+   * Notes that the position may have moved, so that it is written with the next batch of
+   * acknowledgements.
+   */
   touch(): void {
     if (this.#unwritten++ === 0 && !this.#closed) this.drain.add(this);
   }
 
-  /** Has the position written with the present time, even if it has not moved. */
+  /** Schedules a write that updates the "last seen" time, even if the position has not moved. */
   seen(): void {
     this.#forced = true;
     this.touch();
   }
 
-  /** Starts a write now, unless one is under way. The drain repeats and reports one that fails. */
+  /**
+   * Starts a write now, unless one is in progress. `AckDrain` logs and retries a write that fails.
+   */
   hurry(): void {
     if (this.#writing) return;
     void this.drain.write(this, "answering");
   }
 
-  /** Writes the position if it has moved. @throws StorageFailure; the position is then dirty again */
+  /**
+   * Writes the position if it has moved.
+   * @throws StorageFailure; the position is then dirty again
+   */
   flush(priority: Priority): Promise<void> {
     return this.#writes.run(() => this.#write(priority));
   }
@@ -113,8 +128,8 @@ export class StoredPosition implements Flushable {
   }
 
   /**
-   * Stores `offset` and then calls `move`, in which the reader goes there. No other write comes between
-   * the two.
+   * Stores `offset` as the position and then calls `move`, which must move the reader there. No
+   * other write runs between the two.
    * @throws StorageFailure; `move` is then not called
    */
   seek(offset: Offset, move: () => void): Promise<void> {
@@ -127,7 +142,8 @@ export class StoredPosition implements Flushable {
   }
 
   /**
-   * Runs `remove` after the writes that are under way, and then closes.
+   * Calls `remove` to delete the stored position after the writes in progress, and then closes this
+   * object.
    * @throws StorageFailure; the position then stays in use
    */
   forget(remove: () => Promise<unknown>): Promise<void> {
@@ -137,7 +153,7 @@ export class StoredPosition implements Flushable {
     });
   }
 
-  /** Nothing is written from now on. */
+  /** Stops all further writes of the position. */
   close(): void {
     this.#closed = true;
     this.drain.remove(this);

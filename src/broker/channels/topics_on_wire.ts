@@ -2,20 +2,23 @@ import { TurnoverMap } from "../../platform/turnover_map.ts";
 
 interface Topic {
   entries: number;
-  /** Highest order among them. */
+  /** The order (normally the offset) of the newest value of the topic that was sent. */
   sent: number;
-  /** Newest change known of the topic, sent or not. */
+  /**
+   * The order (normally the offset) of the newest known change of the topic, whether or not it was
+   * sent.
+   */
   newest: number;
 }
 
 /**
- * The topics with unacknowledged values on one session's wire, and how far each has moved since.
- * Bounded by the window.
+ * Tracks the topics of a latest channel that have values in flight to one session, and the newest
+ * change of each. The session's window limits its size.
  */
 export class TopicsOnWire {
   readonly #topics = new TurnoverMap<string, Topic>();
 
-  /** The value at `order` of the topic was put on the wire. */
+  /** Records that the topic's value at `order` has been sent and is in flight. */
   enter(topic: string, order: number): void {
     const held = this.#topics.get(topic);
     if (held === undefined) {
@@ -27,25 +30,28 @@ export class TopicsOnWire {
     if (order > held.newest) held.newest = order;
   }
 
-  /** A value of the topic was acknowledged or dropped. */
+  /** Records that an in-flight value of the topic was acknowledged or dropped. */
   leave(topic: string): void {
     const held = this.#topics.get(topic);
     if (held !== undefined && --held.entries === 0) this.#topics.delete(topic);
   }
 
-  /** The topic changed. */
+  /** Records a new change of the topic, if the topic has a value in flight. */
   changed(topic: string, order: number): void {
     const held = this.#topics.get(topic);
     if (held !== undefined && order > held.newest) held.newest = order;
   }
 
-  /** True when the value at `order`, or a newer one, was sent and the topic is not off the wire yet. */
+  /**
+   * Returns true if the topic has a value in flight, and the value at `order` or a newer one was
+   * sent.
+   */
   carries(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);
     return held !== undefined && held.sent >= order;
   }
 
-  /** True when something newer than `order` is known of a topic on the wire. */
+  /** Returns true if the topic has a value in flight, and has changed since `order`. */
   supersedes(topic: string, order: number): boolean {
     const held = this.#topics.get(topic);
     return held !== undefined && held.newest > order;

@@ -14,11 +14,17 @@ import { jobTopic } from "../../topics/dead_letter.ts";
 import type { AppendChannel } from "./append.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 
-/** Letters, and their bytes, that are read or moved at once. */
+/**
+ * The maximum number of dead letters that are read or moved in one batch. `BATCH_BYTES` limits
+ * their total size.
+ */
 const BATCH = 256;
 const BATCH_BYTES = 256 * 1024;
 
-/** The note is rewritten whole at each change. */
+/**
+ * The maximum number of resolved offset ranges. The limit is needed because the whole list is
+ * rewritten at each change.
+ */
 const MOST_RANGES = 4_096;
 
 type OffsetRange = readonly [from: Offset, end: Offset];
@@ -29,11 +35,12 @@ interface DeadLetterSource {
 }
 
 /**
- * The dead letters of a queue that no operator has dealt with. A log has no holes, so a note says which
- * letters are closed. They leave the log from its front, unless a reader of it still waits for them.
+ * Tracks the dead letters of a queue that no operator has retried or purged yet. An append channel
+ * cannot have gaps, so the offsets of resolved dead letters are kept in a separate stored note.
+ * They are deleted once they are at the start of the channel and no reader still needs them.
  */
 export class UnresolvedDeadLetters {
-  /** Ascending, and none touches the next. */
+  /** The offset ranges of the resolved dead letters, in ascending order. No two ranges touch. */
   #closed: readonly OffsetRange[] = [];
   readonly #changes = new Serial();
 
@@ -52,7 +59,11 @@ export class UnresolvedDeadLetters {
     return `closed/${this.log.name}`;
   }
 
-  /** A note that does not fit the log closes nothing. @throws StorageFailure */
+  /**
+   * Loads the stored list of resolved dead letters. A list that does not match the channel is
+   * deleted and ignored.
+   * @throws StorageFailure
+   */
   async load(): Promise<void> {
     const record = await this.#notes.get(this.#topic);
     if (record === undefined) return;
@@ -78,7 +89,11 @@ export class UnresolvedDeadLetters {
     return open;
   }
 
-  /** Those that are open now, oldest first; each batch is without gaps. @throws StorageFailure */
+  /**
+   * Yields the unresolved dead letters in batches, oldest first. The offsets in each batch are
+   * consecutive.
+   * @throws StorageFailure
+   */
   async *batches(first = 0, last = Infinity): AsyncIterable<readonly StoredRecord[]> {
     const pace = new Pace(this.clock);
     for (let [from, end] of this.#open(first, last + 1)) {
@@ -95,15 +110,20 @@ export class UnresolvedDeadLetters {
     }
   }
 
-  /** The job that a letter was. */
+  /**
+   * Rebuilds the original job from a dead letter, by restoring its topic and removing the
+   * `saguin-dlq-*` headers.
+   */
   jobOf(deadLetter: Message): Message {
     const headers = deadLetter.headers.filter(([name]) => !name.startsWith("saguin-dlq-"));
     return { ...deadLetter, topic: jobTopic(this.filter, deadLetter.topic), headers };
   }
 
   /**
-   * Makes new jobs of one letter or of all. A job is stored with the note that closes its letter, so a
-   * crash neither loses nor doubles it. @throws StorageFailure
+   * Requeues the dead letter at offset `only` as a new job, or all unresolved ones if it is
+   * undefined. Each job is stored in the same transaction that marks its dead letter resolved, so a
+   * crash neither loses nor duplicates it.
+   * @throws StorageFailure
    */
   retry(only: Offset | undefined, done: (count: number) => void): Promise<void> {
     return this.#changes.run(async () => {
@@ -132,7 +152,7 @@ export class UnresolvedDeadLetters {
     } catch (error) {
       const full = error instanceof StorageFailure && error.kind === "full";
       if (!full || deadLetters.length === 1) throw error;
-      // A bounded queue takes as many as fit.
+      // Split the batch, so that a queue with a size limit takes as many jobs as fit.
       await this.#enqueue(deadLetters.slice(0, deadLetters.length >> 1), done);
       return await this.#enqueue(deadLetters.slice(deadLetters.length >> 1), done);
     }
@@ -140,13 +160,17 @@ export class UnresolvedDeadLetters {
     done(jobs.length);
   }
 
-  /** Closes one letter or all; answers how many. @throws StorageFailure */
+  /**
+   * Marks the dead letter at offset `only` as resolved, or all of them if it is undefined. Resolves
+   * to the number marked.
+   * @throws StorageFailure
+   */
   purge(only: Offset | undefined): Promise<number> {
     return this.#changes.run(async () => {
       const range: OffsetRange = only === undefined ? [0, this.log.store.next()] : [only, only + 1];
       const count = this.count(...range);
       if (count === 0) return 0;
-      // Removal comes first, since a full provider has no room for the note.
+      // Delete records first, because a full provider has no space for the note.
       await this.#trim(this.#closing(range));
       if (this.count(...range) > 0) await this.#store(this.#closing(range), []);
       return count;

@@ -9,7 +9,7 @@ import type { WindowEntry, WindowSource } from "../session/window.ts";
  * a QoS 2 delivery gets an in-flight row first.
  */
 export class ValueSender {
-  /** Undefined until the first delivery gets a row. */
+  /** The session's in-flight rows. Undefined until the first delivery needs a row. */
   #rows: ChannelRows | undefined;
   /** The newest delivery that had to wait for a row to be stored. */
   #delayed: WindowEntry | undefined;
@@ -20,12 +20,14 @@ export class ValueSender {
     private readonly channel: string,
   ) {}
 
-  /** A delivery waits for its row to be stored, and no newer value may overtake it. */
+  /**
+   * True while a delivery waits for its in-flight row to be stored. No newer value may overtake it.
+   */
   get storing(): boolean {
     return this.#delayed?.state === "storing";
   }
 
-  /** Returns false if the value is larger than the client takes. */
+  /** Sends a value at QoS 1 or 2. Returns false if it exceeds the client's Maximum Packet Size. */
   send(order: number, delivery: Delivery, bytes: number): boolean {
     const { view, session, channel } = this;
     const needsRow = delivery.qos === 2 && logReaders.of(session)?.window.kept === true;
@@ -38,7 +40,7 @@ export class ValueSender {
     return entry !== undefined;
   }
 
-  /** PUBREC arrived. Calls `proceed` once PUBREL may leave. */
+  /** Handles a PUBREC. Calls `proceed` once the PUBREL may be sent. */
   received(entry: WindowEntry, proceed: () => void): void {
     if (this.#rows === undefined) proceed();
     else this.#rows.received(entry, proceed);

@@ -1,9 +1,15 @@
 import type { Offset } from "../../storage/record.ts";
 
-/** A report follows its commit within a few turns, so few are ever remembered. */
+/**
+ * The maximum number of values that are remembered. A commit is reported within a few event-loop
+ * turns, so few are ever needed.
+ */
 const AHEAD_VALUES = 1_024;
 
-/** Values that a session was sent from the store before their commit was reported. */
+/**
+ * Remembers the values that a session was sent from the store before their commit was reported, so
+ * that the report does not send them again.
+ */
 export class ValuesAhead {
   readonly #offsets = new Map<string, Offset>();
 
@@ -14,7 +20,10 @@ export class ValuesAhead {
     this.#offsets.set(topic, offset);
   }
 
-  /** A change is reported. True: the session has it already, or a newer one. */
+  /**
+   * Called when a change is reported. Returns true if the session has already been sent that change
+   * or a newer one.
+   */
   reported(topic: string, order: number): boolean {
     const ahead = this.#offsets.size === 0 ? undefined : this.#offsets.get(topic);
     if (ahead === undefined) return false;

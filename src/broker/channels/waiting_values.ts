@@ -1,16 +1,25 @@
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 
-/** Charged for a waiting value beside the size of its message. */
+/**
+ * The estimated memory overhead of a queued value in bytes. It is counted in addition to the size
+ * of its message.
+ */
 const WAITING_BYTES = 80;
 
 interface WaitingValue {
   readonly record: StoredRecord;
-  /** Its place among the changes of its topic: the offset, or past one for what took none. */
+  /**
+   * The value's position among the changes of its topic: its offset, or a fraction after the newest
+   * offset for a deletion that used none.
+   */
   readonly order: number;
   readonly bytes: number;
 }
 
-/** Changes that wait for room on a session's wire: one for each topic, and bounded in bytes. */
+/**
+ * Queues the changes of a latest channel that a session cannot be sent yet. It keeps only the
+ * newest value of each topic, and its total size is limited.
+ */
 export class WaitingValues {
   readonly #values = new Map<string, WaitingValue>();
   #bytes = 0;
@@ -29,15 +38,16 @@ export class WaitingValues {
     return this.#values.get(topic);
   }
 
-  /** The one whose topic waits longest. */
+  /** Returns the value whose topic has been waiting longest. */
   first(): WaitingValue | undefined {
     for (const value of this.#values.values()) return value;
     return undefined;
   }
 
   /**
-   * Waits in the place of an older value of the topic, or at the end. False: there is no room, and
-   * nothing of the topic waits now. One always has room, whatever its size.
+   * Queues a value, in the place of an older value of its topic if there is one. Returns false if
+   * it does not fit, and the older value is then removed too. A single value always fits, whatever
+   * its size.
    */
   put(record: StoredRecord, order: number): boolean {
     const { topic } = record.message;
@@ -53,7 +63,7 @@ export class WaitingValues {
     return true;
   }
 
-  /** True when a value of the topic waited. */
+  /** Removes the queued value of a topic. Returns true if there was one. */
   delete(topic: string): boolean {
     const old = this.#values.get(topic);
     if (old === undefined) return false;
@@ -62,7 +72,7 @@ export class WaitingValues {
     return true;
   }
 
-  /** The lowest offset among them; infinite when none of them has one. */
+  /** Returns the lowest offset of the queued values, or Infinity if none of them has an offset. */
   lowest(): Offset {
     let lowest = Infinity;
     for (const { record: { offset } } of this.#values.values()) {
