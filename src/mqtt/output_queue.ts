@@ -2,179 +2,147 @@ import type { Clock } from "../platform/clock.ts";
 import type { Timer, Timers } from "../platform/timers.ts";
 import { PacketWriter } from "./codec/encode.ts";
 import type { ByteLink } from "../listeners/byte_link.ts";
+import { SocketWriter, type WriteEvents } from "../listeners/socket_writer.ts";
 import { readingMs } from "../broker/bursts.ts";
 
-/** Looks that a write which stands still is given within `limits.write_timeout`. */
-const LOOKS = 8;
+/** How many times a stalled write is checked within `limits.write_timeout`. */
+const STALL_CHECKS = 8;
 
-/** Bytes of one write, so that progress within a large message is seen. */
+/** The maximum size of one socket write, so that progress within a large message can be seen. */
 const WRITE_BYTES = 32 * 1024;
 
 interface WriteLimits {
   readonly writeTimeoutMs: number | undefined;
-  /** Bytes a second. */
+  /** The lowest read rate that a client may have, in bytes per second. */
   readonly slowestReader: number | undefined;
 }
 
-/** The connection as its output sees it. */
+/** The part of an MQTT connection that its output queue uses. */
 export interface OutputOwner {
-  /** By this a peer that reads slowly is told from one that does not read. */
+  /** The number of deliveries acknowledged so far. It shows that a slow client is still reading. */
   readonly deliveriesAnswered: number;
-  /** A write has left nothing behind. */
+  /** Called when a write has finished and no more output is buffered. */
   drained(): void;
-  /** Told once, when the peer is gone or took nothing in time. */
+  /** Called when the socket has failed, or when the client accepted no bytes within the timeout. */
   writeFailed(timedOut: boolean): void;
 }
 
 /**
- * What leaves on one connection: packets collect in the writer during a turn and leave in one write at
- * its end. A peer that neither takes bytes nor answers a delivery for `limits.write_timeout` is cut, once
- * the slowest reader would have emptied the system's buffers, where reading cannot be seen. Time in
- * which the broker itself stood still is not the peer's: nothing could have been written then.
+ * The output of one MQTT connection: a packet encoder, a socket writer and the write timeout.
+ *
+ * The timeout expires when the client neither accepts bytes nor acknowledges a delivery for
+ * `limits.write_timeout`. It is extended by the time that the slowest allowed reader needs to empty the
+ * kernel's buffers, because the broker cannot see that reading. Time during which the broker itself was
+ * stalled does not count, since nothing could have been written then.
  */
-export class OutputQueue {
+export class OutputQueue implements WriteEvents {
   readonly packets = new PacketWriter();
-  #writing = false;
-  #scheduled = false;
-  #pending = 0;
-  /** How long the write at hand has stood still, as far as it was looked at. */
-  #stoodMs = 0;
-  #lookedAt = 0;
-  #written = 0;
+  readonly #socket: SocketWriter;
+  /** How long the current write had been stalled at the last check. */
+  #stalledMs = 0;
+  #checkedAt = 0;
   #answers = 0;
   #timer: Timer | undefined;
-  #stopped = false;
-  #idle: PromiseWithResolvers<void> | undefined;
-  #taken: PromiseWithResolvers<void> | undefined;
 
-  /** `tally` counts what was written. */
+  /** The bytes and packets that are written are added to `tally`. */
   constructor(
-    private readonly link: ByteLink,
+    link: ByteLink,
     private readonly tally: { bytesSent: number; packetsSent: number },
     private readonly clock: Clock,
     private readonly timers: Timers,
     private readonly limits: WriteLimits,
     private readonly sender: OutputOwner,
-  ) {}
+  ) {
+    this.#socket = new SocketWriter(link, this.packets.output, this);
+  }
 
-  /** Bytes not yet taken by the socket. */
+  /** The number of bytes that the socket has not accepted yet. */
   get buffered(): number {
-    return this.packets.length + this.#pending;
+    return this.#socket.buffered;
   }
 
-  /** What the turn wrote leaves at its end. */
+  /** True after a write has failed or timed out, or `stop` was called. */
+  get failed(): boolean {
+    return this.#socket.stopped;
+  }
+
+  /** Schedules a socket write. Call it after adding packets to `packets`. */
   schedule(): void {
-    if (this.#writing || this.#scheduled || this.#stopped) return;
-    this.#scheduled = true;
-    queueMicrotask(() => {
-      this.#scheduled = false;
-      void this.#run();
-    });
+    this.#socket.schedule();
   }
 
-  async #run(): Promise<void> {
-    if (this.#writing || this.#stopped) return;
-    this.#writing = true;
-    try {
-      for (;;) {
-        const piece = this.packets.take();
-        if (piece === undefined) break;
-        this.#pending = piece.length;
-        for (let at = 0; at < piece.length; at += WRITE_BYTES) {
-          const part = piece.length > WRITE_BYTES ? piece.subarray(at, at + WRITE_BYTES) : piece;
-          this.#stoodMs = 0;
-          this.#lookedAt = this.clock.monotonic();
-          this.#answers = this.sender.deliveriesAnswered;
-          this.#watch();
-          await this.link.write(part);
-          this.tally.bytesSent += part.length;
-          this.#written += part.length;
-          this.#pending -= part.length;
-        }
-        this.packets.release();
-        this.tally.packetsSent += this.packets.uncounted;
-        this.packets.uncounted = 0;
-        this.#settleTaken();
-        if (this.packets.length === 0) this.sender.drained();
-        if (this.#stopped) break;
-      }
-    } catch {
-      this.stop();
-      this.sender.writeFailed(false);
-    } finally {
-      this.#pending = 0;
-      this.#writing = false;
-      this.#settleIdle();
-    }
+  /** Resolves when all output has been written, or when the connection has failed. */
+  flushed(): Promise<void> {
+    return this.#socket.flushed();
+  }
+
+  /** Resolves when the current piece of output has been written, or when the connection has failed. */
+  taken(): Promise<void> {
+    return this.#socket.taken();
+  }
+
+  /** Stops writing to the socket and cancels the write timeout. */
+  stop(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#socket.stop();
+  }
+
+  get maxWriteBytes(): number {
+    return WRITE_BYTES;
+  }
+
+  beforeWrite(): void {
+    this.#stalledMs = 0;
+    this.#checkedAt = this.clock.monotonic();
+    this.#answers = this.sender.deliveriesAnswered;
+    this.#watch();
+  }
+
+  afterWrite(bytes: number): void {
+    this.tally.bytesSent += bytes;
+    if (this.#socket.pending > 0) return;
+    this.tally.packetsSent += this.packets.uncounted;
+    this.packets.uncounted = 0;
+    if (this.packets.length === 0) this.sender.drained();
+  }
+
+  writeFailed(): void {
+    this.stop();
+    this.sender.writeFailed(false);
   }
 
   /**
-   * One timer for many writes: it looks, a few times within the timeout, whether the write at hand is
-   * one that stands still. A look that comes late says that the broker was late, not the peer.
+   * Starts the timer that checks whether the current write is stalled. One timer serves many writes. If
+   * a check runs late, the broker was stalled and not the client, so the delay counts only in part.
    */
   #watch(): void {
     const timeoutMs = this.limits.writeTimeoutMs;
     if (timeoutMs === undefined || this.#timer !== undefined) return;
-    const stepMs = Math.max(1, Math.floor(timeoutMs / LOOKS));
-    const look = () => {
+    const stepMs = Math.max(1, Math.floor(timeoutMs / STALL_CHECKS));
+    const check = () => {
       this.#timer = undefined;
-      if (this.#stopped || this.#pending === 0) return;
+      if (this.#socket.stopped || this.#socket.pending === 0) return;
       const now = this.clock.monotonic();
-      this.#stoodMs += Math.min(now - this.#lookedAt, 2 * stepMs);
-      this.#lookedAt = now;
+      this.#stalledMs += Math.min(now - this.#checkedAt, 2 * stepMs);
+      this.#checkedAt = now;
       const answers = this.sender.deliveriesAnswered;
-      if (answers !== this.#answers) this.#stoodMs = 0;
+      if (answers !== this.#answers) this.#stalledMs = 0;
       this.#answers = answers;
-      const leftMs = timeoutMs + this.#unseenMs - this.#stoodMs;
+      const leftMs = timeoutMs + this.#unseenMs - this.#stalledMs;
       if (leftMs <= 0) {
         this.stop();
         this.sender.writeFailed(true);
-      } else this.#timer = this.timers.after(Math.min(stepMs, leftMs), look);
+      } else this.#timer = this.timers.after(Math.min(stepMs, leftMs), check);
     };
-    this.#timer = this.timers.after(stepMs, look);
+    this.#timer = this.timers.after(stepMs, check);
   }
 
-  /** A connection that ends is not waited for that long: somebody waits for its last packet. */
+  /**
+   * The extra time that a slow client gets to read the kernel's buffers. A connection that is being
+   * flushed gets none, because other work is waiting for its last packet.
+   */
   get #unseenMs(): number {
-    return this.#idle !== undefined ? 0 : readingMs(this.#written, this.limits.slowestReader);
-  }
-
-  /** Resolves once everything was written, or the connection failed. */
-  flushed(): Promise<void> {
-    this.schedule();
-    if (this.#stopped || this.buffered === 0) return Promise.resolve();
-    return (this.#idle ??= Promise.withResolvers()).promise;
-  }
-
-  /** Resolves once the write at hand was taken, or the connection failed. */
-  taken(): Promise<void> {
-    this.schedule();
-    if (this.#stopped || this.buffered === 0) return Promise.resolve();
-    return (this.#taken ??= Promise.withResolvers()).promise;
-  }
-
-  #settleTaken(): void {
-    this.#taken?.resolve();
-    this.#taken = undefined;
-  }
-
-  /** Whether the connection ended with a write that could not be made. */
-  get failed(): boolean {
-    return this.#stopped;
-  }
-
-  #settleIdle(): void {
-    this.#settleTaken();
-    if (this.buffered > 0 && !this.#stopped) return this.schedule();
-    this.#idle?.resolve();
-    this.#idle = undefined;
-  }
-
-  /** Nothing is written any more. */
-  stop(): void {
-    this.#stopped = true;
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    if (!this.#writing) this.#settleIdle();
+    return this.#socket.flushing ? 0 : readingMs(this.#socket.written, this.limits.slowestReader);
   }
 }

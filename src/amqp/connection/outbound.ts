@@ -1,9 +1,9 @@
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { QueueItem } from "../queues/source.ts";
-import { SocketWriter, type WriteEvents } from "./socket_writer.ts";
+import { SocketWriter, type WriteEvents } from "../../listeners/socket_writer.ts";
 import { Unwritten } from "./unwritten.ts";
-import type { FrameWriter } from "../wire/frame_writer.ts";
+import { FrameWriter } from "../wire/frame_writer.ts";
 
 /** A channel that collects confirms until the next write. */
 export interface Confirming {
@@ -27,6 +27,9 @@ const FULL_AT = 2;
  * deliveries that need no acknowledgement, and consumers of a socket that has enough.
  */
 export class Outbound implements WriteEvents {
+  readonly frames = new FrameWriter();
+  /** The monotonic time, in milliseconds, at which the last socket write began. */
+  lastWriteAt: number;
   readonly #socket: SocketWriter;
   readonly #confirming: Confirming[] = [];
   readonly #unwritten = new Unwritten();
@@ -36,20 +39,12 @@ export class Outbound implements WriteEvents {
 
   constructor(
     link: ByteLink,
-    clock: Clock,
+    private readonly clock: Clock,
     private readonly highWater: number,
     private readonly events: OutboundEvents,
   ) {
-    this.#socket = new SocketWriter(link, clock, this);
-  }
-
-  get frames(): FrameWriter {
-    return this.#socket.frames;
-  }
-
-  /** Monotonic ms of the last write that began. */
-  get lastWriteAt(): number {
-    return this.#socket.lastWriteAt;
+    this.#socket = new SocketWriter(link, this.frames.output, this);
+    this.lastWriteAt = clock.monotonic();
   }
 
   /** More bytes wait for the socket than `broker.amqp.outbound_high_water`. */
@@ -82,7 +77,7 @@ export class Outbound implements WriteEvents {
 
   /** A delivery that needs no acknowledgement: settled once it is written. */
   settleWhenWritten(item: QueueItem): void {
-    this.#unwritten.add(item, this.#socket.position);
+    this.#unwritten.add(item, this.#socket.written + this.#socket.buffered);
   }
 
   /** Resolves once everything was written, or nothing is written any more. */
@@ -108,12 +103,18 @@ export class Outbound implements WriteEvents {
     for (const item of this.#unwritten.all()) item.source.requeue([item]);
   }
 
-  beforeWrite(): void {
+  beforeTake(): void {
     for (const channel of this.#confirming) channel.flushConfirms();
     this.#confirming.length = 0;
   }
 
-  afterWrite(written: number): void {
+  beforeWrite(): void {
+    this.lastWriteAt = this.clock.monotonic();
+  }
+
+  afterWrite(): void {
+    if (this.#stopped) return;
+    const { written } = this.#socket;
     for (const item of this.#unwritten.upTo(written)) item.source.acknowledged(item);
     this.events.taken();
     if (!this.#starved || this.#socket.buffered >= this.highWater) return;
@@ -123,6 +124,6 @@ export class Outbound implements WriteEvents {
   }
 
   writeFailed(): void {
-    this.events.failed();
+    if (!this.#stopped) this.events.failed();
   }
 }

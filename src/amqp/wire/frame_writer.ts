@@ -1,8 +1,9 @@
+import { OutputBuffer } from "../../platform/output_buffer.ts";
+import { sharedPages, SMALLEST_PAGE_BYTES } from "../../platform/page_pool.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
 import { FRAME_END, FRAME_MIN_BYTES, FRAME_OVERHEAD_BYTES, FrameType } from "./frames.ts";
 import { PROTOCOL_HEADER } from "./frames.ts";
 import { type Arguments, formOf, type MethodForm, type MethodName } from "./methods.ts";
-import { FrameOutput } from "./output.ts";
 import { encodeTable, type FieldTable } from "./table.ts";
 import { writeText } from "./text.ts";
 
@@ -22,9 +23,15 @@ function shortRoom(text: string): number {
   return 1 + text.length * 3;
 }
 
+function writeLongLong(output: OutputBuffer, value: number): void {
+  output.uint32(Math.floor(value / 2 ** 32));
+  output.uint32(value >>> 0);
+}
+
 /** Writes frames for one peer, whole, in the order of the calls. */
 export class FrameWriter {
-  readonly output = new FrameOutput();
+  /** The encoded frames. The first page is small, since most connections write little at a time. */
+  readonly output = new OutputBuffer(sharedPages, SMALLEST_PAGE_BYTES);
   /** Largest frame the peer takes; known after tuning. */
   frameMax = FRAME_MIN_BYTES;
 
@@ -36,7 +43,7 @@ export class FrameWriter {
   /** What a peer that speaks another protocol is told before the close (4.2.2). */
   protocolHeader(): void {
     this.output.reserve(PROTOCOL_HEADER.length);
-    this.output.copy(PROTOCOL_HEADER, 0, PROTOCOL_HEADER.length);
+    this.output.copy(PROTOCOL_HEADER);
   }
 
   heartbeat(): void {
@@ -51,8 +58,8 @@ export class FrameWriter {
     const tables = encodedTables(form, values);
     this.output.reserve(roomOf(form, values, tables));
     const start = this.#begin(FrameType.Method, channel);
-    this.output.short(form.classId);
-    this.output.short(form.methodId);
+    this.output.uint16(form.classId);
+    this.output.uint16(form.methodId);
     this.#arguments(form, values, tables);
     this.#end(start);
   }
@@ -74,33 +81,33 @@ export class FrameWriter {
           if (bit === 0) bits = 0;
           if (value === true) bits |= 1 << bit;
           const next = list[i + 1];
-          if (next === undefined || next.domain !== "bit" || next.bit === 0) output.octet(bits);
+          if (next === undefined || next.domain !== "bit" || next.bit === 0) output.uint8(bits);
           break;
         }
         case "octet":
-          output.octet(value as number ?? 0);
+          output.uint8(value as number ?? 0);
           break;
         case "short":
-          output.short(value as number ?? 0);
+          output.uint16(value as number ?? 0);
           break;
         case "long":
-          output.long(value as number ?? 0);
+          output.uint32(value as number ?? 0);
           break;
         case "longlong":
-          output.longlong(value as number ?? 0);
+          writeLongLong(output, value as number ?? 0);
           break;
         case "shortstr":
           this.#shortstr(value as string ?? "");
           break;
         case "longstr": {
           const bytes = value as Uint8Array | undefined;
-          output.long(bytes?.length ?? 0);
-          if (bytes !== undefined) output.copy(bytes, 0, bytes.length);
+          output.uint32(bytes?.length ?? 0);
+          if (bytes !== undefined) output.copy(bytes);
           break;
         }
         case "table": {
           const bytes = tables[table++];
-          output.copy(bytes, 0, bytes.length);
+          output.copy(bytes);
           break;
         }
       }
@@ -124,11 +131,11 @@ export class FrameWriter {
         shortRoom(routingKey) + contentRoom(message),
     );
     const start = this.#begin(FrameType.Method, channel);
-    output.short(BASIC);
-    output.short(60);
+    output.uint16(BASIC);
+    output.uint16(60);
     this.#shortstr(consumerTag);
-    output.longlong(deliveryTag);
-    output.octet(redelivered ? 1 : 0);
+    writeLongLong(output, deliveryTag);
+    output.uint8(redelivered ? 1 : 0);
     this.#shortstr(exchange);
     this.#shortstr(routingKey);
     this.#end(start);
@@ -169,10 +176,10 @@ export class FrameWriter {
     const { content, propertyBytes } = message;
     const size = content.length - propertyBytes;
     const start = this.#begin(FrameType.Header, channel);
-    output.short(BASIC);
-    output.short(0);
-    output.longlong(size);
-    output.copy(content, 0, propertyBytes);
+    output.uint16(BASIC);
+    output.uint16(0);
+    writeLongLong(output, size);
+    output.copyRange(content, 0, propertyBytes);
     this.#end(start);
     if (size === 0) return;
     const most = this.frameMax - FRAME_OVERHEAD_BYTES;
@@ -190,28 +197,28 @@ export class FrameWriter {
 
   #body(channel: number, content: Uint8Array, start: number, end: number): void {
     const frame = this.#begin(FrameType.Body, channel);
-    this.output.copy(content, start, end);
+    this.output.copyRange(content, start, end);
     this.#end(frame);
   }
 
   #sharedBody(channel: number, body: Uint8Array): void {
     const { output } = this;
     output.reserve(FRAME_OVERHEAD_BYTES);
-    output.octet(FrameType.Body);
-    output.short(channel);
-    output.long(body.length);
+    output.uint8(FrameType.Body);
+    output.uint16(channel);
+    output.uint32(body.length);
     output.share(body);
     output.reserve(1);
-    output.octet(FRAME_END);
+    output.uint8(FRAME_END);
   }
 
   #shortstr(text: string): void {
     const { output } = this;
-    const { bytes } = output;
-    const at = output.at++;
-    const length = writeText(text, bytes, output.at);
+    const { page, at } = output;
+    output.uint8(0);
+    const length = writeText(text, page, output.at);
     if (length > 255) throw new RangeError(`a text of ${length} bytes fits no short string`);
-    bytes[at] = length;
+    page[at] = length;
     output.at += length;
   }
 
@@ -219,9 +226,9 @@ export class FrameWriter {
   #begin(type: number, channel: number): number {
     const { output } = this;
     const start = output.at;
-    output.octet(type);
-    output.short(channel);
-    output.at += 4;
+    output.uint8(type);
+    output.uint16(channel);
+    output.uint32(0);
     return start;
   }
 
@@ -229,9 +236,9 @@ export class FrameWriter {
     const { output } = this;
     const { at } = output;
     output.at = start + 3;
-    output.long(at - start - 7);
+    output.uint32(at - start - 7);
     output.at = at;
-    output.octet(FRAME_END);
+    output.uint8(FRAME_END);
   }
 }
 

@@ -3,6 +3,7 @@ import { greets } from "../../broker/publishing/relays.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
 import type { BridgeConfiguration } from "../../config/bridges.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
+import { SocketWriter } from "../../listeners/socket_writer.ts";
 import { LARGEST_PACKET_BYTES, PacketWriter } from "../../mqtt/codec/encode.ts";
 import { MalformedPacket, ReturnCode } from "../../mqtt/codec/fault.ts";
 import { PacketType } from "../../mqtt/packet.ts";
@@ -73,12 +74,9 @@ export class PeerConnection {
   /** Whoever writes here calls `flush`. */
   readonly packets = new PacketWriter();
   readonly #abort = new AbortController();
-  /** Output that leaves before what is in `packets`. */
-  readonly #ahead: Uint8Array[] = [];
-  #link: ByteLink | undefined;
+  #socket: SocketWriter | undefined;
   /** The likely cause of an end between the handshake and CONNACK. */
   #suspicion: string | undefined;
-  #writing = false;
   #open = false;
   #paused = false;
   #timer: Timer | undefined;
@@ -109,10 +107,17 @@ export class PeerConnection {
         throw new Error(`${file} ${says}`);
       });
       const { log } = this.context;
-      this.#link = await dial(bridge.peer, secrets, this.#abort.signal, this.#failed, log);
+      const link = await dial(bridge.peer, secrets, this.#abort.signal, this.#failed, log);
+      this.#socket = new SocketWriter(link, this.packets.output, {
+        beforeTake: () => {
+          if (this.packets.length === 0 && !this.#ended) this.events.drained();
+        },
+        beforeWrite: () => this.#wroteAt = this.context.clock.monotonic(),
+        writeFailed: this.#failed,
+      });
       this.#suspicion = ownCertificateFault(secrets, toMilliseconds(this.context.clock.wall()));
       this.send(connectPacket(bridge, this.level, secrets.password));
-      await this.#read(this.#link);
+      await this.#read(link);
       const unanswered = " without answering CONNECT; if that lasts, check the scheme, " +
         "cert_file and protocol_version";
       this.end({ reason: `the peer closed the connection${this.#open ? "" : unanswered}` });
@@ -233,25 +238,12 @@ export class PeerConnection {
 
   /** Sends a finished packet behind all that is in `packets`. */
   send(packet: Uint8Array): void {
-    for (let piece; (piece = this.packets.take());) this.#ahead.push(piece);
-    this.#ahead.push(packet);
+    this.packets.output.share(packet);
     this.flush();
   }
 
   /** What is written in one turn leaves in one piece. */
   flush(): void {
-    if (this.#writing) return;
-    this.#writing = true;
-    queueMicrotask(() => this.#write().catch(this.#failed));
-  }
-
-  async #write(): Promise<void> {
-    for (let piece; (piece = this.#ahead.shift() ?? this.packets.take());) {
-      this.#wroteAt = this.context.clock.monotonic();
-      await this.#link!.write(piece);
-      this.packets.release();
-    }
-    this.#writing = false;
-    if (!this.#ended) this.events.drained();
+    this.#socket?.schedule();
   }
 }

@@ -3,8 +3,17 @@ import { PacketType } from "../packet.ts";
 import type { Delivery } from "../../broker/session/link.ts";
 import type { Headers } from "../../storage/record.ts";
 import { NO_HEADERS } from "../../storage/record.ts";
-import { binaryFieldSize, Output, SHARED_PAYLOAD_BYTES, textFieldSize } from "./output.ts";
-import { type PagePool, sharedPages } from "./pages.ts";
+import { OutputBuffer } from "../../platform/output_buffer.ts";
+import { type PagePool, sharedPages } from "../../platform/page_pool.ts";
+import {
+  binaryFieldSize,
+  PAGE_BYTES,
+  SHARED_PAYLOAD_BYTES,
+  textFieldSize,
+  writeBinary,
+  writeString,
+  writeVariableByteInteger,
+} from "./output.ts";
 import {
   LARGEST_VARIABLE_BYTE_INTEGER,
   LONGEST_FIELD_BYTES,
@@ -42,15 +51,15 @@ export class PacketWriter {
   /** Packets written since whoever counts them set this to 0. */
   uncounted = 0;
 
-  readonly #out: Output;
+  readonly output: OutputBuffer;
 
   constructor(pages: PagePool = sharedPages) {
-    this.#out = new Output(pages);
+    this.output = new OutputBuffer(pages, PAGE_BYTES);
   }
 
   /** Bytes written and not yet taken. */
   get length(): number {
-    return this.#out.length;
+    return this.output.length;
   }
 
   /**
@@ -59,30 +68,30 @@ export class PacketWriter {
    * until `release`.
    */
   take(): Uint8Array | undefined {
-    return this.#out.take();
+    return this.output.take();
   }
 
   /** Says that the piece taken last was written, so that its memory can be used again. Optional. */
   release(): void {
-    this.#out.release();
+    this.output.release();
   }
 
   /** CONNACK (3.2). At level 4 `reasonCode` is a return code and everything else stays out. */
   connack(packet: ConnackPacket): boolean {
-    const out = this.#out;
+    const out = this.output;
     const sessionPresent = packet.sessionPresent && packet.reasonCode === 0 ? 1 : 0;
     if (this.level === 4) {
       if (!this.#begin(PacketType.Connack << 4, 2)) return false;
-      out.byte(sessionPresent);
-      out.byte(packet.reasonCode);
+      out.uint8(sessionPresent);
+      out.uint8(packet.reasonCode);
       return true;
     }
     const fixed = connackPropertiesSize(packet);
     const size = this.#explained(2, fixed, packet);
     if (!this.#begin(PacketType.Connack << 4, 2 + sectionSize(size))) return false;
-    out.byte(sessionPresent);
-    out.byte(packet.reasonCode);
-    out.variableByteInteger(size);
+    out.uint8(sessionPresent);
+    out.uint8(packet.reasonCode);
+    writeVariableByteInteger(out, size);
     writeConnackProperties(out, packet);
     this.#explain();
     return true;
@@ -100,16 +109,16 @@ export class PacketWriter {
    */
   publish(delivery: Delivery, packetId: number, dup: boolean): boolean {
     const remaining = this.#publishRemaining(delivery);
-    const out = this.#out;
+    const out = this.output;
     const { payload, topic } = delivery.message;
     const shared = payload.length >= SHARED_PAYLOAD_BYTES;
     const first = (PacketType.Publish << 4) | (dup ? 0x08 : 0) | (delivery.qos << 1) |
       (delivery.retain ? 0x01 : 0);
     if (!this.#begin(first, remaining, shared ? payload.length : 0)) return false;
-    out.text(topic);
-    if (delivery.qos !== 0) out.twoByteInteger(packetId);
+    writeString(out, topic);
+    if (delivery.qos !== 0) out.uint16(packetId);
     if (this.level === 5) {
-      out.variableByteInteger(this.#propertiesSize);
+      writeVariableByteInteger(out, this.#propertiesSize);
       if (this.#propertiesSize > 0) writePublishProperties(out, delivery);
     }
     if (shared) out.share(payload);
@@ -163,9 +172,9 @@ export class PacketWriter {
     if (size === 0 && reasonCode === 0) return this.#begin(PacketType.Disconnect << 4, 0);
     const section = size === 0 ? 0 : sectionSize(size);
     if (!this.#begin(PacketType.Disconnect << 4, 1 + section)) return false;
-    this.#out.byte(reasonCode);
+    this.output.uint8(reasonCode);
     if (size > 0) {
-      this.#out.variableByteInteger(size);
+      writeVariableByteInteger(this.output, size);
       this.#explain();
     }
     return true;
@@ -177,21 +186,21 @@ export class PacketWriter {
     reasonCode: number,
     explanation: ReasonProperties,
   ): boolean {
-    const out = this.#out;
+    const out = this.output;
     const size = this.level === 4 || explanation === NOTHING
       ? 0
       : this.#explained(3, 0, explanation);
     if (size === 0) {
       const long = this.level === 5 && reasonCode !== 0;
       if (!this.#begin(first, long ? 3 : 2)) return false;
-      out.twoByteInteger(packetId);
-      if (long) out.byte(reasonCode);
+      out.uint16(packetId);
+      if (long) out.uint8(reasonCode);
       return true;
     }
     if (!this.#begin(first, 3 + sectionSize(size))) return false;
-    out.twoByteInteger(packetId);
-    out.byte(reasonCode);
-    out.variableByteInteger(size);
+    out.uint16(packetId);
+    out.uint8(reasonCode);
+    writeVariableByteInteger(out, size);
     this.#explain();
     return true;
   }
@@ -202,17 +211,17 @@ export class PacketWriter {
     codes: readonly number[],
     explanation: ReasonProperties,
   ): boolean {
-    const out = this.#out;
+    const out = this.output;
     const five = this.level === 5;
     const size = five ? this.#explained(2 + codes.length, 0, explanation) : 0;
     const section = five ? sectionSize(size) : 0;
     if (!this.#begin(first, 2 + section + codes.length)) return false;
-    out.twoByteInteger(packetId);
+    out.uint16(packetId);
     if (five) {
-      out.variableByteInteger(size);
+      writeVariableByteInteger(out, size);
       this.#explain();
     }
-    for (const code of codes) out.byte(five || code < 0x80 ? code : 0x80);
+    for (const code of codes) out.uint8(five || code < 0x80 ? code : 0x80);
     return true;
   }
 
@@ -221,9 +230,9 @@ export class PacketWriter {
     const size = 1 + variableByteIntegerSize(remaining) + remaining;
     if (size > this.maximumPacketSize || remaining > LARGEST_VARIABLE_BYTE_INTEGER) return false;
     this.uncounted++;
-    this.#out.reserve(size - elsewhere);
-    this.#out.byte(first);
-    this.#out.variableByteInteger(remaining);
+    this.output.reserve(size - elsewhere);
+    this.output.uint8(first);
+    writeVariableByteInteger(this.output, remaining);
     return true;
   }
 
@@ -267,10 +276,10 @@ export class PacketWriter {
   }
 
   #explain(): void {
-    const out = this.#out;
+    const out = this.output;
     if (this.#reasonString !== undefined) {
-      out.byte(PropertyId.ReasonString);
-      out.text(this.#reasonString);
+      out.uint8(PropertyId.ReasonString);
+      writeString(out, this.#reasonString);
     }
     writeHeaders(out, this.#userProperties);
   }
@@ -302,12 +311,12 @@ function headersSize(headers: Headers): number {
   return size;
 }
 
-function writeHeaders(out: Output, headers: Headers): void {
+function writeHeaders(out: OutputBuffer, headers: Headers): void {
   for (let i = 0; i < headers.length; i++) {
     const header = headers[i];
-    out.byte(PropertyId.UserProperty);
-    out.text(header[0]);
-    out.text(header[1]);
+    out.uint8(PropertyId.UserProperty);
+    writeString(out, header[0]);
+    writeString(out, header[1]);
   }
 }
 
@@ -327,33 +336,33 @@ function publishPropertiesSize(delivery: Delivery): number {
   return size;
 }
 
-function writePublishProperties(out: Output, delivery: Delivery): void {
+function writePublishProperties(out: OutputBuffer, delivery: Delivery): void {
   const { message, identifiers } = delivery;
   const { properties } = message;
   const { responseTopic, correlationData } = delivery.reply ?? properties;
   if (properties.payloadFormat !== undefined) {
-    out.byte(PropertyId.PayloadFormat);
-    out.byte(properties.payloadFormat);
+    out.uint8(PropertyId.PayloadFormat);
+    out.uint8(properties.payloadFormat);
   }
   if (delivery.expiry !== undefined) {
-    out.byte(PropertyId.MessageExpiry);
-    out.fourByteInteger(delivery.expiry);
+    out.uint8(PropertyId.MessageExpiry);
+    out.uint32(delivery.expiry);
   }
   if (properties.contentType !== undefined) {
-    out.byte(PropertyId.ContentType);
-    out.text(properties.contentType);
+    out.uint8(PropertyId.ContentType);
+    writeString(out, properties.contentType);
   }
   if (responseTopic !== undefined) {
-    out.byte(PropertyId.ResponseTopic);
-    out.text(responseTopic);
+    out.uint8(PropertyId.ResponseTopic);
+    writeString(out, responseTopic);
   }
   if (correlationData !== undefined) {
-    out.byte(PropertyId.CorrelationData);
-    out.binary(correlationData);
+    out.uint8(PropertyId.CorrelationData);
+    writeBinary(out, correlationData);
   }
   for (let i = 0; i < identifiers.length; i++) {
-    out.byte(PropertyId.SubscriptionIdentifier);
-    out.variableByteInteger(identifiers[i]);
+    out.uint8(PropertyId.SubscriptionIdentifier);
+    writeVariableByteInteger(out, identifiers[i]);
   }
   writeHeaders(out, delivery.labels);
   writeHeaders(out, message.headers);
@@ -375,41 +384,41 @@ function connackPropertiesSize(packet: ConnackPacket): number {
   return size;
 }
 
-function writeConnackProperties(out: Output, packet: ConnackPacket): void {
+function writeConnackProperties(out: OutputBuffer, packet: ConnackPacket): void {
   if (packet.sessionExpiry !== undefined) {
-    out.byte(PropertyId.SessionExpiry);
-    out.fourByteInteger(packet.sessionExpiry);
+    out.uint8(PropertyId.SessionExpiry);
+    out.uint32(packet.sessionExpiry);
   }
   if (packet.receiveMaximum !== undefined) {
-    out.byte(PropertyId.ReceiveMaximum);
-    out.twoByteInteger(packet.receiveMaximum);
+    out.uint8(PropertyId.ReceiveMaximum);
+    out.uint16(packet.receiveMaximum);
   }
   if (packet.maximumQoS !== undefined) {
-    out.byte(PropertyId.MaximumQoS);
-    out.byte(packet.maximumQoS);
+    out.uint8(PropertyId.MaximumQoS);
+    out.uint8(packet.maximumQoS);
   }
   if (packet.retainAvailable !== undefined) {
-    out.byte(PropertyId.RetainAvailable);
-    out.byte(packet.retainAvailable);
+    out.uint8(PropertyId.RetainAvailable);
+    out.uint8(packet.retainAvailable);
   }
   if (packet.maximumPacketSize !== undefined) {
-    out.byte(PropertyId.MaximumPacketSize);
-    out.fourByteInteger(packet.maximumPacketSize);
+    out.uint8(PropertyId.MaximumPacketSize);
+    out.uint32(packet.maximumPacketSize);
   }
   if (packet.assignedClientId !== undefined) {
-    out.byte(PropertyId.AssignedClientId);
-    out.text(packet.assignedClientId);
+    out.uint8(PropertyId.AssignedClientId);
+    writeString(out, packet.assignedClientId);
   }
   if (packet.topicAliasMaximum !== undefined) {
-    out.byte(PropertyId.TopicAliasMaximum);
-    out.twoByteInteger(packet.topicAliasMaximum);
+    out.uint8(PropertyId.TopicAliasMaximum);
+    out.uint16(packet.topicAliasMaximum);
   }
   if (packet.sharedSubscriptionAvailable !== undefined) {
-    out.byte(PropertyId.SharedSubscriptionAvailable);
-    out.byte(packet.sharedSubscriptionAvailable);
+    out.uint8(PropertyId.SharedSubscriptionAvailable);
+    out.uint8(packet.sharedSubscriptionAvailable);
   }
   if (packet.serverKeepAlive !== undefined) {
-    out.byte(PropertyId.ServerKeepAlive);
-    out.twoByteInteger(packet.serverKeepAlive);
+    out.uint8(PropertyId.ServerKeepAlive);
+    out.uint16(packet.serverKeepAlive);
   }
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { SHARED_PAYLOAD_BYTES } from "../../../src/mqtt/codec/output.ts";
+import { PAGE_BYTES, SHARED_PAYLOAD_BYTES } from "../../../src/mqtt/codec/output.ts";
 import { PacketWriter } from "../../../src/mqtt/codec/encode.ts";
-import { PAGE_BYTES, PagePool } from "../../../src/mqtt/codec/pages.ts";
+import { PagePool } from "../../../src/platform/page_pool.ts";
 import type { Message } from "../../../src/storage/record.ts";
 import { hex, join, type Level, parseServerPackets } from "../../support/mqtt_bytes.ts";
 import { generateDelivery, put, type Sent } from "../../support/generate_deliveries.ts";
@@ -429,7 +429,7 @@ Deno.test("a released page is used again, an unreleased one never", () => {
   assert.notEqual(third.buffer, second.buffer);
   writer.release();
   writer.release();
-  const pooled = [pages.take().buffer, pages.take().buffer];
+  const pooled = [pages.take(PAGE_BYTES).buffer, pages.take(PAGE_BYTES).buffer];
   assert.equal(pooled.includes(second.buffer), false);
   assert.notEqual(pooled[0], pooled[1], "one page went into the pool twice");
 });
@@ -444,7 +444,7 @@ Deno.test("a page in flight stays out of the pool, whatever is written and relea
   for (let piece = writer.take(); piece !== undefined; piece = writer.take()) {
     if (piece.length === SHARED_PAYLOAD_BYTES) writer.release();
   }
-  const pooled = Array.from({ length: 4 }, () => pages.take());
+  const pooled = Array.from({ length: 4 }, () => pages.take(PAGE_BYTES));
   assert.equal(pooled.some((page) => page.buffer === inFlight.buffer), false);
   assert.ok(pooled.every((page) => page.length === PAGE_BYTES));
 });
@@ -455,7 +455,7 @@ Deno.test("only whole pages go back into the pool", () => {
   for (let i = 0; i < PAGE_BYTES; i++) writer.puback(1);
   assert.ok(writer.take()!.length > PAGE_BYTES);
   writer.release();
-  for (let i = 0; i < 3; i++) assert.equal(pages.take().length, PAGE_BYTES);
+  for (let i = 0; i < 3; i++) assert.equal(pages.take(PAGE_BYTES).length, PAGE_BYTES);
 });
 
 Deno.test("output grows past a page and keeps every byte", () => {
@@ -492,5 +492,5 @@ Deno.test("release never puts a shared payload into the pool, even one of a page
   const payload = new Uint8Array(4 * PAGE_BYTES);
   put(writer, delivery({ payload }));
   for (let piece = writer.take(); piece !== undefined; piece = writer.take()) writer.release();
-  for (let i = 0; i < 3; i++) assert.notEqual(pages.take().buffer, payload.buffer);
+  for (let i = 0; i < 3; i++) assert.notEqual(pages.take(payload.length).buffer, payload.buffer);
 });

@@ -1,0 +1,137 @@
+import type { OutputBuffer } from "../platform/output_buffer.ts";
+import type { ByteLink } from "./byte_link.ts";
+
+/** The callbacks through which a protocol follows the writes to its socket. */
+export interface WriteEvents {
+  /** The maximum number of bytes in one write. Without it, each piece of output is written whole. */
+  readonly maxWriteBytes?: number;
+  /** Called before output is taken from the buffer. This is the last chance to add to the next write. */
+  beforeTake?(): void;
+  /** Called just before each write to the socket. */
+  beforeWrite(): void;
+  /** Called after the socket has accepted a write of `bytes` bytes, even if `stop` was called meanwhile. */
+  afterWrite?(bytes: number): void;
+  /** Called at most once, when a write or one of these callbacks has failed. Nothing more is written. */
+  writeFailed(error: unknown): void;
+}
+
+/**
+ * Writes the output buffer of one connection to its socket, one write at a time. Output that is added
+ * before the scheduled microtask runs, or during a write, is batched into the next write. This class has
+ * no timeout and no buffer limit; each protocol applies its own.
+ */
+export class SocketWriter {
+  #written = 0;
+  #pending = 0;
+  #state: "idle" | "scheduled" | "writing" = "idle";
+  #stopped = false;
+  #flushed: PromiseWithResolvers<void> | undefined;
+  #taken: PromiseWithResolvers<void> | undefined;
+
+  constructor(
+    private readonly link: ByteLink,
+    private readonly output: OutputBuffer,
+    private readonly events: WriteEvents,
+  ) {}
+
+  /** The total number of bytes that the socket has accepted. */
+  get written(): number {
+    return this.#written;
+  }
+
+  /** The number of bytes of the current piece of output that the socket has not accepted yet. */
+  get pending(): number {
+    return this.#pending;
+  }
+
+  /** The number of bytes that the socket has not accepted yet, including those still in the buffer. */
+  get buffered(): number {
+    return this.output.length + this.#pending;
+  }
+
+  /** True after `stop` was called or a write failed. */
+  get stopped(): boolean {
+    return this.#stopped;
+  }
+
+  /** True while a caller of `flushed` is waiting. */
+  get flushing(): boolean {
+    return this.#flushed !== undefined;
+  }
+
+  /** Starts writing in a microtask, unless a write is already scheduled or in progress. */
+  schedule(): void {
+    if (this.#state !== "idle" || this.#stopped) return;
+    this.#state = "scheduled";
+    queueMicrotask(() => void this.#run());
+  }
+
+  async #run(): Promise<void> {
+    const { output, events } = this;
+    const most = events.maxWriteBytes;
+    this.#state = "writing";
+    try {
+      while (!this.#stopped) {
+        events.beforeTake?.();
+        const piece = output.take();
+        if (piece === undefined) break;
+        this.#pending = piece.length;
+        while (this.#pending > 0) {
+          const at = piece.length - this.#pending;
+          const part = most !== undefined && piece.length > most
+            ? piece.subarray(at, at + most)
+            : piece;
+          events.beforeWrite();
+          await this.link.write(part);
+          this.#written += part.length;
+          this.#pending -= part.length;
+          if (this.#pending === 0) {
+            output.release();
+            this.#resolveTaken();
+          }
+          events.afterWrite?.(part.length);
+        }
+      }
+    } catch (error) {
+      this.#stopped = true;
+      events.writeFailed(error);
+    } finally {
+      this.#pending = 0;
+      this.#state = "idle";
+      this.#resolveWaiters();
+    }
+  }
+
+  /** Resolves when all output has been written, or when the writer has stopped. */
+  flushed(): Promise<void> {
+    this.events.beforeTake?.();
+    this.schedule();
+    if (this.#stopped || this.buffered === 0) return Promise.resolve();
+    return (this.#flushed ??= Promise.withResolvers()).promise;
+  }
+
+  /** Resolves when the current piece of output has been written, or when the writer has stopped. */
+  taken(): Promise<void> {
+    this.schedule();
+    if (this.#stopped || this.buffered === 0) return Promise.resolve();
+    return (this.#taken ??= Promise.withResolvers()).promise;
+  }
+
+  #resolveTaken(): void {
+    this.#taken?.resolve();
+    this.#taken = undefined;
+  }
+
+  #resolveWaiters(): void {
+    this.#resolveTaken();
+    if (this.buffered > 0 && !this.#stopped) return this.schedule();
+    this.#flushed?.resolve();
+    this.#flushed = undefined;
+  }
+
+  /** Stops the writer. The piece that is being written is finished, and later output is never sent. */
+  stop(): void {
+    this.#stopped = true;
+    if (this.#state !== "writing") this.#resolveWaiters();
+  }
+}

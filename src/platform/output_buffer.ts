@@ -1,0 +1,144 @@
+import { LARGEST_PAGE_BYTES, type PagePool } from "./page_pool.ts";
+
+const NO_PAGE: Uint8Array = new Uint8Array(0);
+
+/** A finished piece of output that waits to be written to the socket. */
+interface OutputSegment {
+  readonly bytes: Uint8Array;
+  /** The page that holds the bytes, or undefined if they belong to the caller of `share`. */
+  readonly page: Uint8Array | undefined;
+}
+
+/**
+ * Buffers the encoded output of one connection on pooled pages until the socket writer takes it. The
+ * write methods do not check for space, so the caller must call `reserve` first.
+ *
+ * Each codec adds its own primitives as functions. Do not subclass: with one class for all protocols,
+ * the calls that are made for each byte stay monomorphic.
+ */
+export class OutputBuffer {
+  /** The current page. Only this class replaces it; a codec may write into the reserved space. */
+  page = NO_PAGE;
+  /** The index in `page` of the next byte to write. */
+  at = 0;
+  /** The output that precedes the current page. Undefined while there is none, which is usual. */
+  #segments: OutputSegment[] | undefined = undefined;
+  #segmentBytes = 0;
+  /** The page that holds the piece which `take` returned last. */
+  #lent: Uint8Array | undefined = undefined;
+
+  /** `firstPageBytes` is the smallest page that this buffer takes from the pool. */
+  constructor(private readonly pages: PagePool, private readonly firstPageBytes: number) {}
+
+  /** The number of bytes that were written to the buffer and not yet taken. */
+  get length(): number {
+    return this.#segmentBytes + this.at;
+  }
+
+  /** Ensures that `count` more bytes fit on the current page. */
+  reserve(count: number): void {
+    if (this.at + count > this.page.length) this.#grow(count);
+  }
+
+  /** Moves the output to a larger page, or starts another page if the largest one would be too small. */
+  #grow(count: number): void {
+    const overflows = this.at + count > LARGEST_PAGE_BYTES;
+    if (overflows) this.#finishPage();
+    const least = overflows ? LARGEST_PAGE_BYTES : this.firstPageBytes;
+    const page = this.pages.take(Math.max(this.at + count, least));
+    if (this.at > 0) {
+      page.set(this.page.subarray(0, this.at));
+      this.pages.giveBack(this.page);
+    }
+    this.page = page;
+  }
+
+  uint8(value: number): void {
+    this.page[this.at++] = value;
+  }
+
+  /** Writes two bytes in network byte order. */
+  uint16(value: number): void {
+    const { page, at } = this;
+    page[at] = value >>> 8;
+    page[at + 1] = value;
+    this.at = at + 2;
+  }
+
+  /** Writes four bytes in network byte order. */
+  uint32(value: number): void {
+    const { page, at } = this;
+    page[at] = value >>> 24;
+    page[at + 1] = value >>> 16;
+    page[at + 2] = value >>> 8;
+    page[at + 3] = value;
+    this.at = at + 4;
+  }
+
+  /** Copies `bytes` into the reserved space. */
+  copy(bytes: Uint8Array): void {
+    this.page.set(bytes, this.at);
+    this.at += bytes.length;
+  }
+
+  /** Copies the bytes of `from` between `start` and `end` (exclusive) into the reserved space. */
+  copyRange(from: Uint8Array, start: number, end: number): void {
+    // For a short range a loop is faster than creating the view that `set` needs.
+    if (end - start > 48) return this.copy(from.subarray(start, end));
+    const { page } = this;
+    let { at } = this;
+    for (let i = start; i < end; i++) page[at++] = from[i];
+    this.at = at;
+  }
+
+  /**
+   * Appends `bytes` without copying them. They must not change until they have been written to the
+   * socket. Space that was reserved before this call must be reserved again.
+   */
+  share(bytes: Uint8Array): void {
+    this.#finishPage();
+    this.#push(bytes, undefined);
+  }
+
+  #finishPage(): void {
+    if (this.at === 0) return;
+    const { page } = this;
+    this.#push(this.#detachPage(), page);
+  }
+
+  #detachPage(): Uint8Array {
+    const bytes = this.page.subarray(0, this.at);
+    this.page = NO_PAGE;
+    this.at = 0;
+    return bytes;
+  }
+
+  #push(bytes: Uint8Array, page: Uint8Array | undefined): void {
+    (this.#segments ??= []).push({ bytes, page });
+    this.#segmentBytes += bytes.length;
+  }
+
+  /**
+   * Removes and returns the oldest piece of output, or undefined if the buffer is empty. The piece stays
+   * unchanged until `release` is called, and for ever if it is not called.
+   */
+  take(): Uint8Array | undefined {
+    const segments = this.#segments;
+    if (segments === undefined) {
+      this.#lent = this.at === 0 ? undefined : this.page;
+      return this.at === 0 ? undefined : this.#detachPage();
+    }
+    const { bytes, page } = segments.shift()!;
+    if (segments.length === 0) this.#segments = undefined;
+    this.#segmentBytes -= bytes.length;
+    this.#lent = page;
+    return bytes;
+  }
+
+  /** Returns the page of the last piece to the pool. Call it after that piece was written. */
+  release(): void {
+    if (this.#lent === undefined) return;
+    this.pages.giveBack(this.#lent);
+    this.#lent = undefined;
+  }
+}
