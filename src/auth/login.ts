@@ -1,11 +1,17 @@
-/** Whether what a client once proved still holds under the files that were read last. */
+/**
+ * Checks whether an earlier login is still valid after the password file or the TLS files were
+ * reloaded.
+ */
 import { createHash } from "node:crypto";
 import type { Login } from "../storage/contract.ts";
 import type { ListenerAccess } from "./identity.ts";
 
 export interface Lapse {
   readonly why: string;
-  /** The user is still somebody here, and keeps its sessions for when it has the new password. */
+  /**
+   * True if the user still exists. Its sessions are then kept until it reconnects with the new
+   * password.
+   */
   readonly userRemains: boolean;
 }
 
@@ -18,15 +24,15 @@ export interface CertificateTrust {
 export const USER_REMOVED: Lapse = { why: "the user was removed", userRemains: false };
 
 /**
- * Tells one line of a password file from the next one of the same user. It is stored with sessions, and
- * without the line's salt it is of no use for guessing the password.
+ * Returns a fingerprint of the user's password hash, which changes when the password does. It is
+ * stored with sessions. Without the salt, it does not help to guess the password.
  */
 export function passwordMark({ passwords }: ListenerAccess, user: string): string | undefined {
   const hash = passwords?.credentials.get(user)?.hash;
   return hash && createHash("sha256").update(hash).digest("base64").slice(0, 16);
 }
 
-/** Why the login would not be accepted now; undefined while it would. */
+/** Returns the reason why a login would be refused now, or undefined if it is still valid. */
 export function lapseOf(
   { user, passwordMark: mark, certificate }: Pick<Login, "user" | "passwordMark" | "certificate">,
   listener: ListenerAccess,

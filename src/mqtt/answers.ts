@@ -1,7 +1,7 @@
 import type { PublishCallback } from "../broker/publishing/publish.ts";
 import type { Refusal } from "../broker/refusals/reason.ts";
 
-/** What a publish is answered with: nothing at QoS 0, PUBACK at 1, PUBREC at 2. */
+/** The QoS of a publish, which decides the reply: none for 0, PUBACK for 1 and PUBREC for 2. */
 export type AnswerKind = 0 | 1 | 2;
 
 const PENDING: unique symbol = Symbol("pending");
@@ -11,28 +11,31 @@ const NO_IDS = new Uint16Array(0);
 const NO_SIZES = new Float64Array(0);
 const NO_OUTCOMES: never[] = [];
 
-/** First size of the ring; it doubles up to what the connection lets wait. */
+/** The initial size of the ring buffer. It doubles as needed; backpressure limits its growth. */
 const FIRST_SLOTS = 8;
 
 /**
- * The publishes of one connection that are not answered yet, in order of arrival: answers leave in
- * that order whatever order the stores settle them in (MQTT-4.6.0-2).
+ * Tracks the unacknowledged publishes of one connection in a ring buffer. Replies are sent in order
+ * of arrival, even if storage finishes the publishes in another order (MQTT-4.6.0-2).
  */
 export class OrderedAnswers implements PublishCallback {
-  // Nothing is allocated before the first publish: most connections of a fleet are idle subscribers.
+  // The arrays are allocated at the first publish, because most connections are idle subscribers.
   #kinds = NO_KINDS;
   #packetIds = NO_IDS;
   #sizes = NO_SIZES;
   #outcomes: (Refusal | undefined | typeof PENDING)[] = NO_OUTCOMES;
-  /** Token of the oldest unanswered publish, and of the next one to come. */
+  /**
+   * `#head` is the token of the oldest unacknowledged publish, and `#next` is the token for the
+   * next publish.
+   */
   #head = 0;
   #next = 0;
   #bytes = 0;
   user = "";
 
   /**
-   * `write` puts one answer into the output. Called in order of arrival, within the turn in which the
-   * oldest outstanding publish is settled.
+   * `write` encodes one reply. It is called in order of arrival, synchronously when the oldest
+   * outstanding publish gets its result.
    */
   constructor(
     private readonly write: (
@@ -50,7 +53,7 @@ export class OrderedAnswers implements PublishCallback {
     return this.#bytes;
   }
 
-  /** Takes a place in the order; the token goes to `answered`. */
+  /** Adds a publish to the end of the queue and returns the token to pass to `answered`. */
   push(kind: AnswerKind, packetId: number, bytes: number): number {
     if (this.outstanding === this.#kinds.length) this.#grow();
     const token = this.#next++;

@@ -5,16 +5,16 @@ import { LARGEST_VARIABLE_BYTE_INTEGER } from "./codec/primitives.ts";
 import type { ConnackPacket, ConnectPacket } from "./packet.ts";
 import { TOPIC_ALIAS_MAXIMUM } from "./topic_aliases.ts";
 
-/** What a CONNECT was granted. */
+/** The session that the broker granted to a CONNECT. */
 export interface Granted {
   readonly sessionPresent: boolean;
-  /** Seconds. */
+  /** The session expiry interval in seconds. */
   readonly expiry: number;
 }
 
 /**
- * The CONNACK of an accepted CONNECT. At level 4 nothing but Session Present leaves. `rules`:
- * what an ACL file lets the client do, where there is one.
+ * Builds the CONNACK for an accepted CONNECT. Below MQTT 5 the encoder omits its properties.
+ * `rules` holds the client's permissions if there is an ACL file.
  */
 export function acceptance(
   packet: ConnectPacket,
@@ -26,12 +26,12 @@ export function acceptance(
 ): ConnackPacket {
   const ceiling = keepAliveCeiling(packet, limits);
   return {
-    // MQTT 3.1 has no such flag.
+    // MQTT 3.1 has no Session Present flag.
     sessionPresent: granted.sessionPresent && packet.level !== 3,
     reasonCode: Reason.Success,
     topicAliasMaximum: TOPIC_ALIAS_MAXIMUM,
     receiveMaximum,
-    // Client libraries take no larger figure.
+    // Client libraries do not accept a larger value.
     maximumPacketSize: Math.min(limits.maxMessageSize, LARGEST_VARIABLE_BYTE_INTEGER),
     retainAvailable: 1,
     ...rules?.denies("qos2") ? { maximumQoS: 1 as const } : {},
@@ -42,19 +42,25 @@ export function acceptance(
   };
 }
 
-/** The same for a client that takes small packets only: without what it is not misled by missing. */
+/**
+ * Returns a smaller CONNACK for a client with a low Maximum Packet Size. It omits only properties
+ * whose absence cannot mislead the client.
+ */
 export function shortened(connack: ConnackPacket): ConnackPacket {
   return { ...connack, retainAvailable: undefined, topicAliasMaximum: undefined };
 }
 
-/** Seconds, when `limits.max_keepalive` shortens what an MQTT 5 client asked for. */
+/**
+ * Returns `limits.max_keepalive` in seconds if that limit overrides the Keep Alive of an MQTT 5
+ * client, and otherwise undefined.
+ */
 function keepAliveCeiling(packet: ConnectPacket, limits: Limits): number | undefined {
   if (limits.maxKeepaliveMs === undefined || packet.level !== 5) return undefined;
   const ceiling = limits.maxKeepaliveMs / 1_000;
   return packet.keepAlive === 0 || packet.keepAlive > ceiling ? ceiling : undefined;
 }
 
-/** The Keep Alive in force, in seconds; 0 for none. */
+/** Returns the effective Keep Alive in seconds. 0 means that it is disabled. */
 export function keepAliveSeconds(packet: ConnectPacket, limits: Limits): number {
   return keepAliveCeiling(packet, limits) ?? packet.keepAlive;
 }

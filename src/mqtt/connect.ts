@@ -6,25 +6,30 @@ import { isSystem } from "../topics/filter.ts";
 import type { ConnectPacket, WillPacket } from "./packet.ts";
 import type { ConnectRequest } from "../broker/lifecycle/claim.ts";
 
-/** Session Expiry Interval "never" (3.1.2.11.2); the broker caps it. */
+/**
+ * The Session Expiry Interval that means "never expires" (section 3.1.2.11.2). The broker applies
+ * its own maximum.
+ */
 const NEVER_SECONDS = 0xffff_ffff;
 
 const LARGEST_RECEIVE_MAXIMUM = 65_535;
 
-/** Random bytes in a client id the broker assigns. */
+/** The number of random bytes in a client id that the broker assigns. */
 const ASSIGNED_ID_BYTES = 12;
 
 export interface ConnectRules {
-  /** `broker.mqtt.min_protocol_version`. */
+  /** The value of `broker.mqtt.min_protocol_version`. */
   readonly minProtocolVersion: 3 | 4 | 5;
   readonly maxClientIdLength: number;
   token(bytes: number): string;
 }
 
-/** A CONNECT that may be served, with the client id it will have. */
+/** A CONNECT that has passed validation, with the client id that it will use. */
 export interface AdmittedConnect {
   readonly request: ConnectRequest;
-  /** Present when the client sent none (MQTT 5 3.2.2.3.7). */
+  /**
+   * The client id that the broker assigned, if the client sent none (MQTT 5, section 3.2.2.3.7).
+   */
   readonly assignedClientId: string | undefined;
 }
 
@@ -32,8 +37,8 @@ export interface AdmittedConnect {
 const CONTROL_CHARACTER = /[\x00-\x1f\x7f-\x9f]/;
 
 /**
- * Everything about a CONNECT that is refused before anybody is asked who it is. The
- * request is nobody's until `identified`.
+ * Runs the checks on a CONNECT that come before authentication. The returned request has no user
+ * until it is passed to `identified`.
  */
 export function admitConnect(
   packet: ConnectPacket,
@@ -82,7 +87,7 @@ export function admitConnect(
   };
 }
 
-/** The request as that of whoever logged in. */
+/** Returns a copy of the request, and of its Will, with the authenticated user filled in. */
 export function identified(request: ConnectRequest, login: Login): ConnectRequest {
   const { user } = login;
   return { ...request, user, login, will: request.will && { ...request.will, user } };
@@ -104,7 +109,7 @@ function clientIdRefusal(
   if (CONTROL_CHARACTER.test(clientId)) {
     return { code, reason: "the client id holds a control character" };
   }
-  // Only MQTT 5 can tell a client the id to come back under.
+  // Only MQTT 5 can send the client an assigned id with which to resume the session.
   if (clientId === "" && level === 4 && !packet.cleanStart) {
     return { code, reason: "a session that is kept needs a client id" };
   }

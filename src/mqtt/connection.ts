@@ -52,25 +52,28 @@ const LOST: DisconnectCause = { kind: "lost" };
 
 const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5" } as const;
 
-/** What the last packet of a connection may take where `limits.write_timeout` is none. */
+/**
+ * The time allowed for writing a connection's last packet when `limits.write_timeout` is `none`.
+ */
 const LAST_WRITE_MS = 5_000;
 
-/** More than the topic and the properties of any delivery. */
+/** A size that is larger than the topic and properties of any delivery. */
 const AMPLE_BYTES = 255 * 1024 * 1024;
 
 type MqttConnectionState = "opening" | "connected" | "closing" | "closed";
 
 /**
- * One MQTT connection: bytes to packets to the broker core, and back. Reading goes on while publishes
- * are being stored; what must keep its place behind them (SUBSCRIBE, UNSUBSCRIBE, control topics,
- * DISCONNECT) waits until they are answered.
+ * One MQTT connection. It decodes packets, passes them to the broker core and encodes the replies.
+ * Reading continues while publishes are being stored. Packets that must not overtake them
+ * (SUBSCRIBE, UNSUBSCRIBE, DISCONNECT and publishes to control topics) wait until they are
+ * acknowledged.
  */
 export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   readonly listener: string;
   readonly address: string;
   level: 4 | 5 = 5;
   #state: MqttConnectionState = "opening";
-  /** The client is a bridge of another saguin. */
+  /** True if the client is a bridge of another saguin broker. */
   #relays = false;
   #session: Session | undefined;
   readonly #broker: Broker;
@@ -78,11 +81,11 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   readonly #answers: OrderedAnswers;
   readonly keepAlive: KeepAlive;
   readonly pacing: Pacing;
-  /** Of a client that is connected. */
+  /** The request handler. It is created when the CONNECT has been accepted. */
   #requests: Requests | undefined;
   #disconnectCause: DisconnectCause = LOST;
   #departed: Promise<void> | undefined;
-  /** The last packet is on its way. */
+  /** Set while the last packet is being written. It resolves when that write has finished. */
   #goodbye: Promise<void> | undefined;
   #closed: PromiseWithResolvers<void> | undefined;
   #served: Set<MqttConnection> | undefined;
@@ -115,7 +118,9 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
 
   // -------------------------------------------------------------------------------------- reading
 
-  /** Serves the connection until it ends, and is among `served` for so long. */
+  /**
+   * Starts reading the connection. The connection stays in the set `served` until it has closed.
+   */
   serve(served: Set<MqttConnection>): void {
     this.#served = served.add(this);
     new PacketInput(this.link, this, this.#broker.context).read();
@@ -126,7 +131,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     else this.#fault(fault).then(() => this.#finish(), (error) => this.readingFailed(error));
   }
 
-  /** A handler that throws costs its own client, nothing else. */
+  /**
+   * Logs an exception from a packet handler and closes this connection. Other clients are not
+   * affected.
+   */
   readingFailed(error: unknown): void {
     this.#broker.context.log.error("a connection ended on an internal error", {
       client: this.#session?.clientId,
@@ -137,12 +145,12 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     void this.#finish();
   }
 
-  /** Resolves when the connection is gone and what its end changes is stored. */
+  /** Resolves when the connection has closed and the resulting session changes are stored. */
   get closed(): Promise<void> {
     return (this.#closed ??= Promise.withResolvers()).promise;
   }
 
-  /** Connected, and answers are sent. */
+  /** True after the CONNECT was accepted and until the connection starts to close. */
   get open(): boolean {
     return this.#state === "connected";
   }
@@ -209,7 +217,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     if ("refusal" in decided) return await this.#refuse(decided);
     const { request, login, claim } = decided;
     if ("passedOver" in claim) {
-      // A newer CONNECT of the client id owns the session already.
+      // A newer CONNECT with the same client id already owns the session.
       if (!this.#accept(packet, decided)) return this.#abort();
       return this.end(TAKEN_OVER);
     }
@@ -244,11 +252,14 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     });
     claim.complete(this);
     this.#broker.withdrawals.connected(claim.session);
-    // Nothing the client sends is looked at before what the old session left is gone.
+    // Handle no further packet until the state of the replaced session has been deleted.
     if (!await claim.session.lifetime.ready) this.end(NOT_ENDED);
   }
 
-  /** Writes the CONNACK; false when none is small enough. */
+  /**
+   * Writes the CONNACK. Returns false if even the shortened one exceeds the client's Maximum Packet
+   * Size.
+   */
   #accept(
     packet: ConnectPacket,
     { claim, assignedClientId, request }: Welcome,
@@ -283,7 +294,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
       reasonString: refusal.reason,
     });
     this.#state = "closing";
-    // The reader may come to its end before this does.
+    // Reading may end before this write does, so `#finish` must be able to wait for it.
     this.#goodbye = this.output.flushed();
     await this.#goodbye;
   }
@@ -364,12 +375,15 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     this.#abort();
   }
 
-  /** Closes at once: a connection that has sent no CONNECT, or lingers while the broker stops. */
+  /**
+   * Closes the connection immediately. It is used when no CONNECT has arrived, or when the
+   * connection is still open at the shutdown deadline.
+   */
   cut(): void {
     this.#abort();
   }
 
-  /** Closes without a word. */
+  /** Closes the socket without sending a packet. */
   #abort(): void {
     if (this.#state === "closed") return;
     this.#state = "closing";
@@ -379,7 +393,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     this.pacing.end();
   }
 
-  /** The session hears once that its connection is gone; resolves when that is stored. */
+  /**
+   * Reports the disconnect to the broker core, only once. Resolves when the resulting changes are
+   * stored.
+   */
   #depart(session: Session): Promise<void> {
     return this.#departed ??= this.#broker.disconnected(session, this, this.#disconnectCause);
   }
@@ -417,7 +434,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
 
   // ------------------------------------------------------------------------- what the core sees
 
-  /** Nothing is sent on a connection that closes: what is at QoS 0 would count as delivered. */
+  /**
+   * The number of unsent bytes. It is Infinity on a closing connection so that nothing more is
+   * delivered, because a QoS 0 message would be counted as delivered but never sent.
+   */
   get buffered(): number {
     return this.#state === "connected" ? this.output.buffered : Infinity;
   }
@@ -432,7 +452,8 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
 
   takes(delivery: Delivery): boolean {
     const { packets } = this.output;
-    // Most clients set no limit, and a group asks for every delivery.
+    // This is a fast path: most clients set no size limit, and a shared subscription checks every
+    // delivery.
     if (packets.maximumPacketSize - delivery.message.payload.length > AMPLE_BYTES) return true;
     return packets.publishSize(delivery) <= packets.maximumPacketSize;
   }
@@ -443,7 +464,10 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     this.output.schedule();
   }
 
-  /** A publish that ended the connection has its own name among publishes, and its code's here. */
+  /**
+   * Counts a close in the metric of refused connections, under the name of its reason code. A
+   * refused publish that caused the close is counted separately, under its own name.
+   */
   #countClose({ code, reason }: CloseReason, topic?: string): void {
     const { clientId = "", user = "" } = this.#session ?? {};
     refusedConnection(this.#broker.context, { clientId, user, topic }, { code, reason });
@@ -467,7 +491,7 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
       this.#depart(session).catch((error) => this.#disconnectFailed(session, error));
     }
     this.#goodbye = this.output.flushed().then(() => this.link.close());
-    // Without a write deadline a peer that reads nothing would keep the connection for ever.
+    // Without a write timeout, a client that reads nothing would keep the connection open for ever.
     const { limits, timers } = this.#broker.context;
     if (limits.writeTimeoutMs !== undefined) return;
     const cut = timers.after(LAST_WRITE_MS, () => this.#abort());

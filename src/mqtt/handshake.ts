@@ -1,4 +1,7 @@
-/** From a CONNECT to the claim on a session: who the client is and whether it may come in. Writes nothing. */
+/**
+ * Validates a CONNECT, authenticates the client and claims its session. This module sends no
+ * packets.
+ */
 import type { Claimed, Identification } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";
 import { BAD_CREDENTIALS } from "../broker/lifecycle/connect_access.ts";
@@ -9,7 +12,7 @@ import { admitConnect, type ConnectRules, identified } from "./connect.ts";
 import type { ConnectPacket } from "./packet.ts";
 import type { Login } from "../storage/contract.ts";
 
-/** What every connection of a listener is given. */
+/** The dependencies that all connections of one listener share. */
 export interface MqttConnectionContext {
   readonly broker: Broker;
   readonly rules: ConnectRules;
@@ -17,26 +20,34 @@ export interface MqttConnectionContext {
   readonly identify: Identify;
 }
 
-/** Says who a client of a listener is; `gone` is asked before work is spent on one that has left. */
+/**
+ * Authenticates a client of a listener. It calls `gone` to avoid costly work for a client that has
+ * already disconnected.
+ */
 export type Identify = (claimed: Claimed, gone: () => boolean) => Promise<Identification>;
 
-/** One connection as its listener knows it, and what the listener wants to hear of it. */
+/**
+ * The listener's information about a new connection, and the callbacks that report the connection's
+ * progress to the listener.
+ */
 export interface NewConnection {
-  /** Peer address as logs print it. */
+  /** The client's address, formatted for the log. */
   readonly address: string;
-  /** The user name that a certificate or a proxy proved before the CONNECT; undefined: nobody's. */
+  /**
+   * The user name that a client certificate or a proxy authenticated before the CONNECT, if any.
+   */
   readonly proved: string | undefined;
   readonly certificate?: Login["certificate"];
-  /** The CONNECT has been read: `limits.connect_timeout` is over. */
+  /** Called when the CONNECT has been read. It stops the timer of `limits.connect_timeout`. */
   opened(): void;
   /**
-   * The connection ends, by the broker's decision or the client's: its place is free before the last
-   * packet is written. Told as often as it is noticed.
+   * Called when the broker or the client ends the connection. It frees the connection slot before
+   * the last packet is written. It may be called more than once.
    */
   closing(): void;
 }
 
-/** A CONNECT that is to be accepted. */
+/** The decision to accept a CONNECT. */
 export interface Welcome {
   readonly request: ConnectRequest;
   readonly login: Login;
@@ -44,14 +55,17 @@ export interface Welcome {
   readonly claim: SessionClaim | PassedOver;
 }
 
-/** A CONNECT that is to be refused, under the names that are known of its client. */
+/** The decision to refuse a CONNECT, with the client id and user name as far as they are known. */
 export interface Rejection {
   readonly clientId: string;
   readonly user: string | undefined;
   readonly refusal: Refusal;
 }
 
-/** Undefined when the client was `gone` before a session was claimed for it. */
+/**
+ * Decides whether to accept or refuse a CONNECT. Returns undefined if the client disconnected
+ * before a session was claimed for it.
+ */
 export async function decideConnect(
   packet: ConnectPacket,
   context: MqttConnectionContext,
@@ -71,7 +85,7 @@ export async function decideConnect(
   return { request, login, assignedClientId: admitted.assignedClientId, claim };
 }
 
-/** The user, or why there is none to serve. */
+/** Authenticates the client. Returns its login, or the reason for refusing it. */
 async function logIn(
   packet: ConnectPacket,
   context: MqttConnectionContext,

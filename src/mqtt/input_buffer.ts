@@ -1,33 +1,42 @@
-/** An idle connection holds this much; it grows after a read that filled it. */
+/**
+ * The initial buffer size, which is all that an idle connection holds. The buffer grows after a
+ * read fills it.
+ */
 const SMALLEST_BYTES = 128;
 const LARGEST_BYTES = 64 * 1024;
 
-/** A read into less than this is not worth the call: a new buffer is taken instead. */
+/**
+ * If less space than this remains, a new buffer is allocated, because such a small read is not
+ * worth the system call.
+ */
 const LEAST_SPACE_BYTES = 2 * 1024;
 
-/** Reads in a row that used a sixteenth of the buffer or less, after which a smaller one will do. */
+/** The buffer shrinks after this many reads in a row that each used at most a sixteenth of it. */
 const SMALL_READS = 64;
 
 /**
- * The memory one connection reads into. Payloads are views of it until they are stored, so what was
- * handed out is never read over: reading goes on in the rest of the buffer, then in a new one.
+ * The read buffer of one connection. Payloads are views into it until they are stored, so those
+ * bytes are never overwritten. Reading continues in the rest of the buffer, and then in a new one.
  */
 export class InputBuffer {
   #bytes = new Uint8Array(SMALLEST_BYTES);
   #at = 0;
   #smallReads = 0;
 
-  /** Where the next read goes. */
+  /** Returns the free space for the next read. */
   space(): Uint8Array {
     return this.#at === 0 ? this.#bytes : this.#bytes.subarray(this.#at);
   }
 
-  /** The first `count` bytes of `space`. */
+  /** Returns the `count` bytes that were just read into `space()`. */
   filled(count: number): Uint8Array {
     return this.#bytes.subarray(this.#at, this.#at + count);
   }
 
-  /** `count` bytes were read into `space`; `held` when views of them are still in use. */
+  /**
+   * Records a read of `count` bytes and resizes the buffer if needed. `held` is true if views of
+   * those bytes are still in use.
+   */
   used(count: number, held: boolean): void {
     const size = this.#bytes.length;
     const filled = count === size - this.#at;

@@ -2,13 +2,16 @@ import type { ByteLink } from "../listeners/byte_link.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Timer, Timers } from "../platform/timers.ts";
 
-/** The Keep Alive of one connection: silence of one and a half times it ends it (3.1.2.10). */
+/**
+ * The Keep Alive timeout of one connection. It expires when the client has sent nothing for 1.5
+ * times its Keep Alive (section 3.1.2.10).
+ */
 export class KeepAlive {
   #heardAt: number;
   #timer: Timer | undefined;
-  /** It is the broker that does not read: the client's silence says nothing. */
+  /** True while the broker has paused reading. The client cannot time out then. */
   #suspended = false;
-  /** What was arriving below the link at the last look. */
+  /** The number of bytes of an incomplete TLS record at the last check. */
   #arriving = 0;
 
   constructor(
@@ -20,7 +23,7 @@ export class KeepAlive {
     this.#heardAt = clock.monotonic();
   }
 
-  /** `seconds` 0 switches it off. */
+  /** Starts the timeout. A Keep Alive of 0 seconds disables it. */
   start(seconds: number): void {
     if (seconds === 0) return;
     const allowed = seconds * 1_500;
@@ -35,18 +38,21 @@ export class KeepAlive {
     this.#timer = this.timers.after(allowed, check);
   }
 
-  /** Bytes came by `at` (monotonic ms): a client whose packet is still arriving is alive. */
+  /**
+   * Records that bytes arrived at monotonic time `at` (ms). Part of a packet is enough to keep the
+   * client alive.
+   */
   heard(at: number): void {
     this.#arriving = 0;
     this.#heardAt = at;
   }
 
-  /** The broker stops reading, for reasons of its own. */
+  /** Suspends the timeout while the broker does not read the connection. */
   suspend(): void {
     this.#suspended = true;
   }
 
-  /** It reads on. */
+  /** Restarts the timeout when the broker resumes reading. */
   resume(): void {
     this.#suspended = false;
     this.#heardAt = this.clock.monotonic();

@@ -3,20 +3,30 @@ import type { Provider } from "../storage/contract.ts";
 import type { OrderedAnswers } from "./answers.ts";
 import type { KeepAlive } from "./keep_alive.ts";
 
-/** Publishes of one connection that may wait for their stores before it is read no further. */
+/**
+ * The number of publishes, and their bytes, that may wait for storage before the broker stops
+ * reading the connection.
+ */
 const WAITING_PACKETS = 1_024;
 const WAITING_BYTES = 1024 * 1024;
 
 /**
- * When one connection is read: not while a packet is handled that others wait behind, nor past what may
- * wait for its stores, nor while a provider it publishes into wants no more.
+ * Applies backpressure to one connection. Reading pauses while a packet must finish before the next
+ * one, while too many publishes wait for storage, or while a provider that the client publishes to
+ * is overloaded.
  */
 export class Pacing {
-  /** What is handled before the next packet is decoded. */
+  /** Work that must finish before the next packet is decoded. */
   busy: Promise<void> | undefined;
-  /** The provider of a publish of this connection wants no more for now. */
+  /**
+   * The storage provider that received this connection's last publish, if that provider accepts no
+   * more for now.
+   */
   saturated: Provider | undefined;
-  /** PUBRELs whose releases are not stored yet; a client may repeat one for as long as that takes. */
+  /**
+   * The number of PUBRELs whose release is not stored yet. They are counted because a client may
+   * repeat a PUBREL any number of times meanwhile.
+   */
   #releases = 0;
   #waiter: { readonly done: () => boolean; readonly go: () => void } | undefined;
   #ended = false;
@@ -45,12 +55,12 @@ export class Pacing {
       this.answers.outstandingBytes <= WAITING_BYTES / 2;
   }
 
-  /** Resolves when the connection may be read on. The client's silence meanwhile says nothing. */
+  /** Resolves when reading may continue. The Keep Alive timeout is suspended during the wait. */
   async untilReady(): Promise<void> {
     this.keepAlive.suspend();
     while (this.mustWait) {
       if (this.busy !== undefined) {
-        // What it waits for may leave something else to wait for.
+        // The awaited work may set `busy` again.
         const { busy } = this;
         this.busy = undefined;
         await busy;
@@ -67,12 +77,15 @@ export class Pacing {
     this.keepAlive.resume();
   }
 
-  /** Resolves once every publish that came before is answered, or the connection ended. */
+  /**
+   * Resolves when all earlier publishes have been acknowledged or refused, or when the connection
+   * ends.
+   */
   allAnswered(): Promise<void> {
     return this.#until(() => this.answers.outstanding === 0);
   }
 
-  /** Resolves after `ms`, or when the connection ended. */
+  /** Resolves after `ms` milliseconds, or when the connection ends. */
   async rest(ms: number): Promise<void> {
     const timer = this.timers.after(ms, () => this.#wake());
     await this.#until(() => false);
@@ -84,23 +97,26 @@ export class Pacing {
     return new Promise((go) => this.#waiter = { done, go });
   }
 
-  /** A PUBREL waits for its release. */
+  /** Counts a PUBREL that is waiting for storage. */
   releases(): void {
     this.#releases++;
   }
 
-  /** Its release is settled. */
+  /** Records that a PUBREL is no longer waiting for storage. */
   released(): void {
     this.#releases--;
     this.answered();
   }
 
-  /** A publish was answered. */
+  /**
+   * Wakes the waiting caller if its condition now holds. Call it after a publish was acknowledged
+   * or refused.
+   */
   answered(): void {
     if (this.#waiter?.done()) this.#wake();
   }
 
-  /** The connection ends: whoever waits goes on. */
+  /** Wakes the waiting caller because the connection is closing. */
   end(): void {
     this.#ended = true;
     this.#wake();

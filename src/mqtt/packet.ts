@@ -1,10 +1,13 @@
 /**
- * The control packets of MQTT 5 and MQTT 3.1.1 as values. One shape serves both protocol levels: what
- * 3.1.1 cannot say is absent (undefined or empty). Section numbers are those of the MQTT 5 standard.
+ * Types for the control packets of MQTT 5 and MQTT 3.1.1. Both versions use the same types; fields
+ * that 3.1.1 lacks are undefined or empty. Section numbers refer to the MQTT 5 standard.
  */
 import type { Headers, QoS } from "../storage/record.ts";
 
-/** Protocol levels on the wire (3.1.2.2): 3 is MQTT 3.1, decoded only to be refused by name. */
+/**
+ * The protocol level of a CONNECT (section 3.1.2.2): 3 is MQTT 3.1, 4 is MQTT 3.1.1 and 5 is MQTT
+ * 5.
+ */
 export type ProtocolLevel = 3 | 4 | 5;
 
 /** Packet types (2.1.2), the upper four bits of the first byte. */
@@ -26,16 +29,23 @@ export const PacketType = {
   Auth: 15,
 } as const;
 
-/** Properties of PUBLISH and of a Will (3.3.2.3, 3.1.3.2); each absent when it was not sent. */
+/**
+ * The properties of a PUBLISH or a Will (sections 3.3.2.3 and 3.1.3.2). A property that was not
+ * sent is absent.
+ */
 export interface PublishPacketProperties {
   readonly payloadFormat?: 0 | 1;
   readonly messageExpiry?: number;
   readonly topicAlias?: number;
   readonly responseTopic?: string;
   readonly correlationData?: Uint8Array;
-  /** User Properties in order, repeats kept; absent when none. */
+  /**
+   * The User Properties in their original order, including duplicates. Absent if there are none.
+   */
   readonly userProperties?: Headers;
-  /** In wire order; absent when none. */
+  /**
+   * The Subscription Identifiers in the order in which they were sent. Absent if there are none.
+   */
   readonly subscriptionIdentifiers?: readonly number[];
   readonly contentType?: string;
 }
@@ -45,7 +55,7 @@ export interface WillPacket {
   readonly payload: Uint8Array;
   readonly qos: QoS;
   readonly retain: boolean;
-  /** Will Delay Interval, seconds; 0 when absent. */
+  /** The Will Delay Interval in seconds, or 0 if the client sent none. */
   readonly delay: number;
   readonly properties: PublishPacketProperties;
 }
@@ -56,13 +66,16 @@ export interface ConnectPacket {
   /** The client marked itself as a bridge of another broker. */
   readonly bridge?: true;
   readonly cleanStart: boolean;
-  /** Seconds; 0 switches it off. */
+  /** The Keep Alive in seconds. 0 disables it. */
   readonly keepAlive: number;
   readonly clientId: string;
   readonly will?: WillPacket;
   readonly userName?: string;
   readonly password?: Uint8Array;
-  /** Seconds; absent counts as 0. 0xFFFFFFFF never expires. */
+  /**
+   * The Session Expiry Interval in seconds. Absent means 0, and 0xFFFFFFFF means that the session
+   * never expires.
+   */
   readonly sessionExpiry?: number;
   readonly receiveMaximum?: number;
   readonly maximumPacketSize?: number;
@@ -79,16 +92,16 @@ export interface PublishPacket {
   readonly dup: boolean;
   readonly qos: QoS;
   readonly retain: boolean;
-  /** Empty when a Topic Alias stands for it. */
+  /** The topic name. It is empty if the client used a Topic Alias instead. */
   readonly topic: string;
-  /** 0 at QoS 0. */
+  /** The packet identifier, or 0 for QoS 0. */
   readonly packetId: number;
-  /** A view of the decoder's input buffer, the only one in any packet. */
+  /** The payload as a view into the decoder's input buffer. All other packet fields are copies. */
   readonly payload: Uint8Array;
   readonly properties: PublishPacketProperties;
 }
 
-/** PUBACK, PUBREC, PUBREL, PUBCOMP. */
+/** A PUBACK, PUBREC, PUBREL or PUBCOMP packet. */
 export interface AcknowledgementPacket {
   readonly type:
     | typeof PacketType.Puback
@@ -141,7 +154,7 @@ export interface AuthPacket {
   readonly reasonCode: number;
 }
 
-/** What a client may send. */
+/** Any packet that a client may send. */
 export type InboundPacket =
   | ConnectPacket
   | PublishPacket
@@ -152,10 +165,13 @@ export type InboundPacket =
   | DisconnectPacket
   | AuthPacket;
 
-/** The packet only a server sends that has too many fields for a list of arguments. */
+/**
+ * The fields of a CONNACK. The other packets that a server sends have few fields, which are passed
+ * as arguments.
+ */
 export interface ConnackPacket {
   readonly sessionPresent: boolean;
-  /** MQTT 5 reason code, or a 3.1.1 return code at level 4. */
+  /** An MQTT 5 reason code, or a return code for MQTT 3.1.1. */
   readonly reasonCode: number;
   readonly sessionExpiry?: number;
   readonly receiveMaximum?: number;

@@ -8,33 +8,35 @@ import type { OutputQueue } from "./output_queue.ts";
 import type { Pacing } from "./pacing.ts";
 import type { InboundPacket } from "./packet.ts";
 
-/** How long the packets of one read are handled before other connections have their turn. */
+/** How long the packets of one read may be handled before yielding to the event loop. */
 const TURN_MS = 10;
 
 /**
- * What may wait unread beside one message of the largest size. Deliveries pause at half of it, so only
- * answers that the client asks for and never reads come so far.
+ * Reading pauses when the unsent output exceeds one message of the maximum size plus this many
+ * bytes. Deliveries pause at half of this value, so only a client that sends requests and never
+ * reads the replies reaches it.
  */
 const MOST_ANSWER_BYTES = 512 * 1024;
 
-/** The connection as its reading sees it. */
+/** The part of a connection that `PacketInput` uses. */
 export interface PacketTaker {
-  /** False once the connection ends. */
+  /** False once the connection is closing. */
   readonly reading: boolean;
   readonly pacing: Pacing;
   readonly keepAlive: KeepAlive;
   readonly output: OutputQueue;
-  /** False asks `pacing` before the next packet. */
+  /** Handles one packet. Returns false if `pacing` must be checked before the next packet. */
   take(packet: InboundPacket): boolean;
-  /** Nothing more is read; `fault` when the bytes were no packet. */
+  /** Called when reading has ended. `fault` is set if the cause was a malformed packet. */
   readingEnded(fault: MalformedPacket | undefined): void;
-  /** Nothing more is read, because something threw. */
+  /** Called when reading has ended because of an exception. */
   readingFailed(error: unknown): void;
 }
 
 /**
- * Hands the packets of `link` to `taker` at its pace, until either ends or the bytes are no packet. It is
- * no loop in an async function, whose frame every idle connection would keep, with those of its callers.
+ * Reads packets from `link` and passes them to `taker`, with backpressure, until the connection
+ * ends or a packet is malformed. It uses callbacks and not an async loop, because every idle
+ * connection would keep the frames of that function and its callers in memory.
  */
 export class PacketInput {
   readonly #input = new InputBuffer();
@@ -77,7 +79,8 @@ export class PacketInput {
       let fault = decoder.decode(this.#input.filled(count), this.#onPacket);
       while (fault === undefined && taker.reading) {
         if (pacing.mustWait) await pacing.untilReady();
-        // What is answered at once would otherwise go on for as long as packets are in hand.
+        // Yield, or packets that need no waiting would block the event loop until the buffer is
+        // empty.
         if (clock.monotonic() - turn >= TURN_MS) {
           await new Promise((resolve) => setTimeout(resolve, 0));
           turn = clock.monotonic();
@@ -99,7 +102,10 @@ export class PacketInput {
   }
 }
 
-/** Resolves when the peer has taken so much that what it sends may be answered again. */
+/**
+ * Resolves when the client has read enough that at most `mostUnread` bytes of output remain, or
+ * when the connection ends.
+ */
 async function untilTaken(taker: PacketTaker, mostUnread: number): Promise<void> {
   while (taker.reading && taker.output.buffered > mostUnread) await taker.output.taken();
 }

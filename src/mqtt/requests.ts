@@ -24,32 +24,38 @@ import { TopicAliases } from "./topic_aliases.ts";
 import { forgetApplied } from "../broker/publishing/exactly_once.ts";
 import type { ControlTopic } from "../broker/routes.ts";
 
-/** Subscribers whose deliveries a publish may begin, and publishes, after which the clock is looked at. */
-const REACHED_A_LOOK = 1_024;
-const PUBLISHES_A_LOOK = 16;
+/**
+ * The read loop checks whether it must yield after publishes have reached this many subscribers, or
+ * after `PUBLISHES_PER_CHECK` publishes.
+ */
+const REACHED_PER_CHECK = 1_024;
+const PUBLISHES_PER_CHECK = 16;
 
 const INTERNAL_ERROR: Refusal = { code: Reason.UnspecifiedError, reason: "internal error" };
 
-/** The connection as its requests see it. */
+/** The part of a connection that `Requests` uses. */
 export interface Requester extends ClientLink {
-  /** Packets are still taken from it, and answers sent. */
+  /** True while the connection still accepts packets and sends replies. */
   readonly open: boolean;
 }
 
 /**
- * What a connected client asks: PUBLISH, PUBREL, SUBSCRIBE, UNSUBSCRIBE, and the answers to them. What
- * must keep its place behind earlier publishes waits until they are answered.
+ * Handles the PUBLISH, PUBREL, SUBSCRIBE and UNSUBSCRIBE packets of a connected client and sends
+ * the replies. A request that must not overtake earlier publishes waits until they are
+ * acknowledged.
  */
 export class Requests {
   readonly #aliases = new TopicAliases();
-  /** Where no ACL file says otherwise. */
+  /** The publish rate limits that apply unless an ACL file sets others. */
   readonly #rates: PublishRates;
   #publishes = 0;
-  /** Whatever is unanswered is a worker's answer to a job. */
+  /** True if the outstanding publishes are a queue worker's responses to jobs. */
   #responding = false;
-  /** The log has said that the client is over its rate. */
+  /** True once it has been logged that this client exceeds its publish rate. */
   #slowed = false;
-  /** Packet identifiers of QoS 2 publishes of this connection whose PUBREL is to come. */
+  /**
+   * The packet identifiers of this connection's QoS 2 publishes whose PUBREL has not arrived yet.
+   */
   #unreleased: Set<number> | undefined;
 
   constructor(
@@ -66,7 +72,10 @@ export class Requests {
 
   // -------------------------------------------------------------------------------------- publish
 
-  /** False: what follows waits for it, or for a look at the clock. */
+  /**
+   * Handles a PUBLISH. Returns false if the read loop must wait, or check whether to yield, before
+   * the next packet.
+   */
   publish(packet: PublishPacket): boolean {
     this.broker.context.counters.publishesReceived++;
     const request = this.#aliases.resolve(packet);
@@ -86,7 +95,10 @@ export class Requests {
     return this.broker.budgets.take(session, rates, payload.byteLength + topic.length);
   }
 
-  /** A client over its rate is not read until the rate has room for the publish at hand. */
+  /**
+   * Delays a publish that exceeds the client's rate limit. The connection is not read until the
+   * limit allows the publish.
+   */
   async #publishLater(request: PublishPacket, first: OverRate): Promise<void> {
     const { session, broker } = this;
     if (!this.#slowed) slowedPublisher(broker.context.log, session, first);
@@ -96,7 +108,8 @@ export class Requests {
       broker.exactlyOnce.unreadFor(session, over.waitMs);
       await this.pacing.rest(over.waitMs);
       if (this.link.open) continue;
-      // At any other QoS the client knows that it was not taken.
+      // At QoS 1 and 2, the missing acknowledgement tells the client that the publish was not
+      // accepted.
       if (request.qos === 0) this.#refuse(request, rateRefusal(over));
       return;
     }
@@ -120,8 +133,8 @@ export class Requests {
       this.link.end(denied);
       return false;
     }
-    const beyond = qos === 2 && this.#beyondReceiveMaximum(packetId);
-    if (beyond && this.link.level === 5) {
+    const exceeds = qos === 2 && this.#beyondReceiveMaximum(packetId);
+    if (exceeds && this.link.level === 5) {
       pacing.busy = this.#endBeyondReceiveMaximum(request);
       return false;
     }
@@ -144,21 +157,28 @@ export class Requests {
     else publisher.publish(request, session.clientId, this.answers, token, access?.rules);
     pacing.saturated = publisher.saturated;
     publisher.saturated = undefined;
-    // MQTT 3.1.1 cannot be told, and its PUBRELs stand behind what it has sent: to stop reading would
-    // stop it for ever, so it is read one allowance at a time.
-    if (beyond && this.answers.outstanding >= this.broker.exactlyOnce.receiveMaximum) {
+    // An MQTT 3.1.1 client does not know the Receive Maximum, and its PUBRELs are queued behind its
+    // publishes. Waiting for a PUBREL would deadlock, so read one Receive Maximum of publishes at a
+    // time.
+    if (exceeds && this.answers.outstanding >= this.broker.exactlyOnce.receiveMaximum) {
       pacing.busy = pacing.allAnswered();
     }
     return !pacing.mustWait && !this.#mayBeLong();
   }
 
-  /** A job must not be gone before the result that its worker published first is stored. */
+  /**
+   * Handles a publish after all earlier ones are acknowledged. This ensures that a job is not
+   * deleted before the result that its worker published earlier is stored.
+   */
   async #publishBehind(request: PublishPacket): Promise<void> {
     await this.pacing.allAnswered();
     if (this.link.open) this.#publish(request);
   }
 
-  /** Answers to jobs do not wait for each other, so that they share commits. Never rejects. */
+  /**
+   * Handles a queue worker's response to a job. Responses run concurrently so that they can share a
+   * commit. The promise never rejects.
+   */
   async #respond(request: PublishPacket): Promise<void> {
     const { session, broker, answers } = this;
     const token = answers.push(request.qos, request.packetId, request.payload.byteLength);
@@ -177,13 +197,18 @@ export class Requests {
 
   #mayBeLong(): boolean {
     const { publisher } = this.broker;
-    if (++this.#publishes < PUBLISHES_A_LOOK && publisher.reached < REACHED_A_LOOK) return false;
+    if (++this.#publishes < PUBLISHES_PER_CHECK && publisher.reached < REACHED_PER_CHECK) {
+      return false;
+    }
     this.#publishes = 0;
     publisher.reached = 0;
     return true;
   }
 
-  /** Counts a QoS 2 publish until its PUBREL. True when it is one more than the Receive Maximum. */
+  /**
+   * Records a QoS 2 publish until its PUBREL arrives. Returns true if the client has now exceeded
+   * the Receive Maximum.
+   */
   #beyondReceiveMaximum(packetId: number): boolean {
     return (this.#unreleased ??= new Set()).add(packetId).size >
       this.broker.exactlyOnce.receiveMaximum;
@@ -198,7 +223,10 @@ export class Requests {
     this.link.end(refusal);
   }
 
-  /** At QoS 2 a request is carried out once, when its PUBLISH first comes. */
+  /**
+   * Handles a publish to a control topic. At QoS 2 the request runs once, when its PUBLISH first
+   * arrives.
+   */
   async #control(request: PublishPacket, verb: ControlTopic["verb"]): Promise<void> {
     await this.pacing.allAnswered();
     const { session, broker } = this;
@@ -206,22 +234,26 @@ export class Requests {
     const { qos, packetId } = request;
     const token = this.answers.push(qos, packetId, request.payload.byteLength);
     const applies = qos !== 2 || broker.exactlyOnce.apply(session, packetId);
-    // A worker that has lost its state uses an identifier again for another job. Its Correlation Data tells
-    // them apart, so an answer is always looked at, and a true repeat finds its lease over.
-    const looks = applies || verb === "response";
-    const refusal = looks ? await broker.request(session, this.link, request) : undefined;
+    // A worker that has lost its state may reuse a packet identifier for another job. The
+    // Correlation Data identifies the job, so every response is processed; a true duplicate finds
+    // that its lease has ended.
+    const runs = applies || verb === "response";
+    const refusal = runs ? await broker.request(session, this.link, request) : undefined;
     if (refusal === undefined || (!applies && request.dup)) {
       return this.answers.answered(token, undefined);
     }
-    // A PUBREC that refuses ends the exchange (MQTT 5 4.3.3).
+    // A PUBREC with an error code ends the QoS 2 exchange (MQTT 5, section 4.3.3).
     forgetApplied(session, packetId);
     broker.publisher.refuse(request, session.clientId, this.answers, token, refusal);
   }
 
-  /** Writes one answer, in order of arrival. */
+  /**
+   * Writes the PUBACK or PUBREC for one publish. It is called in the order in which the publishes
+   * arrived.
+   */
   answer(kind: AnswerKind, packetId: number, refusal: Refusal | undefined): void {
     if (kind === 0 || !this.link.open) return;
-    // A 3.1.1 acknowledgement cannot say no.
+    // An MQTT 3.1.1 acknowledgement cannot report a failure, so close the connection instead.
     if (refusal !== undefined && refusal !== DROPPED && this.link.level === 4) {
       return this.link.end(refusal);
     }
@@ -238,7 +270,7 @@ export class Requests {
     this.output.schedule();
   }
 
-  /** A PUBREL. False: what follows waits for it. */
+  /** Handles a PUBREL. Returns false if the read loop must wait before the next packet. */
   release({ packetId }: AcknowledgementPacket): boolean {
     const { pacing } = this;
     this.#unreleased?.delete(packetId);
@@ -247,12 +279,12 @@ export class Requests {
     return !pacing.full;
   }
 
-  /** Never rejects. */
+  /** Releases a QoS 2 publish and sends the PUBCOMP. The promise never rejects. */
   async #release(packetId: number): Promise<void> {
     const { session, link } = this;
     try {
       const outcome = await this.broker.exactlyOnce.release(session, packetId);
-      // None for a PUBREL read on a connection whose client id another one has taken.
+      // Send no PUBCOMP if another connection has taken over the session.
       if (!link.open || session.link !== link) return;
       if ("refusal" in outcome) return link.end(outcome.refusal);
       this.output.packets.pubcomp(packetId, outcome.code);
@@ -268,7 +300,10 @@ export class Requests {
 
   // ---------------------------------------------------------------------- subscribe and unsubscribe
 
-  /** Resolves when the publishes before are answered. They wait for no commit interval. */
+  /**
+   * Resolves when all earlier publishes are acknowledged. It makes them commit at once, without
+   * waiting for the commit interval.
+   */
   #behindPublishes(): Promise<void> {
     if (this.answers.outstanding > 0) this.broker.publisher.destinations.broadcast.order.hurry();
     return this.pacing.allAnswered();
@@ -316,7 +351,10 @@ export class Requests {
   }
 }
 
-/** A bridge is not sent back what it brought, and carries the retain flag to its own broker. */
+/**
+ * Sets the subscription options for a client that is a bridge: it does not receive its own
+ * messages, and the retain flag is preserved for its broker.
+ */
 function ofBridge(asked: SubscriptionRequest): SubscriptionRequest {
   return { ...asked, noLocal: splitShared(asked.filter) === undefined, retainAsPublished: true };
 }

@@ -2,15 +2,23 @@ import type { CloseReason } from "../broker/session/link.ts";
 import { Reason } from "../broker/refusals/reason.ts";
 import type { PublishPacket } from "./packet.ts";
 
-/** Largest Topic Alias a client may use. */
+/** The largest Topic Alias that a client may use. */
 export const TOPIC_ALIAS_MAXIMUM = 16;
 
-/** The Topic Aliases of one connection, inbound (MQTT 5 3.3.2.3.4). None is ever used outbound. */
+/**
+ * The Topic Aliases that the client of one connection has defined (MQTT 5, section 3.3.2.3.4). The
+ * broker never sends aliases.
+ */
 export class TopicAliases {
-  /** Made by the first alias; most clients use none. */
+  /**
+   * The topic of each alias. The map is created for the first alias, since most clients use none.
+   */
   #topics: Map<number, string> | undefined;
 
-  /** The packet with its topic, or why the connection ends. */
+  /**
+   * Returns the packet with the topic that its alias stands for, or the reason to close the
+   * connection if the alias is invalid.
+   */
   resolve(packet: PublishPacket): PublishPacket | CloseReason {
     const { topicAlias } = packet.properties;
     if (topicAlias === undefined) return packet;

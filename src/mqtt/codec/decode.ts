@@ -22,7 +22,7 @@ import type { TopicCache } from "./text.ts";
 
 const PINGREQ = Object.freeze({ type: PacketType.Pingreq });
 
-/** Reason codes a client may put into each packet (2.4), MQTT 5. */
+/** The reason codes that an MQTT 5 client may send in each kind of packet (section 2.4). */
 const PUBLISH_ANSWERS = new Set([0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99]);
 const RELEASE_ANSWERS = new Set([0x00, 0x92]);
 const DISCONNECT_REASONS = new Set([
@@ -37,7 +37,7 @@ const ACKNOWLEDGEMENT_SECTION = new Map<number, number>([
   [PacketType.Pubcomp, Section.Pubcomp],
 ]);
 
-/** Flag bits of a CONNECT (3.1.2.3). */
+/** The flag bits of a CONNECT packet (section 3.1.2.3). */
 const ConnectFlag = {
   Reserved: 0x01,
   CleanStart: 0x02,
@@ -48,13 +48,16 @@ const ConnectFlag = {
   UserName: 0x80,
 } as const;
 
-/** A record of TLS begins with it, and no CONNECT does: whoever is at the wrong port is to know. */
+/**
+ * The first byte of a TLS handshake. No valid CONNECT begins with this byte, so the error can say
+ * that the client used TLS on a plain port.
+ */
 const TLS_HANDSHAKE = 0x16;
 
 /**
- * Judges the first byte of a packet (2.1.2, 2.1.3), before anything of it is kept.
- * `level` is undefined until the CONNECT was read. MQTT 3.1 gives unused flags no meaning and its clients
- * leave them set, so at level 3 they are ignored.
+ * Validates the first byte of a packet (sections 2.1.2 and 2.1.3) before any of the packet is
+ * buffered. `level` is undefined until the CONNECT has been read. Unused flags are ignored at level
+ * 3, because MQTT 3.1 gives them no meaning and its clients leave them set.
  */
 export function checkFirstByte(
   reader: PacketReader,
@@ -114,8 +117,9 @@ function reservedFlags(reader: PacketReader): never {
 }
 
 /**
- * Decodes one packet: `reader` stands at its variable header and ends with it; the first byte has
- * passed `checkFirstByte`. `topics` are those of the connection. Throws `MalformedPacket`.
+ * Decodes one packet. `reader` must cover the packet from its variable header to its end, and the
+ * first byte must have passed `checkFirstByte`. `topics` is the connection's topic cache.
+ * @throws MalformedPacket if the packet is invalid
  */
 export function decodePacket(
   reader: PacketReader,
@@ -154,8 +158,9 @@ const PROTOCOL_NAME = [0x00, 0x04, 0x4d, 0x51, 0x54, 0x54];
 const PROTOCOL_NAME_OF_3_1 = [0x00, 0x06, 0x4d, 0x51, 0x49, 0x73, 0x64, 0x70];
 
 /**
- * The protocol level declared at the start of a CONNECT's variable header, or undefined when
- * `[at, end)` stops short of it. Fails, without a level, on an unknown protocol name.
+ * Returns the protocol level that a CONNECT declares at the start of its variable header, or
+ * undefined if the bytes `[at, end)` do not include it yet.
+ * @throws MalformedPacket, without a level, if the protocol name is unknown
  */
 export function readDeclaredLevel(
   reader: PacketReader,
@@ -175,7 +180,10 @@ export function readDeclaredLevel(
   return at + name.length < end ? bytes[at + name.length] : undefined;
 }
 
-/** Refuses flags in a CONNECT's first byte, unless `body`, as far as it came, is that of MQTT 3.1. */
+/**
+ * Rejects a CONNECT that has flags in its first byte, unless the part of `body` received so far
+ * matches MQTT 3.1.
+ */
 export function checkConnectHeaderFlags(
   reader: PacketReader,
   first: number,
@@ -187,10 +195,16 @@ export function checkConnectHeaderFlags(
   }
 }
 
-/** In the level of a CONNECT below MQTT 5: the client is a bridge (`try_private` of mosquitto). */
+/**
+ * The bit in the protocol level of a CONNECT that marks the client as a bridge (mosquitto's
+ * `try_private`). It is valid only below MQTT 5.
+ */
 const BRIDGE_MARK = 0x80;
 
-/** The level as declared. Sets `reader.level`, or fails in the vocabulary of that level. */
+/**
+ * Reads the protocol name and level, sets `reader.level`, and returns the level byte as it was
+ * sent. An unsupported level is rejected in the format of the version that the client declared.
+ */
 function readLevel(reader: PacketReader): number {
   const { bytes, at } = reader;
   const declared = readDeclaredLevel(reader, bytes, at, reader.end);
@@ -224,7 +238,7 @@ function decodeConnect(reader: PacketReader): ConnectPacket {
   }
   const clientId = reader.text("client identifier");
   const will = (flags & ConnectFlag.Will) !== 0 ? decodeWill(reader, flags, level) : undefined;
-  // In MQTT 3.1 the length of the packet outranks these two flags.
+  // An MQTT 3.1 packet may end before the user name or password even if their flags are set.
   const has = (flag: number) => (flags & flag) !== 0 && (level !== 3 || reader.at < reader.end);
   const userName = has(ConnectFlag.UserName) ? reader.text("user name") : undefined;
   const password = has(ConnectFlag.Password) ? reader.binary() : undefined;
@@ -251,7 +265,10 @@ function decodeConnect(reader: PacketReader): ConnectPacket {
   };
 }
 
-/** MQTT 3.1 does not ask for unused flags to be 0, and its clients leave them set. */
+/**
+ * Clears the connect flags that have no meaning in MQTT 3.1. That version does not require unused
+ * flags to be 0, and its clients leave them set.
+ */
 function meantIn31(flags: number): number {
   const ofWill = (flags & ConnectFlag.Will) === 0
     ? ConnectFlag.WillQoS | ConnectFlag.WillRetain
@@ -348,7 +365,7 @@ function decodePublish(reader: PacketReader, first: number, topics: TopicCache):
   };
 }
 
-/** 2.2.1: never 0. */
+/** Reads a packet identifier, which must not be 0 (section 2.2.1). */
 function readPacketId(reader: PacketReader): number {
   const packetId = reader.twoByteInteger();
   if (packetId === 0) reader.fail(Reason.ProtocolError, "the packet identifier is 0");
@@ -406,7 +423,7 @@ function decodeSubscribe(reader: PacketReader): SubscribePacket {
   };
 }
 
-/** 3.8.3.1 */
+/** Reads the MQTT 5 subscription options of one topic filter (section 3.8.3.1). */
 function readOptions(reader: PacketReader, filter: string): SubscriptionRequest {
   const options = reader.byte();
   if ((options & 0xc0) !== 0) {
@@ -456,7 +473,7 @@ function decodeUnsubscribe(reader: PacketReader): UnsubscribePacket {
   };
 }
 
-/** A zero-length filter counts as none sent. */
+/** Reads one topic filter. A missing or empty filter is a protocol error. */
 function readFilter(reader: PacketReader): string {
   if (reader.at === reader.end) reader.fail(Reason.ProtocolError, "the packet has no topic filter");
   const filter = reader.text("topic filter");
@@ -483,7 +500,10 @@ function decodeDisconnect(reader: PacketReader): DisconnectPacket {
   };
 }
 
-/** Read in full although every AUTH is refused, so that the refusal says what was wrong with it. */
+/**
+ * Decodes an AUTH packet. The broker rejects every AUTH, but decodes it fully so that the error can
+ * name the exact problem.
+ */
 function decodeAuth(reader: PacketReader): AuthPacket {
   if (reader.at === reader.end) undefinedReason(reader, Reason.Success);
   const reasonCode = reader.byte();

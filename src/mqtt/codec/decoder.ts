@@ -11,43 +11,48 @@ import { NO_BYTES, PacketReader } from "./primitives.ts";
 import { TopicCache } from "./text.ts";
 
 export interface DecoderOptions {
-  /** Bytes of the largest packet accepted, fixed header included. */
+  /** The maximum size of a packet in bytes, including its fixed header. */
   readonly maximumPacketSize: number;
-  /** The same for the CONNECT; the smaller of the two holds. */
+  /**
+   * The maximum size of a CONNECT in bytes. `maximumPacketSize` applies instead if it is smaller.
+   */
   readonly maximumConnectSize: number;
 }
 
-/** Takes one packet; `false` pauses the decoder behind it. */
+/** The callback for each decoded packet. Returning `false` pauses the decoder after that packet. */
 export type OnPacket = (packet: InboundPacket) => void | boolean;
 
-/** The longest fixed header: the first byte and a Remaining Length of four. */
+/** The size of the longest fixed header: the first byte and a four-byte Remaining Length. */
 const LONGEST_HEADER_BYTES = 5;
-/** The first allocation for a packet that arrives in pieces; doubled as bytes come in. */
+/**
+ * The initial size of the buffer for a packet that arrives in pieces. It doubles as more bytes
+ * arrive.
+ */
 const FIRST_CARRY_BYTES = 64;
 
 /**
- * The inbound half of one connection: bytes in, packets out, one fault at most.
+ * Decodes the incoming bytes of one connection into packets, and stops at the first error.
  *
- * Whole packets are decoded where they lie in the chunk. Of an incomplete one the bytes that arrived
- * are copied into a carry buffer, never larger than 64 bytes or twice what came, nor than the packet
- * declared above that, and only after the declared length was judged.
+ * Complete packets are decoded in place in the chunk. The bytes of an incomplete packet are copied
+ * into a carry buffer. That buffer starts at 64 bytes and grows only after the declared length has
+ * been checked, to at most twice the bytes received and never beyond the declared length.
  */
 export class Decoder {
   readonly #maximumPacketSize: number;
   readonly #maximumConnectSize: number;
   readonly #reader = new PacketReader();
   readonly #topics = new TopicCache();
-  /** The level that the CONNECT settled. */
+  /** The protocol level, known once the CONNECT has been decoded. */
   #level: ProtocolLevel | undefined = undefined;
   #fault: MalformedPacket | undefined = undefined;
   #paused = false;
-  /** What is left of the chunk while paused, and during `decode`. */
+  /** The chunk that is being decoded. It is kept while the decoder is paused. */
   #chunk: Uint8Array = NO_BYTES;
   #at = 0;
-  /** The start of a packet that is not complete, `#kept` bytes of it. */
+  /** The buffer for an incomplete packet. Its first `#kept` bytes are filled. */
   #carry: Uint8Array = NO_BYTES;
   #kept = 0;
-  /** From the fixed header last read; size 0 while that is incomplete. */
+  /** The sizes from the last fixed header. `#packetSize` is 0 while that header is incomplete. */
   #headerSize = 0;
   #packetSize = 0;
   #oversize = false;
@@ -57,7 +62,7 @@ export class Decoder {
     this.#maximumConnectSize = Math.min(options.maximumConnectSize, options.maximumPacketSize);
   }
 
-  /** Undefined until a CONNECT was decoded. */
+  /** The protocol level, or undefined until a CONNECT has been decoded. */
   get level(): ProtocolLevel | undefined {
     return this.#level;
   }
@@ -67,25 +72,24 @@ export class Decoder {
   }
 
   /**
-   * After `decode` or `resume`: true when the chunk's memory is still in use, by a payload that was
-   * handed out or by packets waiting behind a pause, so that the caller must read into another buffer.
-   * Holds for the chunk given last.
+   * True if the last chunk's memory is still in use after `decode` or `resume`, by a returned
+   * payload or by packets that wait during a pause. The caller must then read into another buffer.
    */
   get holdsInput(): boolean {
     return this.#reader.viewed || this.#at < this.#chunk.length;
   }
 
-  /** Bytes allocated for an incomplete packet. */
+  /** The number of bytes allocated for an incomplete packet. */
   get carryBytes(): number {
     return this.#carry.length;
   }
 
   /**
-   * Decodes every packet that `chunk` completes, in order. Returns the fault that ended decoding, if
-   * one did; from then on every call returns it and reads nothing. Finishes in this turn. Errors that
-   * `onPacket` throws pass through.
+   * Decodes every packet that `chunk` completes, synchronously and in order. Returns the decoding
+   * error, if there is one; every later call then returns the same error and reads nothing.
+   * Exceptions from `onPacket` are not caught.
    *
-   * @throws Error while paused: the bytes would overtake those that wait.
+   * @throws Error if the decoder is paused, because the new bytes would overtake the waiting ones
    */
   decode(chunk: Uint8Array, onPacket: OnPacket): MalformedPacket | undefined {
     if (this.#paused) throw new Error("bytes were pushed into a paused decoder");
@@ -96,7 +100,7 @@ export class Decoder {
     return this.#run(onPacket);
   }
 
-  /** Goes on behind the packet that paused; the same answers as `decode`. */
+  /** Continues decoding after a pause. The result is the same as that of `decode`. */
   resume(onPacket: OnPacket): MalformedPacket | undefined {
     this.#paused = false;
     if (this.#fault !== undefined) return this.#fault;
@@ -133,7 +137,10 @@ export class Decoder {
     this.#reader.bytes = NO_BYTES;
   }
 
-  /** The packet at `#at`; what there is of it is kept when it is not complete. */
+  /**
+   * Decodes the packet at `#at`. If it is incomplete, copies its bytes to the carry buffer and
+   * returns undefined.
+   */
   #nextInPlace(): InboundPacket | undefined {
     const chunk = this.#chunk;
     const start = this.#at;
@@ -146,7 +153,10 @@ export class Decoder {
     return this.#decode(chunk, start);
   }
 
-  /** Completes the kept packet from the chunk. */
+  /**
+   * Adds bytes from the chunk to the incomplete packet in the carry buffer, and decodes it once it
+   * is complete.
+   */
   #nextFromCarry(): InboundPacket | undefined {
     while (this.#packetSize === 0 || this.#oversize) {
       if (this.#at === this.#chunk.length) return undefined;
@@ -161,16 +171,16 @@ export class Decoder {
     this.#kept = 0;
     const viewed = this.#reader.viewed;
     const packet = this.#decode(carry, 0);
-    this.#reader.viewed = viewed; // The carry is not the caller's buffer.
+    this.#reader.viewed = viewed; // A payload in the carry buffer does not hold the caller's buffer.
     return packet;
   }
 
-  /** Moves `count` bytes of the chunk into the carry. */
+  /** Moves `count` bytes from the chunk to the carry buffer. */
   #keep(count: number): void {
     const needed = this.#kept + count;
     if (needed > this.#carry.length) {
-      const bound = this.#packetSize === 0 || this.#oversize ? FIRST_CARRY_BYTES : this.#packetSize;
-      const grown = new Uint8Array(Math.min(bound, Math.max(FIRST_CARRY_BYTES, needed * 2)));
+      const limit = this.#packetSize === 0 || this.#oversize ? FIRST_CARRY_BYTES : this.#packetSize;
+      const grown = new Uint8Array(Math.min(limit, Math.max(FIRST_CARRY_BYTES, needed * 2)));
       grown.set(this.#carry.subarray(0, this.#kept));
       this.#carry = grown;
     }
@@ -179,7 +189,7 @@ export class Decoder {
     this.#at += count;
   }
 
-  /** Reads the fixed header in `[start, end)` as far as it goes and judges it (2.1). */
+  /** Reads and validates as much of the fixed header as `[start, end)` contains (section 2.1). */
   #readHeader(bytes: Uint8Array, start: number, end: number): void {
     const reader = this.#reader;
     this.#packetSize = 0;
@@ -211,7 +221,8 @@ export class Decoder {
     const reader = this.#reader;
     if (this.#level === undefined) {
       checkConnectHeaderFlags(reader, bytes[start], bytes.subarray(start + this.#headerSize, end));
-      // Which answer a CONNECT gets depends on its level, a few bytes on: those are waited for.
+      // The reply to a CONNECT depends on its protocol level, so wait for the few bytes up to the
+      // level.
       const level = readDeclaredLevel(reader, bytes, start + this.#headerSize, end);
       if (level === undefined) {
         if (this.#packetSize < this.#headerSize + 9) reader.overrun();
@@ -227,7 +238,7 @@ export class Decoder {
     throw new OversizePacket(reader, this.#packetSize, name, limit, topic);
   }
 
-  /** The topic of a PUBLISH that is not going to be read, if it came with the header. */
+  /** Returns the topic of an oversized PUBLISH, if the topic arrived together with the header. */
   #topicInHand(bytes: Uint8Array, start: number, end: number): string | undefined {
     const body = bytes === this.#carry
       ? this.#chunk.subarray(this.#at)
@@ -251,15 +262,15 @@ export class Decoder {
   }
 }
 
-/** What the opening of a connection says before its CONNECT is complete. */
+/** The result of inspecting the first bytes of a connection, before its CONNECT is complete. */
 export type ConnectPrefix =
   | { readonly state: "incomplete" }
   | { readonly state: "level"; readonly level: number }
   | { readonly state: "fault"; readonly fault: MalformedPacket };
 
 /**
- * Looks at the first bytes of a connection just far enough to answer a CONNECT that will not be read:
- * needs at most 14 bytes and decodes no more.
+ * Reads the protocol level from the first bytes of a connection, so that a CONNECT can be refused
+ * without decoding it. At most 14 bytes are needed.
  */
 export function readOpening(bytes: Uint8Array): ConnectPrefix {
   const reader = new PacketReader();

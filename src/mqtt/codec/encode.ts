@@ -22,10 +22,10 @@ import {
 import { PropertyId } from "./properties.ts";
 import { utf8Length } from "../../storage/record.ts";
 
-/** The largest packet the standard can express: first byte, Remaining Length and what it counts. */
+/** The size of the largest packet that MQTT can express, including the fixed header. */
 export const LARGEST_PACKET_BYTES = 1 + 4 + LARGEST_VARIABLE_BYTE_INTEGER;
 
-/** What a server may add to most of its answers (MQTT 5). */
+/** The optional properties that explain a reason code in an MQTT 5 reply. */
 export interface ReasonProperties {
   readonly reasonString?: string;
   readonly userProperties?: Headers;
@@ -35,20 +35,26 @@ const NOTHING: ReasonProperties = Object.freeze({});
 const NO_CODES: readonly number[] = Object.freeze([]);
 
 /**
- * The outbound half of one connection: every call appends one whole packet, and many of them leave in
- * one socket write through `take`. A call that answers false wrote nothing, because the packet would be
- * larger than the client's Maximum Packet Size or does not exist at this level. Fields that no packet
- * can carry (a string over 65,535 bytes) throw RangeError, again with nothing written.
+ * Encodes the outgoing packets of one connection. Each call appends one whole packet to the output
+ * buffer. A call returns false and writes nothing if the packet would exceed the client's Maximum
+ * Packet Size or does not exist in this MQTT version. A field that is too long for MQTT (over
+ * 65,535 bytes) throws a RangeError, and again nothing is written.
  */
 export class PacketWriter {
-  /** Until the CONNECT is read, the level of the refusal. */
+  /**
+   * The protocol level to encode for. Before the CONNECT is decoded, it is the level in which a
+   * refusal is sent.
+   */
   level: 4 | 5 = 5;
   /** The client's Maximum Packet Size (3.1.2.11.4). */
   maximumPacketSize: number = LARGEST_PACKET_BYTES;
-  /** False after Request Problem Information 0 (3.1.2.11.7): no Reason String leaves. */
+  /**
+   * False if the client sent Request Problem Information 0 (section 3.1.2.11.7). No Reason String
+   * is sent then.
+   */
   problemInformation = true;
 
-  /** Packets written since whoever counts them set this to 0. */
+  /** The number of packets written but not yet added to the metrics. The caller resets it to 0. */
   uncounted = 0;
 
   readonly output: OutputBuffer;
@@ -57,26 +63,32 @@ export class PacketWriter {
     this.output = new OutputBuffer(pages, PAGE_BYTES);
   }
 
-  /** Bytes written and not yet taken. */
+  /** The number of encoded bytes that have not been taken yet. */
   get length(): number {
     return this.output.length;
   }
 
   /**
-   * The oldest output, to be written to the socket whole, or undefined when there is none: usually
-   * everything in one piece, but large payloads come as pieces of their own. The bytes stay as they are
+   * Removes and returns the oldest piece of output, or undefined if there is none. Small packets
+   * are batched in one piece, and a large payload is a piece of its own. The bytes stay unchanged
    * until `release`.
    */
   take(): Uint8Array | undefined {
     return this.output.take();
   }
 
-  /** Says that the piece taken last was written, so that its memory can be used again. Optional. */
+  /**
+   * Allows the memory of the last piece to be reused, after that piece was written. Calling it is
+   * optional.
+   */
   release(): void {
     this.output.release();
   }
 
-  /** CONNACK (3.2). At level 4 `reasonCode` is a return code and everything else stays out. */
+  /**
+   * Writes a CONNACK (section 3.2). For MQTT 3.1.1, `reasonCode` is a return code and the
+   * properties are omitted.
+   */
   connack(packet: ConnackPacket): boolean {
     const out = this.output;
     const sessionPresent = packet.sessionPresent && packet.reasonCode === 0 ? 1 : 0;
@@ -97,15 +109,16 @@ export class PacketWriter {
     return true;
   }
 
-  /** The exact size of the PUBLISH that `publish` would write. */
+  /** Returns the exact size in bytes of the packet that `publish` would write. */
   publishSize(delivery: Delivery): number {
     const remaining = this.#publishRemaining(delivery);
     return 1 + variableByteIntegerSize(remaining) + remaining;
   }
 
   /**
-   * PUBLISH (3.3). Labels go ahead of the publisher's User Properties, and a Response Topic with its
-   * Correlation Data in `reply` stands for the publisher's. No Topic Alias is ever used.
+   * Writes a PUBLISH (section 3.3). The delivery's labels come before the publisher's User
+   * Properties. If `delivery.reply` is set, it replaces the publisher's Response Topic and
+   * Correlation Data. Topic Aliases are never used.
    */
   publish(delivery: Delivery, packetId: number, dup: boolean): boolean {
     const remaining = this.#publishRemaining(delivery);
@@ -142,7 +155,7 @@ export class PacketWriter {
     return this.#acknowledge(PacketType.Pubcomp << 4, packetId, reasonCode, explanation);
   }
 
-  /** SUBACK (3.9). At level 4 every refusal is 0x80. */
+  /** Writes a SUBACK (section 3.9). For MQTT 3.1.1, every failure code becomes 0x80. */
   suback(
     packetId: number,
     reasonCodes: readonly number[],
@@ -151,7 +164,7 @@ export class PacketWriter {
     return this.#acknowledgeFilters(PacketType.Suback << 4, packetId, reasonCodes, explanation);
   }
 
-  /** UNSUBACK (3.11). At level 4 it has no codes. */
+  /** Writes an UNSUBACK (section 3.11). For MQTT 3.1.1 it has no reason codes. */
   unsuback(
     packetId: number,
     reasonCodes: readonly number[],
@@ -165,7 +178,10 @@ export class PacketWriter {
     return this.#begin(PacketType.Pingresp << 4, 0);
   }
 
-  /** DISCONNECT (3.14). At level 4 a server has none: false. */
+  /**
+   * Writes a DISCONNECT (section 3.14). Returns false for MQTT 3.1.1, in which a server cannot send
+   * one.
+   */
   disconnect(reasonCode: number, explanation: ReasonProperties = NOTHING): boolean {
     if (this.level === 4) return false;
     const size = this.#explained(1, 0, explanation);
@@ -225,7 +241,10 @@ export class PacketWriter {
     return true;
   }
 
-  /** Writes the fixed header and makes room, or writes nothing and answers false. */
+  /**
+   * Reserves space for a packet and writes its fixed header. Returns false and writes nothing if
+   * the packet is too large. `elsewhere` is the size of a payload that will not be copied.
+   */
   #begin(first: number, remaining: number, elsewhere = 0): boolean {
     const size = 1 + variableByteIntegerSize(remaining) + remaining;
     if (size > this.maximumPacketSize || remaining > LARGEST_VARIABLE_BYTE_INTEGER) return false;
@@ -236,14 +255,15 @@ export class PacketWriter {
     return true;
   }
 
-  // What `#explained` granted to the packet at hand.
+  // The Reason String and User Properties that `#explained` chose for the current packet.
   #reasonString: string | undefined = undefined;
   #userProperties: Headers = NO_HEADERS;
 
   /**
-   * Decides which of the explanation fits the client's Maximum Packet Size beside `body` bytes and
-   * `fixed` bytes of other properties, first the Reason String, then the User Properties (3.1.2.11.4).
-   * Returns the length of all properties; `#explain` writes what was granted.
+   * Chooses which parts of the explanation fit within the client's Maximum Packet Size, given
+   * `body` bytes and `fixed` bytes of other properties. The Reason String has priority over the
+   * User Properties (section 3.1.2.11.4). Returns the length of all properties. `#explain` writes
+   * the chosen parts.
    */
   #explained(body: number, fixed: number, explanation: ReasonProperties): number {
     this.#reasonString = undefined;
@@ -252,7 +272,7 @@ export class PacketWriter {
     const { reasonString, userProperties } = explanation;
     if (!this.problemInformation) return size;
     if (reasonString !== undefined) {
-      // Reasons quote what clients sent, so one may be longer than any string field.
+      // A reason may quote client input, so it can be longer than an MQTT string allows.
       const length = utf8Length(reasonString);
       const more = 1 + 2 + length;
       if (length <= LONGEST_FIELD_BYTES && this.#fits(body, size + more)) {
@@ -297,7 +317,7 @@ export class PacketWriter {
   }
 }
 
-/** Bytes of a property section whose properties take `size`. */
+/** Returns the size of `size` bytes of properties together with their length prefix. */
 function sectionSize(size: number): number {
   return variableByteIntegerSize(size) + size;
 }

@@ -1,6 +1,6 @@
 import { Reason, type ReasonCode } from "../../broker/refusals/reason.ts";
 
-/** MQTT 3.1.1 CONNACK return codes (3.1.1 3.2.2.3). */
+/** The CONNACK return codes of MQTT 3.1.1 (section 3.2.2.3). */
 export const ReturnCode = {
   Accepted: 0x00,
   UnacceptableProtocolVersion: 0x01,
@@ -10,36 +10,51 @@ export const ReturnCode = {
   NotAuthorized: 0x05,
 } as const;
 
-/** What the peer is told before its connection is closed; undefined says nothing. */
+/**
+ * The packet that is sent to the client before its connection is closed. Undefined means that none
+ * is sent.
+ */
 export type FaultAnswer =
   | { readonly packet: "connack"; readonly level: 4 | 5; readonly code: number }
   | { readonly packet: "disconnect"; readonly code: ReasonCode }
   | undefined;
 
 /**
- * Why inbound bytes are no acceptable packet. Every one of them ends the connection. A plain value,
- * not an Error: a hostile peer must not buy a stack trace with every connection.
+ * Describes why received bytes are not an acceptable packet. It always closes the connection. It
+ * does not extend Error, so that a hostile client cannot make the broker build a stack trace for
+ * each connection.
  */
 export class MalformedPacket {
   constructor(
     /** The MQTT 5 reason code. */
     readonly code: ReasonCode,
-    /** One sentence for the log and for the Reason String. */
+    /** A one-sentence explanation, used in the log and as the Reason String. */
     readonly reason: string,
-    /** As the CONNECT declared it, whether known or not; undefined when reading did not get there. */
+    /**
+     * The protocol level that the CONNECT declared, even an unsupported one. Undefined if decoding
+     * failed before the level.
+     */
     readonly level: number | undefined,
-    /** True when it is the connection's first packet, so that only a CONNACK may answer. */
+    /**
+     * True if the error is in the connection's first packet, where the only possible reply is a
+     * CONNACK.
+     */
     readonly inConnect: boolean,
-    /** MQTT 3.1.1 return code of the CONNACK; undefined closes bare below MQTT 5. */
+    /**
+     * The MQTT 3.1.1 return code for the CONNACK. If it is undefined, a client below MQTT 5 is
+     * closed without a reply.
+     */
     readonly returnCode: number | undefined = undefined,
-    /** True when even MQTT 5 is closed without a packet (a PUBLISH topic that is not UTF-8). */
+    /**
+     * True if even an MQTT 5 client is closed without a reply, as for a PUBLISH topic that is not
+     * UTF-8.
+     */
     readonly bare: boolean = false,
   ) {}
 
   /**
-   * The packet that goes out before the close, in the vocabulary of the
-   * level the peer declared. The top bit of a declared level is the bridge mark of some brokers and
-   * says nothing about the vocabulary.
+   * Returns the packet to send before closing, in the MQTT version that the client declared. The
+   * top bit of the level only marks a bridge, so it is ignored.
    */
   get answer(): FaultAnswer {
     if (this.level === undefined || this.bare) return undefined;
@@ -54,12 +69,14 @@ export class MalformedPacket {
   }
 }
 
-/** A packet that may be well formed, and declares more bytes than a limit allows. */
+/**
+ * The error for a packet whose declared size exceeds a limit. The packet may otherwise be valid.
+ */
 export class OversizePacket extends MalformedPacket {
   constructor(
     { level, inConnect }: Pick<MalformedPacket, "level" | "inConnect">,
     bytes: number,
-    /** The key under `limits:`. */
+    /** The name of the exceeded configuration key under `limits:`. */
     readonly limit: string,
     value: number,
     readonly topic: string | undefined,

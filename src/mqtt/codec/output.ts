@@ -42,14 +42,20 @@ export function writeBinary(out: OutputBuffer, value: Uint8Array): void {
   out.copy(value);
 }
 
-/** Bytes of a string field; throws RangeError when the standard has no length for it. */
+/**
+ * Returns the encoded size of a string in bytes.
+ * @throws RangeError if the string is longer than MQTT allows
+ */
 export function textFieldSize(text: string): number {
   const size = utf8Length(text);
   if (size > LONGEST_FIELD_BYTES) throw new RangeError(`a string of ${size} bytes fits no packet`);
   return 2 + size;
 }
 
-/** Bytes of a binary field; throws RangeError when the standard has no length for it. */
+/**
+ * Returns the encoded size of Binary Data in bytes.
+ * @throws RangeError if the data is longer than MQTT allows
+ */
 export function binaryFieldSize(value: Uint8Array): number {
   if (value.length > LONGEST_FIELD_BYTES) {
     throw new RangeError(`binary data of ${value.length} bytes fits no packet`);

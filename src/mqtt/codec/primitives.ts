@@ -7,23 +7,26 @@ export const LARGEST_VARIABLE_BYTE_INTEGER = 268_435_455;
 /** The longest UTF-8 string or binary value, in bytes (1.5.4, 1.5.6). */
 export const LONGEST_FIELD_BYTES = 65_535;
 
-/** Below this a loop copies faster than the call that would. */
+/** Up to this many bytes, copying in a loop is faster than calling `slice`. */
 const FEW_BYTES = 64;
 
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
-/** Reads the fields of one packet (1.5) between `at` and `end`; throws `MalformedPacket`. */
+/**
+ * Reads the fields of one packet (section 1.5) between `at` and `end`. Its methods throw
+ * `MalformedPacket` on invalid input.
+ */
 export class PacketReader {
   bytes: Uint8Array = NO_BYTES;
   at = 0;
   end = 0;
-  /** What a fault says about its connection; see `MalformedPacket`. */
+  /** The state of the connection that is copied into each `MalformedPacket`. */
   level: number | undefined = undefined;
   inConnect = true;
-  /** Set by `rest`: something outside now shares memory with `bytes`. */
+  /** True once `rest` has returned a view that shares memory with `bytes`. */
   viewed = false;
 
-  /** Ends decoding of this connection. */
+  /** Throws a `MalformedPacket`, which ends decoding for this connection. */
   fail(code: ReasonCode, reason: string, returnCode?: number): never {
     throw new MalformedPacket(code, reason, this.level, this.inConnect, returnCode);
   }
@@ -49,7 +52,10 @@ export class PacketReader {
       ((bytes[at + 1] << 16) | (bytes[at + 2] << 8) | bytes[at + 3]);
   }
 
-  /** 1.5.5: at most four bytes, and no more of them than the value needs. */
+  /**
+   * Reads a Variable Byte Integer (section 1.5.5). It may have at most four bytes and must use the
+   * shortest encoding.
+   */
   variableByteInteger(): number {
     let value = 0;
     for (let shift = 0; shift <= 21; shift += 7) {
@@ -68,7 +74,7 @@ export class PacketReader {
     this.fail(Reason.MalformedPacket, "a Variable Byte Integer is longer than four bytes");
   }
 
-  /** Binary Data, copied: it outlives the read buffer. */
+  /** Reads Binary Data and returns a copy, because the value outlives the read buffer. */
   binary(): Uint8Array {
     const { bytes } = this;
     const end = this.#fieldEnd();
@@ -80,7 +86,7 @@ export class PacketReader {
     return copy;
   }
 
-  /** A UTF-8 Encoded String; `what` names it in the fault. */
+  /** Reads a UTF-8 Encoded String. `what` names the field in the error message. */
   text(what: string): string {
     const text = this.textOrUndefined();
     if (text === undefined) {
@@ -89,7 +95,10 @@ export class PacketReader {
     return text;
   }
 
-  /** The same, for a caller with a fault of its own: undefined when 1.5.4 forbids the bytes. */
+  /**
+   * Reads a UTF-8 Encoded String, or returns undefined if it is invalid (section 1.5.4), so that
+   * the caller can choose the error.
+   */
   textOrUndefined(): string | undefined {
     const end = this.#fieldEnd();
     const start = this.at;
@@ -97,7 +106,10 @@ export class PacketReader {
     return decodeText(this.bytes, start, end);
   }
 
-  /** The same for a Topic Name; one that has wildcards fails. */
+  /**
+   * Reads a Topic Name through the cache. Returns undefined if the string is invalid, and throws if
+   * it contains a wildcard.
+   */
   topicOrUndefined(topics: TopicCache): string | undefined {
     const end = this.#fieldEnd();
     const start = this.at;
@@ -111,14 +123,17 @@ export class PacketReader {
     return topic;
   }
 
-  /** Reads the length of a string or of Binary Data; answers where the field ends. */
+  /**
+   * Reads the length prefix of a string or of Binary Data, and returns the index at which the field
+   * ends.
+   */
   #fieldEnd(): number {
     const end = this.twoByteInteger() + this.at;
     if (end > this.end) this.overrun();
     return end;
   }
 
-  /** A view of everything that is left. */
+  /** Returns the remaining bytes of the packet as a view, without copying them. */
   rest(): Uint8Array {
     const { bytes, at, end } = this;
     this.at = end;
@@ -126,7 +141,7 @@ export class PacketReader {
     return bytes.subarray(at, end);
   }
 
-  /** Every field was read and nothing may follow. */
+  /** Throws if any bytes remain after the last field of the packet. */
   finish(): void {
     if (this.at !== this.end) {
       this.fail(Reason.MalformedPacket, "bytes follow the last field of the packet");
@@ -138,7 +153,7 @@ export class PacketReader {
   }
 }
 
-/** Bytes that `value` takes as a Variable Byte Integer. */
+/** Returns the number of bytes that `value` takes as a Variable Byte Integer. */
 export function variableByteIntegerSize(value: number): number {
   return value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x200000 ? 3 : 4;
 }

@@ -3,7 +3,10 @@ import { Reason } from "../../broker/refusals/reason.ts";
 import type { PacketReader } from "./primitives.ts";
 import { hasWildcard } from "./text.ts";
 
-/** Where properties stand: a bit for each packet that has a property section, and one for the Will. */
+/**
+ * The places where MQTT 5 properties can appear: one bit for each packet type that has properties,
+ * and one for the Will.
+ */
 export const Section = {
   Connect: 1 << 0,
   Will: 1 << 1,
@@ -21,7 +24,7 @@ export const Section = {
   Auth: 1 << 13,
 } as const;
 
-/** Property identifiers (2.2.2.2). */
+/** The MQTT 5 property identifiers (section 2.2.2.2). */
 export const PropertyId = {
   PayloadFormat: 1,
   MessageExpiry: 2,
@@ -52,7 +55,10 @@ export const PropertyId = {
   SharedSubscriptionAvailable: 42,
 } as const;
 
-/** What a property section said. `subscriptionIdentifiers` and `userProperties` keep wire order. */
+/**
+ * The decoded properties of a packet. `subscriptionIdentifiers` and `userProperties` keep the order
+ * in which they were sent.
+ */
 export interface PacketProperties {
   payloadFormat?: 0 | 1;
   messageExpiry?: number;
@@ -83,7 +89,10 @@ export interface PacketProperties {
   sharedSubscriptionAvailable?: 0 | 1;
 }
 
-/** `flag` is a byte of 0 or 1; `positive...` may not be 0; `topic` is text without wildcards. */
+/**
+ * The data type of a property. `flag` is a byte that is 0 or 1, the `positive` types must not be 0,
+ * and `topic` is a string without wildcards.
+ */
 type PropertyType =
   | "flag"
   | "two"
@@ -100,14 +109,17 @@ type PropertyType =
 interface PropertyRow {
   readonly id: number;
   readonly key: keyof PacketProperties;
-  /** The standard's name, for faults. */
+  /** The property's name in the standard, used in error messages. */
   readonly title: string;
   readonly type: PropertyType;
-  /** Sections in which a client may send it. */
+  /** The `Section` bits of the packets in which a client may send this property. */
   readonly client: number;
-  /** Sections in which a server may send it. */
+  /** The `Section` bits of the packets in which a server may send this property. */
   readonly server: number;
-  /** A bit of its own, to notice a second one; 0 where repeats are legal. */
+  /**
+   * A bit unique to this property, used to detect a duplicate. It is 0 if the property may be
+   * repeated.
+   */
   readonly once: number;
 }
 
@@ -115,11 +127,14 @@ const S = Section;
 const P = PropertyId;
 const MESSAGE = S.Publish | S.Will;
 const ACKNOWLEDGEMENT = S.Puback | S.Pubrec | S.Pubrel | S.Pubcomp;
-/** Every section in which a Reason String or a User Property may travel from a client. */
+/** The packets in which a client may send both a Reason String and User Properties. */
 const REASONED = ACKNOWLEDGEMENT | S.Disconnect | S.Auth;
 const REASONED_BY_SERVER = REASONED | S.Connack | S.Suback | S.Unsuback;
 
-/** MQTT 5 table 2-4: identifier, key, name, type, sent by a client in, sent by a server in. */
+/**
+ * Table 2-4 of MQTT 5. The columns are the identifier, key, name, type, packets in which a client
+ * may send the property, and packets in which a server may.
+ */
 const TABLE: readonly [number, keyof PacketProperties, string, PropertyType, number, number][] = [
   [P.PayloadFormat, "payloadFormat", "Payload Format Indicator", "flag", MESSAGE, S.Publish],
   [P.MessageExpiry, "messageExpiry", "Message Expiry Interval", "four", MESSAGE, S.Publish],
@@ -227,7 +242,7 @@ const TABLE: readonly [number, keyof PacketProperties, string, PropertyType, num
   ],
 ];
 
-/** The table by identifier. */
+/** The rows of the property table, indexed by property identifier. */
 const ROWS: readonly (PropertyRow | undefined)[] = byIdentifier();
 
 function byIdentifier(): (PropertyRow | undefined)[] {
@@ -240,9 +255,10 @@ function byIdentifier(): (PropertyRow | undefined)[] {
 }
 
 /**
- * Reads one property section, its length included, as a client or a server sent it. Fails with
- * 0x81 on an identifier that does not belong there, with 0x82 on a second one and on an illegal
- * value, with 0x94 on Topic Alias 0.
+ * Reads the properties of a packet, including their length prefix. Set `ofServer` if a server sent
+ * the packet.
+ * @throws MalformedPacket with 0x81 for a property that does not belong in the packet, 0x82 for a
+ *   duplicate or an illegal value, and 0x94 for Topic Alias 0
  */
 export function readProperties(
   reader: PacketReader,
@@ -328,7 +344,10 @@ function readValue(reader: PacketReader, row: PropertyRow, properties: PacketPro
   }
 }
 
-/** The key is the table's own, never a name from the wire. */
+/**
+ * Stores a property value. The key comes from the property table and never from the client, so it
+ * is safe to use.
+ */
 function store(
   properties: PacketProperties,
   row: PropertyRow,
@@ -348,7 +367,10 @@ function unknownProperty(reader: PacketReader, id: number): never {
   reader.fail(Reason.MalformedPacket, `property identifier ${id} is not defined`);
 }
 
-/** 2.2.2.2: not of this packet is malformed; of this packet, but the server's, a protocol error. */
+/**
+ * Rejects a property that is not allowed here (section 2.2.2.2). It is a protocol error if only a
+ * server may send it in this packet; otherwise the packet is malformed.
+ */
 function misplaced(reader: PacketReader, row: PropertyRow, section: number): never {
   if ((row.server & section) !== 0) {
     reader.fail(Reason.ProtocolError, `${row.title} is only the server's to send here`);

@@ -1,24 +1,31 @@
 import { Buffer } from "node:buffer";
 
-/** Fatal, and a byte order mark is a character like any other (1.5.4-3). */
+/**
+ * A strict decoder: it throws on invalid UTF-8 and keeps a byte order mark, as MQTT-1.5.4-3
+ * requires.
+ */
 const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
- * What every Buffer in Node and in Deno can do and the type declarations leave out, on any Uint8Array:
- * strings in a sixth of the time of a TextDecoder. `utf8Slice` puts U+FFFD where bytes are no UTF-8.
+ * Buffer methods that Node and Deno both have but the type declarations omit. They work on any
+ * Uint8Array and are six times as fast as a TextDecoder. `utf8Slice` replaces invalid UTF-8 with
+ * U+FFFD.
  */
 const { latin1Slice, utf8Slice } = Buffer.prototype as unknown as {
   latin1Slice(this: Uint8Array, start: number, end: number): string;
   utf8Slice(this: Uint8Array, start: number, end: number): string;
 };
 
-/** Up to this a string is put together faster than any call makes it. */
+/** Up to this length, building a string in a loop is faster than calling the runtime. */
 const SHORT_TEXT_BYTES = 12;
 
-/** The string in `bytes[start, end)`, or undefined when 1.5.4 forbids it. */
+/**
+ * Decodes the string in `bytes[start, end)`. Returns undefined if it is not valid UTF-8 or contains
+ * U+0000 (section 1.5.4).
+ */
 export function decodeText(bytes: Uint8Array, start: number, end: number): string | undefined {
   for (let i = start; i < end; i++) {
-    // One comparison for both that ASCII without U+0000 excludes.
+    // This one comparison detects both a zero byte and a non-ASCII byte.
     if (((bytes[i] - 1) & 0xff) >= 0x7f) return decodeOtherText(bytes, start, end);
   }
   if (end - start > SHORT_TEXT_BYTES) return latin1Slice.call(bytes, start, end);
@@ -34,7 +41,7 @@ export function decodeText(bytes: Uint8Array, start: number, end: number): strin
 function decodeOtherText(bytes: Uint8Array, start: number, end: number): string | undefined {
   const text = utf8Slice.call(bytes, start, end);
   if (text.includes("\0")) return undefined;
-  // U+FFFD may have been sent as such: only the fatal decoder knows.
+  // The client may really have sent U+FFFD. Only the strict decoder can tell.
   return text.includes("\ufffd") ? decodeOrRefuse(bytes.subarray(start, end)) : text;
 }
 
@@ -42,36 +49,45 @@ function decodeOrRefuse(bytes: Uint8Array): string | undefined {
   try {
     return utf8Decoder.decode(bytes);
   } catch {
-    return undefined; // The only error a fatal decoder knows: these bytes are no UTF-8.
+    return undefined; // A strict decoder throws only for invalid UTF-8.
   }
 }
 
-/** True when `topic` cannot be a Topic Name (4.7.1). */
+/** Returns true if `topic` contains a wildcard, which a Topic Name must not (section 4.7.1). */
 export function hasWildcard(topic: string): boolean {
   return topic.includes("#") || topic.includes("+");
 }
 
-/** Topics one connection keeps, and how long they may be: 4 KiB, and only where it publishes. */
+/**
+ * The number and the maximum length of the topics that one connection caches. That is at most 4
+ * KiB, and only connections that publish allocate it.
+ */
 const CACHED_TOPICS = 32;
 const LONGEST_CACHED_BYTES = 128;
-/** Misses in a row after which a connection counts as one whose topics do not repeat. */
+/** After this many cache misses in a row, the connection is assumed not to repeat its topics. */
 const MOST_MISSES = 64;
-/** How many topics such a connection then sends before it is asked again. */
+/**
+ * The number of topics that bypass the cache after too many misses, before the cache is tried
+ * again.
+ */
 const LOOKUPS_SKIPPED = 1024;
 
 /**
- * The last topics of one connection, found again by their bytes: most connections publish to few. Besides
- * the decoding it saves everybody downstream a new string to hash. ASCII only, so that characters
- * compare with bytes.
+ * Caches the recent topics of one connection, keyed by their bytes, since most connections publish
+ * to few topics. A hit saves the decoding, and later map lookups need not hash a new string. Only
+ * ASCII topics are cached, so that characters can be compared with bytes.
  */
 export class TopicCache {
   #topics: string[] | undefined = undefined;
-  /** Where the topic asked for last belongs, the one it displaces behind it; -1 when it is not to be kept. */
+  /**
+   * The cache slot for the topic that was last passed to `find`, or -1 if that topic must not be
+   * cached. The topic that it replaces moves to the next slot.
+   */
   #slot = -1;
   #misses = 0;
   #skip = 0;
 
-  /** The topic in `bytes[start, end)` if it was kept. */
+  /** Returns the cached topic that equals `bytes[start, end)`, or undefined. */
   find(bytes: Uint8Array, start: number, end: number): string | undefined {
     const length = end - start;
     this.#slot = -1;
@@ -95,7 +111,7 @@ export class TopicCache {
     return topic;
   }
 
-  /** Keeps the valid topic that `find` did not know; `size` is its length in bytes. */
+  /** Caches a valid topic that the last call of `find` missed. `size` is its length in bytes. */
   keep(topic: string, size: number): void {
     if (this.#slot < 0 || topic.length !== size || size === 0) return;
     this.#topics ??= new Array(CACHED_TOPICS).fill("");

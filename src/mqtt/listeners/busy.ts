@@ -4,12 +4,16 @@ import { PacketWriter } from "../codec/encode.ts";
 import { returnCode } from "../return_codes.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
 
-/** What it takes to know the level that a CONNECT declares: a fixed header, a name, one byte. */
+/**
+ * The number of bytes needed to read the protocol level of a CONNECT: the fixed header, the
+ * protocol name and one byte.
+ */
 const OPENING_BYTES = 14;
 
 /**
- * Reads the opening of a CONNECT and answers that there is no room, without asking who it is.
- * False when no CONNECT began, or its client did not take the answer; never rejects.
+ * Reads the start of a CONNECT and replies that the server is busy, without authenticating the
+ * client. Returns false if no CONNECT arrived or the reply could not be written. The promise never
+ * rejects.
  */
 export async function answerBusy(link: ByteLink): Promise<boolean> {
   const bytes = new Uint8Array(OPENING_BYTES);
@@ -30,7 +34,10 @@ export async function answerBusy(link: ByteLink): Promise<boolean> {
   return false;
 }
 
-/** The top bit of a level is the bridge mark of some brokers and says nothing about the vocabulary. */
+/**
+ * Encodes a "server busy" CONNACK for a protocol level. The top bit of the level only marks a
+ * bridge, so it is ignored.
+ */
 function busyConnack(level: number): Uint8Array {
   const packets = new PacketWriter();
   packets.level = (level & 0x7f) < 5 ? 4 : 5;

@@ -12,7 +12,9 @@ import type { OriginRules } from "./origin.ts";
 import { webSocketLayer } from "./web_socket_layer.ts";
 import type { ClientTrust } from "../../listeners/client_trust.ts";
 
-/** One MQTT listener of whatever kind, and the connections that came in by it. */
+/**
+ * One MQTT listener (TCP, TLS, WebSocket or Unix socket) and the connections that it has accepted.
+ */
 export class MqttListener {
   readonly #listener: Listener;
   readonly #layers: readonly Layer[];
@@ -21,7 +23,10 @@ export class MqttListener {
   readonly #openings = new Set<OpeningConnection>();
   readonly #connections = new Set<MqttConnection>();
 
-  /** @throws Error with one sentence naming the listener, the key and the file */
+  /**
+   * @throws Error if a TLS file cannot be used; the message names the listener, the key and the
+   *   file
+   */
   constructor(readonly configuration: MqttListenerConfiguration) {
     this.#listener = new Listener(configuration);
     const layers = [...this.#listener.layers];
@@ -32,7 +37,10 @@ export class MqttListener {
     this.#layers = layers;
   }
 
-  /** Opens the address. @throws Error with one sentence naming the listener and its address */
+  /**
+   * Binds the listener's address.
+   * @throws Error if that fails; the message names the listener and its address
+   */
   bind(): void {
     this.#listener.bind();
   }
@@ -41,12 +49,15 @@ export class MqttListener {
     return this.#listener.trust;
   }
 
-  /** As bound. */
+  /** The address that the listener is bound to. */
   get address(): string {
     return this.#listener.address;
   }
 
-  /** Accepts connections from now on. `identify`: who they are; nobody is anybody without it. */
+  /**
+   * Starts accepting connections. `identify` authenticates the clients; by default only a
+   * certificate or a proxy can name a user.
+   */
   serve(
     broker: Broker,
     rules: ConnectRules,
@@ -84,10 +95,11 @@ export class MqttListener {
   }
 
   /**
-   * Reads the files of this listener again, and takes over what may change of `now`, the same listener in the
-   * configuration as it stands in the file; undefined when it is no longer there.
+   * Rereads the listener's TLS files and prepares the settings that a reload may change. `now` is
+   * this listener in the new configuration, or undefined if it was removed there.
    *
-   * @throws Error with one sentence naming the listener, the key and the file; nothing has changed then
+   * @throws Error if a file cannot be used; the message names the listener, the key and the file,
+   *   and nothing has changed
    */
   renew(now: MqttListenerConfiguration | undefined): Renewal {
     const certificates = this.#listener.renew();
@@ -100,7 +112,10 @@ export class MqttListener {
     };
   }
 
-  /** No new connections from now on; those that have sent no CONNECT are closed. Idempotent. */
+  /**
+   * Stops accepting connections and closes those that have not sent a CONNECT. It is safe to call
+   * more than once.
+   */
   stopAccepting(): void {
     if (this.#listener.closed) return;
     this.#listener.close();
@@ -108,7 +123,10 @@ export class MqttListener {
     for (const opening of this.#openings) opening.cut();
   }
 
-  /** Resolves when every connection is gone; those that linger past `deadlineMs` are cut. */
+  /**
+   * Resolves when all connections have closed. Connections still open after `deadlineMs` are closed
+   * by force.
+   */
   async drain(deadlineMs: number): Promise<void> {
     await this.#listener.ended();
     await drain(this.#connections, deadlineMs);
@@ -116,5 +134,8 @@ export class MqttListener {
   }
 }
 
-/** Certificates and proxies alone tell who a client is. */
+/**
+ * The default authentication: the user is the one that a certificate or a proxy named, or else
+ * anonymous.
+ */
 const onlyProved: Identify = ({ proved }) => Promise.resolve({ user: proved ?? "" });

@@ -8,11 +8,14 @@ import { MqttConnection } from "../connection.ts";
 import type { Identify, NewConnection } from "../handshake.ts";
 import { answerBusy } from "./busy.ts";
 
-/** How long a socket waits for a slot, and how long it may exist without one. */
+/**
+ * How long a new socket waits for a connection slot (`WAIT_MS`), and how long it may stay open
+ * without one (`UNADMITTED_MS`).
+ */
 const WAIT_MS = 50;
 const UNADMITTED_MS = 100;
 
-/** What all openings of a listener share. */
+/** The dependencies that all new connections of one listener share. */
 export interface OpeningContext {
   readonly broker: Broker;
   readonly rules: ConnectRules;
@@ -20,21 +23,24 @@ export interface OpeningContext {
   /** The listener's name. */
   readonly listener: string;
   readonly layers: readonly Layer[];
-  /** Whether a client without a slot is told so in MQTT. */
+  /** Whether a client that gets no connection slot receives a "server busy" CONNACK. */
   readonly answersBusy: boolean;
-  /** The opening is over: its CONNECT was read, or there will be none. */
+  /**
+   * Called when the connection's CONNECT has been read, or when the connection closed without one.
+   */
   readonly onOver: (opening: OpeningConnection) => void;
 }
 
 /**
- * A connection from its accept to its CONNECT: the wait for a slot, the layers of its listener, and one
- * clock, `limits.connect_timeout`, over all of it.
+ * Handles a connection from accept until its CONNECT: it waits for a connection slot and sets up
+ * the listener's layers (PROXY header, TLS, WebSocket). One timeout, `limits.connect_timeout`,
+ * covers all these steps.
  */
 export class OpeningConnection {
   #timeout: Timer | undefined;
   #counted = false;
 
-  /** The caller has taken `place` for it. */
+  /** The caller must already have obtained `place` for this connection. */
   constructor(
     private readonly context: OpeningContext,
     private readonly accepted: AcceptedSocket,
@@ -44,12 +50,18 @@ export class OpeningConnection {
     this.#timeout = timers.after(limits.connectTimeoutMs, () => this.#late());
   }
 
-  /** Closes without a word; `run` then ends, or the connection that it has answered. */
+  /**
+   * Closes the socket without sending anything. This ends `run`, or the connection that `run` has
+   * returned.
+   */
   cut(): void {
     this.accepted.link.close();
   }
 
-  /** The connection, ready to be run; undefined when there is none to serve. Never rejects. */
+  /**
+   * Returns the connection when it is ready to be served, or undefined if it was closed or refused.
+   * The promise never rejects.
+   */
   async run(): Promise<MqttConnection | undefined> {
     if (!this.place.hasSlot && !await this.#waitForSlot()) return undefined;
     const { broker: { context: { log, timers } }, listener, layers } = this.context;
@@ -77,7 +89,10 @@ export class OpeningConnection {
     return new MqttConnection(this.context, carried.link, arrival);
   }
 
-  /** False when the socket was closed; true also without a slot, for a client that is to be told. */
+  /**
+   * Waits for a connection slot. Returns false if the socket was closed. It also returns true
+   * without a slot if the client should get a "server busy" CONNACK.
+   */
   async #waitForSlot(): Promise<boolean> {
     const { timers } = this.context.broker.context;
     const wait = timers.after(WAIT_MS, () => this.place.stopWaiting());
@@ -95,7 +110,7 @@ export class OpeningConnection {
     return true;
   }
 
-  /** The one clock over everything before the CONNECT has run out. */
+  /** Closes the connection because no CONNECT arrived within `limits.connect_timeout`. */
   #late(): void {
     this.#count(Reason.MaximumConnectTime);
     this.context.broker.context.log.warn("refused a connection", {
@@ -107,7 +122,10 @@ export class OpeningConnection {
     this.cut();
   }
 
-  /** One connection is refused once: what waits in a layer when it is cut finds its own reason later. */
+  /**
+   * Counts the refusal, at most once per connection. Closing the socket can make a pending TLS or
+   * WebSocket handshake report a second reason.
+   */
   #count(code: ReasonCode): void {
     if (this.#counted) return;
     this.#counted = true;
@@ -124,14 +142,17 @@ export class OpeningConnection {
     });
   }
 
-  /** There will be no CONNECT. */
+  /** Closes the socket and frees its slot when no CONNECT will be read. */
   #over(): void {
     this.accepted.link.close();
     this.place.leave();
     this.opened();
   }
 
-  /** @internal */
+  /**
+   * Stops the connect timeout and tells the listener that the opening phase is over.
+   * @internal
+   */
   opened(): void {
     this.#timeout?.cancel();
     this.#timeout = undefined;
@@ -139,7 +160,10 @@ export class OpeningConnection {
   }
 }
 
-/** What a connection keeps of its opening: as little as it can, since it may idle for months. */
+/**
+ * The data that an established connection keeps from its opening phase. It is kept small because a
+ * connection may be idle for months.
+ */
 class Arrived implements NewConnection {
   #opening: OpeningConnection | undefined;
 

@@ -1,16 +1,20 @@
-/** Which pages may connect to a ws listener. */
+/** The rules for which web pages may connect to a WebSocket listener. */
 export interface OriginRules {
   readonly sameOrigin: boolean;
-  /** Further pages. With none, and without `sameOrigin`, every page may. */
+  /**
+   * Additional origins that may connect. If this is empty and `sameOrigin` is false, every origin
+   * may connect.
+   */
   readonly allowedOrigins: readonly string[];
 }
 
 /**
- * Whether a request with this `Origin` may be upgraded. A request without one comes from no page, and
- * neither does `file://`, which libraries of devices send.
+ * Returns whether a request with this `Origin` header may open a WebSocket. A request without the
+ * header is allowed, since it does not come from a web page. So is `file://`, which some device
+ * libraries send.
  *
- * @param origin the field's value; null when it stands there more than once
- * @param host the request's own `Host`
+ * @param origin the header's value, or null if the header appears more than once
+ * @param host the request's `Host` header
  */
 export function originAllowed(
   origin: string | null | undefined,
@@ -22,12 +26,16 @@ export function originAllowed(
   if (!sameOrigin && allowedOrigins.length === 0) return true;
   const page = serialized(origin);
   if (page === undefined) return false;
-  // The scheme says nothing: a proxy may have ended TLS, and paho for Python says https without any.
+  // Ignore the scheme: a proxy may have terminated TLS, and paho for Python sends https even
+  // without TLS.
   if (sameOrigin && page === serialized(`${new URL(page).protocol}//${host}`)) return true;
   return allowedOrigins.some((allowed) => serialized(allowed) === page);
 }
 
-/** An origin as browsers send it: lower case, no default port; undefined for what is none. */
+/**
+ * Normalizes an origin as browsers do, in lower case and without a default port. Returns undefined
+ * if the text is not an origin.
+ */
 function serialized(text: string | null): string | undefined {
   if (text === null || !URL.canParse(text)) return undefined;
   const url = new URL(text);

@@ -10,13 +10,22 @@ import {
   single,
 } from "../../listeners/request_head.ts";
 
-/** The longest request head that is read; browsers send 1 KiB, with cookies a few. */
+/**
+ * The maximum size of the HTTP request line and headers. Browsers send about 1 KiB, or a few KiB
+ * with cookies.
+ */
 export const LONGEST_HEAD_BYTES = 16 * 1024;
 const FIRST_HEAD_BYTES = 1_024;
 
-/** The sub-protocols that MQTT clients offer, the standard's own first. */
+/**
+ * The WebSocket subprotocols that MQTT clients offer. The standard name comes first and is
+ * preferred.
+ */
 const SUB_PROTOCOLS = ["mqtt", "mqttv3.1"];
-/** RFC 6455 section 1.3 */
+/**
+ * The constant that is appended to the client's key to compute Sec-WebSocket-Accept (RFC 6455,
+ * section 1.3).
+ */
 const ACCEPT_SUFFIX = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
 const REASONS: ReadonlyMap<number, string> = new Map([
@@ -29,21 +38,28 @@ const REASONS: ReadonlyMap<number, string> = new Map([
 ]);
 
 export type Upgrade =
-  /** `response` opens the WebSocket; `rest` is what followed the head. */
+  /**
+   * `response` is the HTTP response that opens the WebSocket. `rest` holds the bytes received after
+   * the request headers.
+   */
   | { readonly response: Uint8Array; readonly rest: Uint8Array }
   | UpgradeRefusal;
 
-/** `refusal` is the only answer; `reason` is the end of a sentence, `origin` that of a refused page. */
+/**
+ * A refused upgrade request. `refusal` is the HTTP response to send, `reason` is the explanation
+ * for the log, and `origin` is set if the origin was the cause.
+ */
 interface UpgradeRefusal {
   readonly refusal: Uint8Array;
-  /** HTTP's. */
+  /** The HTTP status code. */
   readonly status: number;
   readonly reason: string;
   readonly origin: string | undefined;
 }
 
 /**
- * Reads one request and decides about it; writes nothing. Undefined when the stream ended first.
+ * Reads one HTTP request and decides whether to upgrade it, without writing anything. Returns
+ * undefined if the stream ends before the headers do.
  */
 export async function readUpgrade(
   link: ByteLink,
@@ -70,7 +86,10 @@ export async function readUpgrade(
   }
 }
 
-/** RFC 6455 section 4.2.1, then the origin, then the sub-protocol. */
+/**
+ * Validates an upgrade request against RFC 6455, section 4.2.1, and then checks its origin and
+ * subprotocol.
+ */
 function judge(
   head: RequestHead,
   rest: Uint8Array,
@@ -104,7 +123,7 @@ function judge(
       "pages of this origin may not connect; same_origin and allowed_origins of the listener say which may";
     return { ...refused({ status: 403, reason }), origin: origins!.join(", ") };
   }
-  // Names of sub-protocols are case-sensitive; `listed` is not.
+  // Subprotocol names are case-sensitive, so `listed` cannot be used here.
   const offered = (head.fields.get("sec-websocket-protocol") ?? []).flatMap((value) =>
     value.split(",").map((name) => name.trim())
   );
@@ -127,7 +146,9 @@ function isUpgrade(head: RequestHead): boolean {
   return listed(head, "connection").includes("upgrade");
 }
 
-/** `name[:port]`, and nothing that would make it more than an authority. */
+/**
+ * Returns true if `host` has the form `name[:port]`, without a path, user name or other URL part.
+ */
 function isHost(host: string): boolean {
   return /^(?:\[[0-9A-Fa-f:.]+\]|[^\s/?#@:[\]\\]+)(?::\d{0,5})?$/.test(host) &&
     URL.canParse(`http://${host}`);
@@ -150,7 +171,7 @@ function encode(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-/** The Sec-WebSocket-Accept that answers a key. */
+/** Computes the Sec-WebSocket-Accept value for a client's Sec-WebSocket-Key. */
 export function acceptValue(key: string): string {
   return createHash("sha1").update(key + ACCEPT_SUFFIX).digest("base64");
 }

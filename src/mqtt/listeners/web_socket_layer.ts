@@ -4,7 +4,10 @@ import type { OriginRules } from "./origin.ts";
 import { readUpgrade } from "./upgrade.ts";
 import { WebSocketLink } from "./web_socket_link.ts";
 
-/** @param rules asked at each request, since a reload replaces them */
+/**
+ * Returns the layer that answers the HTTP upgrade request and then carries MQTT over WebSocket.
+ * @param rules called for each request, because a reload can replace the origin rules
+ */
 export function webSocketLayer(rules: () => OriginRules): Layer {
   return async (below, { log, listener, closing, onRefused }) => {
     const { link, address } = below;
@@ -35,7 +38,7 @@ export function webSocketLayer(rules: () => OriginRules): Layer {
   };
 }
 
-/** The MQTT name of what HTTP refused, for the counters. */
+/** Maps the HTTP status of a refused upgrade to the MQTT reason code under which it is counted. */
 function codeOf(status: number): ReasonCode {
   if (status === 403) return Reason.NotAuthorized;
   return status === 431 ? Reason.PacketTooLarge : Reason.ProtocolError;

@@ -11,7 +11,10 @@ const FIN = 0x80;
 const RESERVED = 0x70;
 const MASKED = 0x80;
 
-/** Two bytes, eight of length, four of mask. */
+/**
+ * The size of the longest frame header: two fixed bytes, eight for the length and four for the
+ * mask.
+ */
 const LONGEST_HEADER_BYTES = 14;
 const LONGEST_CONTROL_BYTES = 125;
 
@@ -20,39 +23,39 @@ const NORMAL_CLOSURE = 1000;
 const PROTOCOL_ERROR = 1002;
 const UNSUPPORTED_DATA = 1003;
 
-/** How long the last frame may take to leave before the connection is cut. */
+/** The time allowed for writing the close frame before the socket is closed anyway. */
 const GOODBYE_MS = 1_000;
 
 /**
- * The bytes inside the binary messages of a WebSocket, either side of RFC 6455. Where messages and
- * frames begin and end means nothing to MQTT (MQTT 5 section 6), so payload is passed on as it comes and
- * nothing is collected: a message of any length, in fragments without end, costs the reader's buffer and
- * no more. A text frame ends the connection, and so does every breach of the protocol.
+ * A byte stream over the binary messages of a WebSocket (RFC 6455), as server or client. Message
+ * and frame boundaries mean nothing to MQTT (MQTT 5, section 6), so payload bytes are passed on as
+ * they arrive. A message of any length therefore needs no memory beyond the reader's buffer. A text
+ * frame or any protocol violation closes the connection.
  *
- * Compression is not offered, so every reserved bit is such a breach.
+ * Compression is not offered, so a reserved bit that is set is a violation.
  */
 export class WebSocketLink implements ByteLink {
-  /** What followed the request's head. */
+  /** Bytes that arrived together with the HTTP headers and have not been read yet. */
   #rest: Uint8Array | undefined;
-  /** The header of the frame being read, until it is whole. */
+  /** The buffer that collects the header of the current frame. */
   readonly #header = new Uint8Array(LONGEST_HEADER_BYTES);
   #headerHave = 0;
   #headerNeeds = 2;
   #opcode = 0;
-  /** Payload bytes of the frame still to come. */
+  /** The number of payload bytes of the current frame that have not arrived yet. */
   #remaining = 0;
   #maskAt = 0;
-  /** A message has begun and its last frame has not. */
+  /** True between the first and the last frame of a fragmented message. */
   #inMessage = false;
-  /** The payload of a control frame, until it is whole. */
+  /** The buffer that collects the payload of a control frame. */
   #control: Uint8Array | undefined;
   #controlHave = 0;
   #writing: Promise<void> | undefined;
-  /** The answer to the latest ping, while something else is being written. */
+  /** The pong for the latest ping, held until the current write has finished. */
   #pong: Uint8Array | undefined;
   #closing = false;
 
-  /** @param onRefused told once, when the peer breaks the protocol */
+  /** @param onRefused called once if the peer violates the WebSocket protocol */
   constructor(
     private readonly link: ByteLink,
     rest: Uint8Array,
@@ -85,7 +88,10 @@ export class WebSocketLink implements ByteLink {
     return count;
   }
 
-  /** Takes the frames off `count` bytes of the wire, in place; the payload bytes that are left. */
+  /**
+   * Removes the framing from the first `count` bytes of `buffer`, in place. Returns the number of
+   * payload bytes that remain.
+   */
   #unframe(buffer: Uint8Array, count: number): number {
     let payload = 0;
     for (let at = 0; at < count && !this.#closing;) {
@@ -120,7 +126,10 @@ export class WebSocketLink implements ByteLink {
     this.#maskAt = phase & 3;
   }
 
-  /** The first two bytes of a header say how long it is. */
+  /**
+   * Validates the first two bytes of a frame header and computes the header's full length from
+   * them.
+   */
   #begin(): void {
     const [first, second] = this.#header;
     const length = second & 0x7f;
@@ -175,11 +184,14 @@ export class WebSocketLink implements ByteLink {
     else if (this.#opcode === OPCODE_CLOSE) this.#end(closeCode(control));
   }
 
-  /** Only the latest ping is owed an answer (RFC 6455 section 5.5.3), so one is kept at most. */
+  /**
+   * Sends a pong. Only the latest ping needs a reply (RFC 6455, section 5.5.3), so at most one pong
+   * is queued.
+   */
   #answerPing(payload: Uint8Array): void {
     const pong = frame(this.side, OPCODE_PONG, payload);
     if (this.#writing !== undefined) this.#pong = pong;
-    // A peer that is gone is noticed by whoever reads.
+    // A write error can be ignored here, because the reader also sees that the peer is gone.
     else this.#send(pong).catch(() => {});
   }
 
@@ -189,7 +201,9 @@ export class WebSocketLink implements ByteLink {
     await this.#send(frame(this.side, OPCODE_BINARY, bytes));
   }
 
-  /** Writes a frame and what came up meanwhile. Nothing else is being written. */
+  /**
+   * Writes a frame, and then any pong that was queued meanwhile. No other write may be in progress.
+   */
   #send(bytes: Uint8Array): Promise<void> {
     const writing = this.#sendAll(bytes).finally(() => {
       if (this.#writing === settled) this.#writing = undefined;
@@ -211,18 +225,18 @@ export class WebSocketLink implements ByteLink {
     this.#end(NORMAL_CLOSURE);
   }
 
-  /** The peer broke the protocol, or speaks text. */
+  /** Closes the connection because the peer violated the protocol or sent a text frame. */
   #refuse(code: number): void {
     if (!this.#closing) this.onRefused();
     this.#end(code);
   }
 
-  /** Says a last word where that can be done, and closes. Idempotent. */
+  /** Sends a close frame if possible, and closes the socket. It is safe to call more than once. */
   #end(code: number): void {
     if (this.#closing) return;
     this.#closing = true;
     this.#rest = undefined;
-    // A peer that does not take what was written before would not take this either.
+    // A peer that has not accepted the previous write would not accept a close frame either.
     if (this.#writing !== undefined) {
       this.link.close();
       return;
@@ -238,7 +252,10 @@ export class WebSocketLink implements ByteLink {
   }
 }
 
-/** What a close frame is answered with: its own code, where it has a lawful one. */
+/**
+ * Returns the status code for the reply to a close frame. It echoes the peer's code if that code is
+ * valid.
+ */
 function closeCode(payload: Uint8Array): number {
   if (payload.length === 0) return NORMAL_CLOSURE;
   if (payload.length === 1) return PROTOCOL_ERROR;
@@ -249,7 +266,7 @@ function closeCode(payload: Uint8Array): number {
   return lawful ? code : PROTOCOL_ERROR;
 }
 
-/** One whole message; servers do not mask. */
+/** Encodes a message as a single frame. Only a client masks the payload. */
 function frame(side: "server" | "client", opcode: number, payload: Uint8Array): Uint8Array {
   const { length } = payload;
   const size = length < 126 ? 2 : length < 0x1_0000 ? 4 : 10;
