@@ -3,11 +3,14 @@ import type { PasswordChecker } from "../../auth/password_checker.ts";
 import type { Access, LoginOutcome, SaslCredentials } from "./login.ts";
 import { lapseOf, passwordMark } from "../../auth/login.ts";
 
-/** Logins of one listener: its password file, and whether the name may come in by AMQP at all. */
+/**
+ * Authenticates the clients of one AMQP listener against its password file, and checks that the ACL
+ * lets the user connect by AMQP.
+ */
 export class ListenerLogins implements Access {
   /**
-   * @param listener what is in force at the listener, replaced by a reload
-   * @param mayConnect what the ACL says of `{broker: amqp, allow: [connect]}`
+   * @param listener the listener's authentication settings, which a reload replaces
+   * @param mayConnect returns whether the ACL grants the user `{broker: amqp, allow: [connect]}`
    */
   constructor(
     public listener: ListenerAccess,
@@ -19,7 +22,7 @@ export class ListenerLogins implements Access {
     { user, password, proved }: SaslCredentials,
     gone: () => boolean,
   ): Promise<LoginOutcome> {
-    // PLAIN has no way to offer no name but an empty one.
+    // With SASL PLAIN, an empty user name is the only way to send none.
     const claimed = { proved, user: user === "" ? undefined : user, password };
     const { listener } = this;
     const who = await identify(claimed, listener, this.checker, gone);
@@ -33,7 +36,7 @@ export class ListenerLogins implements Access {
     const lapsed = () =>
       lapseOf({ user: who.user, passwordMark: mark }, this.listener, undefined)?.why ??
         (this.mayConnect(who.user) ? undefined : "the user may no longer connect to AMQP");
-    // A reload may have come while the password was checked.
+    // The configuration may have been reloaded while the password was checked.
     if (lapsed() !== undefined) return { admitted: false, why: "wrong" };
     return { admitted: true, user: who.user, lapsed };
   }

@@ -1,13 +1,17 @@
 import type { Alarm, AlarmListener } from "../alarm.ts";
 
-/** One client under the alarm: told once that it is blocked, and once that it is not, if it asked. */
+/**
+ * Sends connection.blocked to one client when the broker's resource alarm is raised, and
+ * connection.unblocked when it clears. Only clients that advertise support receive them.
+ */
 export class BlockedPublisher implements AlarmListener {
   #asked = false;
   #told = false;
 
   /**
-   * @param tell writes the reason, or undefined for the end of it
-   * @param resume runs when publishes are taken again
+   * @param tell sends connection.blocked with the reason, or connection.unblocked if the reason is
+   *   undefined
+   * @param resume called when publishes are accepted again
    */
   constructor(
     private readonly alarm: Alarm,
@@ -15,7 +19,10 @@ export class BlockedPublisher implements AlarmListener {
     private readonly resume: () => void,
   ) {}
 
-  /** @param asked the client advertised `connection.blocked` */
+  /**
+   * Starts following the alarm.
+   * @param asked true if the client advertised the `connection.blocked` capability
+   */
   join(asked: boolean): void {
     this.#asked = asked;
     this.alarm.add(this);

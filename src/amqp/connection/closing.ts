@@ -9,33 +9,36 @@ import { type Arguments, formOf, type MethodName, readMethod } from "../wire/met
 import type { FieldReader } from "../wire/reader.ts";
 import type { Outbound } from "./outbound.ts";
 
-/** How long a peer has for its close-ok, and how long it may be silent after ours. */
+/**
+ * How long to wait for the client's close-ok, and how long an idle socket stays open after the
+ * broker's close-ok.
+ */
 const CLOSE_OK_MS = 5_000;
 
-/** How long a peer may go on sending after our close-ok. */
+/** How long a client may keep sending after the broker's close-ok. */
 const LONGEST_LINGER_MS = 30_000;
 
-/** The connection that is closed. */
+/** The part of a connection that the close handshake uses. */
 export interface Closable {
   readonly host: VirtualHost;
   readonly user: string;
   readonly outbound: Outbound;
   readonly channels: AmqpChannels;
   write<N extends MethodName>(name: N, args: Arguments<N>): void;
-  /** Whatever kept it from being read does so no longer. */
+  /** Cancels the connection's timers and every wait that pauses reading. */
   stopWaiting(): void;
 }
 
 /**
- * The end of a connection.
+ * The close handshake of an AMQP connection.
  *
  * ```
  * open --exception--> closing --our close--> asked --close-ok, deadline--> ended
  *   '--its close, our close-ok--> lingering <--its close--'                  ^
  *                                     '--it hangs up, deadline---------------'
  * ```
- * A client may have frames in its buffer behind its close. They are read and discarded: a socket that is
- * closed with unread bytes is reset, and the reset takes our close-ok with it.
+ * A client may send more frames after its close. They are read and discarded, because closing a
+ * socket with unread bytes resets it, and the client would then lose the broker's close-ok.
  */
 export class Closing {
   state: "open" | "closing" | "asked" | "lingering" | "ended" = "open";
@@ -44,7 +47,10 @@ export class Closing {
 
   constructor(private readonly connection: Closable, private readonly link: ByteLink) {}
 
-  /** Commits what was published and settled, then answers. */
+  /**
+   * Handles the client's connection.close: commits its publishes and acknowledgements, and then
+   * sends close-ok.
+   */
   async byClient(): Promise<void> {
     const { host, channels, user } = this.connection;
     await channels.finished();
@@ -52,7 +58,7 @@ export class Closing {
     try {
       await host.everythingSettled();
     } catch (error) {
-      // A close-ok would say that they are gone.
+      // Send no close-ok, which would tell the client that its acknowledgements are stored.
       host.log.warn("closed an AMQP connection whose settled messages could not be stored", {
         user,
         error: errorText(error),
@@ -63,7 +69,10 @@ export class Closing {
     if (this.state !== "ended") this.#linger();
   }
 
-  /** Nothing more is taken; what was published is settled and confirmed, then our close leaves. */
+  /**
+   * Closes the connection because of an error. It stops handling frames, finishes and confirms the
+   * earlier publishes, and then sends connection.close.
+   */
   async byException(refusal: AmqpRefusal, method: MethodName | undefined): Promise<void> {
     const { channels } = this.connection;
     this.#enter("closing");
@@ -77,7 +86,9 @@ export class Closing {
     this.connection.write("connection.close", close);
   }
 
-  /** A method on channel 0 after an exception: nothing counts but the end. */
+  /**
+   * Handles a method on channel 0 while closing. Everything except close and close-ok is ignored.
+   */
   method(reader: FieldReader): void {
     try {
       const { method } = readMethod(reader);
@@ -97,20 +108,20 @@ export class Closing {
     this.#enter("lingering");
   }
 
-  /** Bytes came in. */
+  /** Extends the linger timeout when more bytes arrive, up to its maximum. */
   heard(): void {
     if (this.state !== "lingering") return;
     if (this.connection.host.clock.monotonic() < this.#lingersUntil) this.#enter("lingering");
   }
 
-  /** Flushes what is written, then closes the socket. */
+  /** Flushes the buffered output and then closes the socket. */
   end(): void {
     if (this.state === "ended") return;
     this.#enter("ended");
     void this.connection.outbound.flushed().then(() => this.cut());
   }
 
-  /** Closes at once, without a word. */
+  /** Closes the socket immediately, without sending anything. */
   cut(): void {
     this.state = "ended";
     this.#deadline?.cancel();

@@ -29,11 +29,17 @@ import {
 import { FieldReader } from "../wire/reader.ts";
 import type { FieldTable } from "../wire/table.ts";
 
-/** Unfinished contents of one connection: two of the largest at once, or many small ones. */
+/**
+ * The partly received messages of one connection may together take twice the maximum message size,
+ * or 16 MiB if that is more.
+ */
 const LARGEST_CONTENTS_AT_ONCE = 2;
 const LEAST_PARTIAL_BYTES = 16 * 1024 * 1024;
 
-/** What a pause waits for; the frame that met it is done first when it is over. */
+/**
+ * A basic.publish that arrived while publishing was blocked. It is handled first when reading
+ * resumes.
+ */
 interface Held {
   readonly channel: AmqpChannel;
   readonly method: Method;
@@ -41,9 +47,9 @@ interface Held {
 }
 
 /**
- * One AMQP connection: whose frame is whose business, and what keeps it from being read.
- * What publishes wait for does not stop the reading, up to a bound; what stops it is an alarm, a full
- * provider, a peer that does not read, and the socket itself.
+ * One AMQP connection. It dispatches each frame to the handshake or a channel, and applies
+ * backpressure. Reading continues while publishes wait for storage, up to a limit. It pauses for a
+ * resource alarm, a rate limit, an overloaded provider, or a client that does not read its output.
  */
 export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEvents, Closable {
   readonly host: VirtualHost;
@@ -62,20 +68,20 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   readonly #reader = new FieldReader();
   readonly channels: AmqpChannels;
   readonly #intake: Intake;
-  /** The method that an exception of the frame at hand names. */
+  /** The method to name in connection.close if the current frame causes an error. */
   #offender: MethodName | undefined;
-  /** What runs before the next frame is decoded: a login, a close. */
+  /** A login or a close that must finish before the next frame is decoded. */
   #busy: Promise<void> | undefined;
   #held: Held | undefined;
   readonly #blocked: BlockedPublisher;
-  /** It is not read because it does not read. */
+  /** True while reading is paused because the client does not read its output. */
   #waitsForRoom = false;
   #heartbeats: Heartbeats | undefined;
   #pace: PublishPace | undefined;
-  /** It got as far as open-ok. */
+  /** True once connection.open-ok has been sent. */
   #opened = false;
   #closed!: () => void;
-  /** Resolves when the connection is gone. */
+  /** Resolves when the connection has closed. */
   readonly closed = new Promise<void>((resolve) => this.#closed = resolve);
 
   constructor(
@@ -99,7 +105,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
       context.outboundHighWater,
       {
         room: () => this.channels.wake(),
-        // Nothing is read meanwhile: what the peer takes is the life it shows.
+        // Heartbeats cannot be read during this pause, so a completed write counts as one.
         taken: () => this.#waitsForRoom && this.#heartbeats?.heard(),
         failed: () => this.cut(),
       },
@@ -128,7 +134,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
 
   // ------------------------------------------------------------------------------------------ reading
 
-  /** Serves the connection until it ends. Never rejects. */
+  /** Serves the connection until it ends. The promise never rejects. */
   async run(): Promise<void> {
     try {
       await this.#inbound.run();
@@ -255,7 +261,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     if (method.method === "channel.open") return this.channels.open(number);
     const channel = this.channels.get(number, method.method);
     if (method.method === "basic.publish" && !this.#admitsPublish()) {
-      // Read up to here and no further until publishes are taken again.
+      // Pause reading at this frame until publishes are accepted again.
       this.#held = { channel, method, bytes };
     } else channel.method(method, bytes);
   }
@@ -276,12 +282,12 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     }
     if (formOf(name).from === "server") this.#invalid(`${name} is not a method of clients`);
     if (!this.#opened) this.#isBusy(this.#handshake.method(method));
-    // It renews a token that would expire, and no login here does.
+    // This method renews an expiring token. No login here expires, so there is nothing to do.
     else if (name === "connection.update-secret") this.write("connection.update-secret-ok", {});
     else throw new WireFault(Reply.ChannelError, `${name} on an open connection`);
   }
 
-  /** No frame is decoded until `work` settled. */
+  /** Pauses decoding until `work` has finished. */
   #isBusy(work: Promise<void> | undefined): void {
     this.#busy = work?.finally(() => this.#busy = undefined);
   }
@@ -355,12 +361,16 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
 
   // ------------------------------------------------------------------------------------------ closing
 
-  /** An exception of the connection. */
+  /**
+   * Raises a connection exception: logs the error and starts closing the connection with its reply
+   * code.
+   */
   raise(refusal: AmqpRefusal, method: MethodName | undefined): void {
     if (!this.#running) return;
     const text = replyText(refusal);
     this.host.counters.refused.add(refusal.code);
-    // A refused login is kept already, since not every client is told of it.
+    // `refusedLogin` has already recorded a refused login, because not every client gets an
+    // exception for it.
     if (this.#opened || refusal.code !== Reply.AccessRefused) {
       this.host.refusals.add(this, refusal, method);
     }
@@ -393,19 +403,22 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     this.raise(refuse(Reply.InternalError, "internal error"), undefined);
   }
 
-  /** The broker stops, or the login is withdrawn: the client is told, and has a moment to answer. */
+  /**
+   * Closes the connection because the broker is stopping or the login is no longer valid. The
+   * client gets connection.close and a short time to reply.
+   */
   stop(why = "the broker is stopping"): void {
     if (this.#closing.state === "lingering") this.#closing.end();
     else if (!this.over) this.cut();
     else this.raise(refuse(Reply.ConnectionForced, why), undefined);
   }
 
-  /** Closes at once, without a word. */
+  /** Closes the socket immediately, without sending anything. */
   cut(): void {
     this.#closing.cut();
   }
 
-  /** The reading is over. */
+  /** Releases the connection's channels and unsent deliveries after reading has ended. */
   #finish(): void {
     this.#closing.end();
     this.channels.end();

@@ -5,7 +5,7 @@ import type { Rates } from "./publish_pace.ts";
 import type { TuneOffer } from "./tuning.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 
-/** What a listener gives to all of its connections. */
+/** The dependencies and limits that all connections of one AMQP listener share. */
 export interface AmqpConnectionContext {
   readonly host: VirtualHost;
   readonly publishing: Publishing;

@@ -16,20 +16,26 @@ import type { Arguments, Method, MethodName, MethodOf } from "../wire/methods.ts
 import { encodeText } from "../wire/text.ts";
 import { EMPTY_TABLE } from "../wire/table.ts";
 
-/** How long a wrong password waits for its end where the client cannot be told. */
+/**
+ * The delay before closing the socket after a wrong password, for a client that does not support
+ * `authentication_failure_close`.
+ */
 const WRONG_PASSWORD_MS = 1_000;
 
-/** What a connection does for its handshake. */
+/** The part of a connection that the handshake uses. */
 export interface HandshakeEvents {
   write<N extends MethodName>(name: N, args: Arguments<N>): void;
   raise(refusal: AmqpRefusal, method: MethodName): void;
-  /** Closes without a word. */
+  /** Closes the socket without sending anything. */
   cut(): void;
-  /** The connection is over, or on its way: nothing more is said. */
+  /**
+   * True if the connection is already open, closing or closed. The handshake then sends nothing
+   * more.
+   */
   readonly over: boolean;
   tuned(tuned: TuneOffer): void;
   refusedLogin(user: string, why: string, detail: string): void;
-  /** open was accepted; open-ok is written. */
+  /** Called after connection.open was accepted and open-ok was written. */
   opened(): void;
 }
 
@@ -37,13 +43,14 @@ export interface HandshakeOptions {
   readonly access: Access;
   readonly offer: TuneOffer;
   readonly vhost: string;
-  /** The name a certificate proved. */
+  /** The user name from the client's verified certificate, if any. */
   readonly proved: string | undefined;
   readonly timers: Timers;
 }
 
 /**
- * The start of a connection (4.1); a step out of order is 504.
+ * The opening handshake of an AMQP connection (section 4.1). A method that arrives out of order
+ * causes error 504.
  *
  * ```
  * header --8 bytes--> starting --start-ok--> (login) --> tuning --tune-ok--> opening --open--> over
@@ -53,9 +60,9 @@ export interface HandshakeOptions {
 export class Handshake {
   #state: "header" | "starting" | "login" | "tuning" | "opening" = "header";
   user = "";
-  /** The name it gave, whether or not the listener checks it. */
+  /** The user name that the client sent, even if the listener does not authenticate it. */
   givenUser = "";
-  /** What the client calls itself. */
+  /** The connection name or product name from the client's properties. */
   name = "";
   clientProperties = EMPTY_TABLE;
   capabilities: Capabilities = NO_CAPABILITIES;
@@ -65,7 +72,7 @@ export class Handshake {
     private readonly events: HandshakeEvents,
   ) {}
 
-  /** The protocol header was ours. */
+  /** Sends connection.start. Call it after a valid protocol header. */
   greet(): void {
     this.#state = "starting";
     this.events.write("connection.start", {
@@ -77,7 +84,11 @@ export class Handshake {
     });
   }
 
-  /** A method before open-ok. A promise: nothing is decoded until it settled. @throws WireFault */
+  /**
+   * Handles a method that arrives before open-ok. If it returns a promise, no frame may be decoded
+   * until that promise settles.
+   * @throws WireFault if the method is out of order
+   */
   method(method: Method): Promise<void> | undefined {
     const { method: name } = method;
     if (name === "connection.start-ok" && this.#state === "starting") return this.#logIn(method);

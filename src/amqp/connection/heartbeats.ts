@@ -2,21 +2,24 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
 
 export interface HeartbeatEvents {
-  /** Monotonic ms of the last write. */
+  /** Returns the monotonic time of the last socket write, in milliseconds. */
   lastWriteAt(): number;
   send(): void;
-  /** Nothing was heard for twice the interval. */
+  /** Called when the client has sent nothing for twice the heartbeat interval. */
   silent(): void;
 }
 
-/** Heartbeats of one connection: ours when we were silent, theirs when they were. */
+/**
+ * Sends a heartbeat when the broker has written nothing for half the interval, and detects a client
+ * that has stopped sending.
+ */
 export class Heartbeats {
   readonly #intervalMs: number;
   #heardAt: number;
   #paused = false;
   #timer: Timer | undefined;
 
-  /** @param seconds the interval agreed on, above 0 */
+  /** @param seconds the negotiated heartbeat interval, which must be above 0 */
   constructor(
     seconds: number,
     private readonly clock: Clock,
@@ -28,22 +31,22 @@ export class Heartbeats {
     this.#arm(this.#intervalMs / 2);
   }
 
-  /** An octet came in. */
+  /** Records that bytes have arrived from the client. */
   heard(): void {
     this.#heardAt = this.clock.monotonic();
     this.#paused = false;
   }
 
-  /** The connection is not read: its silence says nothing. */
+  /** Suspends the client's timeout while the broker does not read the connection. */
   pause(): void {
     this.#paused = true;
   }
 
   #arm(delayMs: number): void {
-    this.#timer = this.timers.after(delayMs, () => this.#look());
+    this.#timer = this.timers.after(delayMs, () => this.#check());
   }
 
-  #look(): void {
+  #check(): void {
     const now = this.clock.monotonic();
     if (!this.#paused && now - this.#heardAt >= this.#intervalMs * 2) return this.events.silent();
     const half = this.#intervalMs / 2;

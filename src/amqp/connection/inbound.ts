@@ -3,30 +3,38 @@ import { ReadBuffer } from "./read_buffer.ts";
 import { WireFault } from "../wire/fault.ts";
 import { FRAME_END, FrameDecoder, type FrameSink, WrongProtocol } from "../wire/frames.ts";
 
-/** What a connection does with what is read, and what keeps it from being read. */
+/**
+ * The callbacks through which the read loop passes frames to a connection and learns when to pause.
+ */
 export interface FrameConsumer extends FrameSink {
-  /** Nothing more is looked at. */
+  /** True once the connection has ended. No more frames are handled then. */
   readonly ended: boolean;
-  /** Something came in. */
+  /** Called when bytes have arrived, and when a pause in reading ends. */
   heard(): void;
-  /** It is not read for a while: its silence says nothing. */
+  /** Called when reading pauses, so that the heartbeat timeout can be suspended. */
   resting(): void;
-  /** What the next frame waits for; undefined when it may be decoded. Asked again after each wait. */
+  /**
+   * Returns a promise to wait for before the next frame, or undefined if decoding may continue. It
+   * is called again after each wait.
+   */
   beforeNextFrame(): Promise<void> | undefined;
-  /** Does what was put off until that. */
+  /** Handles the frame that was postponed when decoding paused. */
   goOn(): void;
-  /** What the next read waits for; undefined when there is room. Asked again after each wait. */
+  /**
+   * Returns a promise to wait for before the next socket read, or undefined if reading may
+   * continue. It is called again after each wait.
+   */
   beforeNextRead(): Promise<void> | undefined;
-  /** Frames cannot be told apart any more. */
+  /** Called after a framing error, when the boundaries of later frames can no longer be found. */
   undecodable(fault: WireFault): void;
   wrongProtocol(): void;
-  /** The last thing a peer said whose frames could not be told apart was connection.close-ok. */
+  /** Called if, after a framing error, the received bytes end with connection.close-ok. */
   closeOk(): void;
 }
 
 /**
- * What comes in on one connection: a read is decoded where it lies, frame by frame, and the next read
- * waits until all of its frames are done with and there is room for more.
+ * The read loop of one AMQP connection. It decodes each read in place, frame by frame. The next
+ * read waits until all those frames are handled and backpressure allows more.
  */
 export class Inbound {
   readonly #decoder: FrameDecoder;
@@ -39,12 +47,12 @@ export class Inbound {
     this.#decoder = new FrameDecoder(reading);
   }
 
-  /** The largest frame of the peer, known after tuning. */
+  /** Sets the maximum size of incoming frames, which is negotiated during tuning. */
   set maximumPayload(bytes: number) {
     this.#decoder.maximumPayload = bytes;
   }
 
-  /** Reads until the connection ended. */
+  /** Reads until the connection ends. */
   async run(): Promise<void> {
     const buffer = new ReadBuffer();
     const { reading } = this;
@@ -93,7 +101,10 @@ export class Inbound {
   }
 }
 
-/** connection.close-ok as the last frame of what was read: the answer of a peer we cannot follow. */
+/**
+ * The encoded connection.close-ok frame. After a framing error, it is recognized by comparing the
+ * last bytes of a read.
+ */
 const CLOSE_OK = Uint8Array.of(1, 0, 0, 0, 0, 0, 4, 0, 10, 0, 51, FRAME_END);
 
 function endsWithCloseOk(bytes: Uint8Array, count: number): boolean {

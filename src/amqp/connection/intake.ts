@@ -1,12 +1,15 @@
 import type { Provider } from "../../storage/contract.ts";
 
-/** Publishes and methods of one connection that may wait for a store, in batches of `publish_batch`. */
+/**
+ * The number of publishes and methods of one connection that may wait for storage, as a multiple of
+ * `publish_batch`.
+ */
 const WAITING_BATCHES = 4;
 const WAITING_BYTES = 8 * 1024 * 1024;
 
 /**
- * How much of what was read waits for the stores, and whoever waits for that to be less: past the bound
- * a connection is read no further.
+ * Counts the operations and bytes of one connection that wait for storage, and pauses reading when
+ * they reach the limit.
  */
 export class Intake {
   #steps = 0;
@@ -23,8 +26,8 @@ export class Intake {
   }
 
   /**
-   * Resolves when less waits, or when the provider accepts again what it was too full for; undefined
-   * when more may be read.
+   * Returns undefined if the connection may be read. Otherwise returns a promise that resolves when
+   * less work is waiting, or when the overloaded provider accepts writes again.
    */
   untilRoom(publishing: { saturated: boolean }, provider: Provider): Promise<void> | undefined {
     if (publishing.saturated && this.#steps > 0) {
@@ -37,14 +40,14 @@ export class Intake {
     return this.#full ? this.paused() : undefined;
   }
 
-  /** More or, with negative figures, less waits. */
+  /** Adds operations and bytes to the waiting work. Negative values remove them. */
   waits(steps: number, bytes: number): void {
     this.#steps += steps;
     this.#bytes += bytes;
     if (steps < 0 && !this.#full) this.wake();
   }
 
-  /** Resolves at the next `wake`. One waits at a time. */
+  /** Resolves at the next call of `wake`. Only one caller may wait at a time. */
   paused(): Promise<void> {
     return new Promise((resolve) => this.#resume = resolve);
   }

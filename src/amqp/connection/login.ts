@@ -5,33 +5,48 @@ import { WireFault } from "../wire/fault.ts";
 import { type FieldTable, type FieldValue, readValue, textOf } from "../wire/table.ts";
 import { decodeText } from "../wire/text.ts";
 
-/** The SASL mechanisms. */
+/** The SASL mechanisms that the broker offers. */
 export const MECHANISMS = ["PLAIN", "AMQPLAIN"];
 
 export interface SaslCredentials {
   readonly user: string;
   readonly password: Uint8Array;
-  /** The name that a verified certificate proved; it stands above what was typed. */
+  /**
+   * The user name from a verified client certificate. It takes precedence over the name that the
+   * client sent.
+   */
   readonly proved?: string;
 }
 
-/** Why a login does not come in: a wrong password is one thing to a client, being denied another. */
+/**
+ * The result of a login. A refusal includes its cause, because a client gets different replies for
+ * a wrong password and for a denied user.
+ */
 export type LoginOutcome =
   | {
     readonly admitted: true;
     readonly user: string;
-    /** Asked after a reload: why the login would be refused now. */
+    /**
+     * Called after a reload. Returns the reason why the login would now be refused, or undefined if
+     * it is still valid.
+     */
     readonly lapsed?: () => string | undefined;
   }
   | { readonly admitted: false; readonly why: "wrong" | "denied" | "busy" };
 
-/** Who may log in here and publish what; what stands behind it is no business of this module. */
+/** Authenticates AMQP clients. The implementation decides where users and permissions come from. */
 export interface Access {
-  /** `gone` is asked before work is done for nobody. */
+  /**
+   * Checks the credentials. It calls `gone` to avoid costly work for a client that has already
+   * disconnected.
+   */
   login(credentials: SaslCredentials, gone: () => boolean): Promise<LoginOutcome>;
 }
 
-/** The credentials of a start-ok, or why there are none. */
+/**
+ * Extracts the credentials from connection.start-ok. Returns a refusal if the mechanism is
+ * unsupported or the response is malformed.
+ */
 export function credentialsOf(
   { mechanism, response }: MethodOf<"connection.start-ok">,
 ): SaslCredentials | AmqpRefusal {
@@ -55,7 +70,7 @@ export function credentialsOf(
   return { user, password: response.slice(second + 1) };
 }
 
-/** The response of AMQPLAIN is a field table without its length. */
+/** Parses an AMQPLAIN response, which is a field table without a length prefix. */
 function tableCredentials(response: Uint8Array): SaslCredentials | AmqpRefusal {
   const fields = new Map<string, FieldValue>();
   const reader = readerOf(response);
@@ -71,7 +86,7 @@ function tableCredentials(response: Uint8Array): SaslCredentials | AmqpRefusal {
   return refuse(Reply.SyntaxError, "the response of AMQPLAIN lacks LOGIN or PASSWORD");
 }
 
-/** What a client says it understands. */
+/** The protocol extensions that a client advertises in its properties. */
 export interface Capabilities {
   readonly authenticationFailureClose: boolean;
   readonly consumerCancelNotify: boolean;
@@ -98,7 +113,10 @@ export function capabilitiesOf(properties: FieldTable): Capabilities {
   };
 }
 
-/** A client's own name for itself, for logs; empty for none. */
+/**
+ * Returns the client's connection name or product name for the log, or an empty string if it sent
+ * neither.
+ */
 export function clientName(properties: FieldTable): string {
   return textOf(properties.get("connection_name")) ?? textOf(properties.get("product")) ?? "";
 }

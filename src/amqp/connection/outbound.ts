@@ -5,26 +5,29 @@ import { SocketWriter, type WriteEvents } from "../../listeners/socket_writer.ts
 import { Unwritten } from "./unwritten.ts";
 import { FrameWriter } from "../wire/frame_writer.ts";
 
-/** A channel that collects confirms until the next write. */
+/** A channel that batches its publisher confirms until the next socket write. */
 export interface Confirming {
   flushConfirms(): void;
 }
 
 export interface OutboundEvents {
-  /** There is room again for whoever found `congested`. */
+  /**
+   * Called when the buffered output falls below the high-water mark after the connection was
+   * congested.
+   */
   room(): void;
-  /** The peer took something. */
+  /** Called after the socket has accepted a write. */
   taken(): void;
-  /** The peer is gone. Runs once. */
+  /** Called once, when a write to the socket has failed. */
   failed(): void;
 }
 
-/** High waters at which what would cause more bytes waits until they are fewer. */
+/** Reading pauses when the buffered output reaches this multiple of the high-water mark. */
 const FULL_AT = 2;
 
 /**
- * What leaves on one connection, and what waits for its leaving: confirms that are merged until then,
- * deliveries that need no acknowledgement, and consumers of a socket that has enough.
+ * The output of one AMQP connection. It flushes batched confirms before each write, settles no-ack
+ * deliveries once they are written, and applies backpressure when the client reads slowly.
  */
 export class Outbound implements WriteEvents {
   readonly frames = new FrameWriter();
@@ -47,7 +50,7 @@ export class Outbound implements WriteEvents {
     this.lastWriteAt = clock.monotonic();
   }
 
-  /** More bytes wait for the socket than `broker.amqp.outbound_high_water`. */
+  /** True if the buffered output has reached `broker.amqp.outbound_high_water`. */
   get congested(): boolean {
     if (this.#socket.buffered < this.highWater) return false;
     this.#starved = true;
@@ -55,8 +58,9 @@ export class Outbound implements WriteEvents {
   }
 
   /**
-   * Resolves when the peer has taken enough for whatever makes more for it: replies, returns, what
-   * basic.get asks for. Undefined when it has. Consumers stop before that, at `congested`.
+   * Returns undefined if there is space for more replies, returns and basic.get results. Otherwise
+   * returns a promise that resolves when the client has read enough. Consumers stop earlier, at
+   * `congested`.
    */
   untilRoom(): Promise<void> | undefined {
     if (this.#socket.buffered < this.highWater * FULL_AT || this.#stopped) return undefined;
@@ -64,28 +68,28 @@ export class Outbound implements WriteEvents {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  /** What was written leaves at the end of the turn. */
+  /** Schedules a socket write. Call it after adding frames to `frames`. */
   schedule(): void {
     this.#socket.schedule();
   }
 
-  /** The channel has confirms to flush before the next write. */
+  /** Registers a channel whose confirms must be flushed before the next write. */
   confirmsWait(channel: Confirming): void {
     this.#confirming.push(channel);
     this.#socket.schedule();
   }
 
-  /** A delivery that needs no acknowledgement: settled once it is written. */
+  /** Settles a delivery to a no-ack consumer once it has been written to the socket. */
   settleWhenWritten(item: QueueItem): void {
     this.#unwritten.add(item, this.#socket.written + this.#socket.buffered);
   }
 
-  /** Resolves once everything was written, or nothing is written any more. */
+  /** Resolves when all output has been written, or when writing has stopped. */
   flushed(): Promise<void> {
     return this.#socket.flushed();
   }
 
-  /** Nothing is written any more. */
+  /** Stops writing to the socket and wakes the callers that wait for space. */
   stop(): void {
     this.#stopped = true;
     this.#socket.stop();
@@ -98,7 +102,7 @@ export class Outbound implements WriteEvents {
     for (const resolve of waiting) resolve();
   }
 
-  /** What never left goes back where it was. */
+  /** Requeues the no-ack deliveries that were never written to the socket. */
   giveBackUnwritten(): void {
     for (const item of this.#unwritten.all()) item.source.requeue([item]);
   }

@@ -4,19 +4,22 @@ import { slowedPublisher } from "../../broker/refusals/refusing.ts";
 import type { Log } from "../../platform/log.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
 
-/** What the broker knows of rates, for all protocols. */
+/** The publish rate limits and budgets that MQTT and AMQP share. */
 export interface Rates {
   readonly access: AccessControl;
   readonly budgets: PublishBudgets;
 }
 
-/** `publish_rate` and `publish_bytes` of one connection: a publish waits for the budget of its user. */
+/**
+ * Enforces `publish_rate` and `publish_bytes` on one connection by delaying a publish until its
+ * user's budget allows it.
+ */
 export class PublishPace {
   readonly #login: ClientAccess;
-  /** Undefined until the first wait. */
+  /** The timer that ends the current delay. It is undefined until the first delay. */
   #timer: Timer | undefined;
 
-  /** `resume` runs when a publish that had to wait may ask again. */
+  /** `resume` is called when a delayed publish may be tried again. */
   constructor(
     private readonly rates: Rates,
     user: string,
@@ -26,7 +29,7 @@ export class PublishPace {
     this.#login = rates.access.client(user, "");
   }
 
-  /** Takes one publish from the budget; false when it has to wait. */
+  /** Charges one publish to the user's budget. Returns false if the publish must wait. */
   admits(): boolean {
     const over = this.rates.budgets.take(this.#login, this.#login.rates, 0);
     if (over === undefined) return true;
@@ -36,7 +39,7 @@ export class PublishPace {
     return false;
   }
 
-  /** Bytes of a body have come, which the next publish waits for. */
+  /** Charges received body bytes to the user's budget, which may delay the next publish. */
   read(bytes: number): void {
     this.rates.budgets.owe(this.#login, this.#login.rates, bytes);
   }

@@ -1,20 +1,25 @@
-/** An idle connection holds this much; it grows after a read that filled it. */
+/**
+ * The initial buffer size, which is all that an idle connection holds. The buffer grows after a
+ * read fills it.
+ */
 const SMALLEST_BYTES = 512;
 /**
- * No more than the event loop gives one connection at a time: what was read is decoded and routed in one go,
- * and 64 KiB of declares took it long enough that everybody else waited for a second.
+ * The maximum size of one read. A read is decoded and routed without yielding, and with 64 KiB of
+ * declarations that made other connections wait for a second.
  */
 const LARGEST_BYTES = 16 * 1024;
 
-/** Reads in a row that used a sixteenth of the buffer or less, after which a smaller one will do. */
+/** The buffer shrinks after this many reads in a row that each used at most a sixteenth of it. */
 const SMALL_READS = 64;
 
-/** The memory one connection reads into; what was read is done with before the next read. */
+/**
+ * The read buffer of one connection. Each read is fully handled before the next one overwrites it.
+ */
 export class ReadBuffer {
   bytes = new Uint8Array(SMALLEST_BYTES);
   #smallReads = 0;
 
-  /** `count` bytes were read into it, and are done with. */
+  /** Grows or shrinks the buffer if needed, after a read of `count` bytes has been handled. */
   used(count: number): void {
     const size = this.bytes.length;
     this.#smallReads = count * 16 <= size ? this.#smallReads + 1 : 0;

@@ -4,15 +4,18 @@ import type { FieldTable, FieldValue } from "../wire/table.ts";
 import { textField } from "../wire/table.ts";
 import type { MethodOf } from "../wire/methods.ts";
 
-/** What a listener offers in connection.tune. */
+/** The limits that a listener offers in connection.tune. */
 export interface TuneOffer {
   readonly channelMax: number;
   readonly frameMax: number;
-  /** Seconds; 0 for none. */
+  /** The heartbeat interval in seconds. 0 disables heartbeats. */
   readonly heartbeat: number;
 }
 
-/** What client and server agree on, or why they do not. */
+/**
+ * Returns the limits negotiated from the broker's offer and the client's tune-ok, or a refusal if
+ * the client's values are not allowed.
+ */
 export function agree(
   offer: TuneOffer,
   { channelMax, frameMax, heartbeat }: MethodOf<"connection.tune-ok">,
@@ -39,12 +42,13 @@ export function agree(
   };
 }
 
-/** The RabbitMQ whose behaviour clients are to expect. */
+/** The RabbitMQ version that the broker reports to clients, and whose behaviour it follows. */
 export const RABBITMQ_VERSION = "3.13.0";
 
 /**
- * What we tell of ourselves. Clients decide by `product` and `version`: Celery raises its prefetch as it
- * must only for a RabbitMQ from 3.3 on. So the real ones stand in `platform` and `information`.
+ * Returns the server properties for connection.start. `product` and `version` name RabbitMQ because
+ * clients depend on them: Celery raises its prefetch count correctly only for RabbitMQ 3.3 or
+ * later. saguin's own name and version are in `platform` and `information`.
  */
 export function serverProperties(version: string): FieldTable {
   const on: FieldValue = { type: "t", value: true };

@@ -1,16 +1,16 @@
 import { Fifo } from "../../platform/fifo.ts";
 import type { QueueItem } from "../queues/source.ts";
 
-/** Deliveries that need no acknowledgement, until the socket has taken them. */
+/** Holds deliveries to no-ack consumers until they have been written to the socket. */
 export class Unwritten {
   readonly #items = new Fifo<{ readonly item: QueueItem; readonly position: number }>();
 
-  /** @param position the count of bytes written once the delivery has left */
+  /** @param position the connection's total of written bytes at which this delivery is complete */
   add(item: QueueItem, position: number): void {
     this.#items.push({ item, position });
   }
 
-  /** Those that have left by now. */
+  /** Removes and yields the deliveries that are complete once `written` bytes have been written. */
   *upTo(written: number): Iterable<QueueItem> {
     for (let next = this.#items.peek(); next !== undefined; next = this.#items.peek()) {
       if (next.position > written) return;
@@ -19,7 +19,7 @@ export class Unwritten {
     }
   }
 
-  /** Those that never left. */
+  /** Removes and yields all remaining deliveries, which were never written. */
   *all(): Iterable<QueueItem> {
     yield* this.upTo(Infinity);
   }

@@ -1,6 +1,9 @@
 import type { ReplyCode } from "../reply.ts";
 
-/** Bytes that no rule of the wire allows. Thrown inside this folder and by what decodes with it. */
+/**
+ * The error for received bytes that violate the AMQP encoding. The decoders in this folder and
+ * their callers throw it.
+ */
 export class WireFault extends Error {
   constructor(readonly code: ReplyCode, readonly detail: string) {
     super(detail);

@@ -7,18 +7,21 @@ import { type Arguments, formOf, type MethodForm, type MethodName } from "./meth
 import { encodeTable, type FieldTable } from "./table.ts";
 import { writeText } from "./text.ts";
 
-/** A body from this size on is sent from where it lies, not copied. */
+/** A body of this size or more is sent from its own memory, without a copy into the output page. */
 const SHARED_BODY_BYTES = 32 * 1024;
 
-/** Frame header, class and method id, end octet. */
+/**
+ * The size of a method frame without arguments: the frame header, the class and method ids, and the
+ * end byte.
+ */
 const METHOD_OVERHEAD_BYTES = FRAME_OVERHEAD_BYTES + 4;
 
-/** Content header without properties: class, weight, body size. */
+/** The size of a content header without properties: the class id, the weight and the body size. */
 const HEADER_FIXED_BYTES = 12;
 
 const BASIC = 60;
 
-/** The most bytes a short string of this text can take, its length octet included. */
+/** Returns the maximum encoded size of `text` as a short string, including the length byte. */
 function shortRoom(text: string): number {
   return 1 + text.length * 3;
 }
@@ -28,19 +31,24 @@ function writeLongLong(output: OutputBuffer, value: number): void {
   output.uint32(value >>> 0);
 }
 
-/** Writes frames for one peer, whole, in the order of the calls. */
+/**
+ * Encodes the outgoing frames of one connection into its output buffer, in the order of the calls.
+ */
 export class FrameWriter {
   /** The encoded frames. The first page is small, since most connections write little at a time. */
   readonly output = new OutputBuffer(sharedPages, SMALLEST_PAGE_BYTES);
-  /** Largest frame the peer takes; known after tuning. */
+  /** The maximum frame size that the client accepts. It is updated after connection.tune-ok. */
   frameMax = FRAME_MIN_BYTES;
 
-  /** Bytes written and not yet taken. */
+  /** The number of encoded bytes that the socket writer has not taken yet. */
   get length(): number {
     return this.output.length;
   }
 
-  /** What a peer that speaks another protocol is told before the close (4.2.2). */
+  /**
+   * Writes the AMQP 0-9-1 protocol header, which a client of another protocol receives before it is
+   * disconnected (section 4.2.2).
+   */
   protocolHeader(): void {
     this.output.reserve(PROTOCOL_HEADER.length);
     this.output.copy(PROTOCOL_HEADER);
@@ -51,7 +59,10 @@ export class FrameWriter {
     this.#end(this.#begin(FrameType.Heartbeat, 0));
   }
 
-  /** Any method. @throws RangeError for a text that fits no short string */
+  /**
+   * Writes a frame for any method.
+   * @throws RangeError if a short-string argument is longer than 255 bytes
+   */
   method<N extends MethodName>(channel: number, name: N, args: Arguments<N>): void {
     const form = formOf(name);
     const values = args as unknown as Record<string, unknown>;
@@ -116,7 +127,10 @@ export class FrameWriter {
 
   // -------------------------------------------------------------------------- methods with content
 
-  /** basic.deliver and the message; by hand, since it is written for every delivery. */
+  /**
+   * Writes basic.deliver followed by the message. It is encoded by hand for speed, since it runs
+   * for every delivery.
+   */
   deliver(
     channel: number,
     consumerTag: string,
@@ -142,7 +156,7 @@ export class FrameWriter {
     this.#content(channel, message);
   }
 
-  /** basic.get-ok and the message. */
+  /** Writes basic.get-ok followed by the message. */
   getOk(
     channel: number,
     deliveryTag: number,
@@ -162,7 +176,7 @@ export class FrameWriter {
     this.#content(channel, message);
   }
 
-  /** basic.return and the message. */
+  /** Writes basic.return followed by the message. */
   return(channel: number, replyCode: number, replyText: string, message: AmqpMessage): void {
     const { exchange, routingKey } = message;
     this.method(channel, "basic.return", { replyCode, replyText, exchange, routingKey });
@@ -170,7 +184,10 @@ export class FrameWriter {
     this.#content(channel, message);
   }
 
-  /** Header frame and body frames; `contentRoom` was reserved. */
+  /**
+   * Writes the content header frame and the body frames. The caller must have reserved
+   * `contentRoom(message)` bytes.
+   */
   #content(channel: number, message: AmqpMessage): void {
     const { output } = this;
     const { content, propertyBytes } = message;
@@ -222,7 +239,10 @@ export class FrameWriter {
     output.at += length;
   }
 
-  /** Writes a frame header without its size; answers where the frame begins. */
+  /**
+   * Writes a frame header and returns the index at which the frame starts. `#end` fills in the
+   * size.
+   */
   #begin(type: number, channel: number): number {
     const { output } = this;
     const start = output.at;
@@ -242,7 +262,10 @@ export class FrameWriter {
   }
 }
 
-/** Room for header frame and body; a body that is shared or split takes its own. */
+/**
+ * Returns the bytes to reserve for a message's header frame and body. A body that is large or split
+ * into frames reserves its space later.
+ */
 function contentRoom(message: AmqpMessage): number {
   const size = bodyBytes(message);
   return FRAME_OVERHEAD_BYTES + HEADER_FIXED_BYTES + message.propertyBytes +

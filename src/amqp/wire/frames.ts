@@ -2,64 +2,78 @@ import { Reply } from "../reply.ts";
 import { WireFault } from "./fault.ts";
 import { NO_BYTES } from "./reader.ts";
 
-/** Frame types of the standard (4.2.3). */
+/** The AMQP frame types (section 4.2.3). */
 export const FrameType = { Method: 1, Header: 2, Body: 3, Heartbeat: 8 } as const;
 
 /** The octet that ends every frame. */
 export const FRAME_END = 0xce;
 
-/** Type, channel and size. */
+/** The size of a frame header, which holds the type, the channel and the payload size. */
 export const FRAME_HEADER_BYTES = 7;
 
-/** Frame header and end octet. */
+/** The bytes that a frame adds to its payload: the header and the end byte. */
 export const FRAME_OVERHEAD_BYTES = 8;
 
-/** What must be accepted, and is all that is accepted, before tuning. */
+/** The frame size that every peer must accept. The broker sends no larger frame before tuning. */
 export const FRAME_MIN_BYTES = 4096;
 const UNTUNED_PAYLOAD_BYTES = 8192;
 
-/** What a client sends first, and a server that wants something else answers (4.2.2). */
+/**
+ * The protocol header that a client sends first. The server sends it back if the client asked for
+ * another protocol (section 4.2.2).
+ */
 export const PROTOCOL_HEADER = Uint8Array.of(0x41, 0x4d, 0x51, 0x50, 0, 0, 9, 1);
 
-/** AMQP 0-9 has the same frames, and some clients of 0-9-1 still greet with its header. */
+/**
+ * The protocol header of AMQP 0-9, which has the same frames. Some AMQP 0-9-1 clients still send
+ * it.
+ */
 const OLDER_HEADER = Uint8Array.of(0x41, 0x4d, 0x51, 0x50, 1, 1, 0, 9);
 
-/** The first allocation for a frame that arrives in pieces; doubled as bytes come in. */
+/**
+ * The initial size of the buffer for a frame that arrives in pieces. It doubles as more bytes
+ * arrive.
+ */
 const FIRST_CARRY_BYTES = 64;
 
-/** Hears frames in order of arrival. `false` pauses the decoder behind the frame. */
+/**
+ * Receives decoded frames in order of arrival. Returning `false` from a callback pauses the
+ * decoder.
+ */
 export interface FrameSink {
-  /** The eight bytes were the ones of AMQP 0-9-1. */
+  /** Called when a valid eight-byte protocol header has been received. */
   greeted(): boolean;
-  /** The payload is `bytes[start, end)`: valid during the call only. */
+  /**
+   * Called for each frame. The payload is `bytes[start, end)` and is valid only during the call.
+   */
   frame(type: number, channel: number, bytes: Uint8Array, start: number, end: number): boolean;
 }
 
-/** The peer speaks something else. */
+/** Thrown when the client's protocol header is not that of AMQP 0-9-1. */
 export class WrongProtocol extends Error {}
 
 /**
- * The inbound half of one connection: bytes in, frames out.
+ * Splits the incoming bytes of one connection into frames.
  *
  * ```
  * protocol header (8 bytes), then frames: type u8 | channel u16 | size u32 | payload | 0xCE
  * ```
- * Whole frames are handed over where they lie in the chunk. Of an incomplete one the bytes that arrived
- * are copied into a carry buffer, never larger than twice what came and never larger than the frame
- * declared, and only after the declared size was judged.
+ * Complete frames are passed on in place in the chunk. The bytes of an incomplete frame are copied
+ * into a carry buffer. That buffer starts at 64 bytes and grows only after the declared size has
+ * been checked, to at most twice the bytes received and never beyond the declared size.
  */
 export class FrameDecoder {
-  /** Largest payload accepted. */
+  /** The maximum size of a frame's payload in bytes. */
   maximumPayload = UNTUNED_PAYLOAD_BYTES;
   #greeting = 0;
-  /** The headers that begin as what has come so far. */
+  /** The accepted protocol headers that still match the bytes received so far. */
   #headers = [PROTOCOL_HEADER, OLDER_HEADER];
   #paused = false;
   #chunk: Uint8Array = NO_BYTES;
   #at = 0;
   #carry: Uint8Array = NO_BYTES;
   #kept = 0;
-  /** Of the frame at hand, all of it; 0 while its header is incomplete. */
+  /** The total size of the current frame, or 0 while its header is incomplete. */
   #frameBytes = 0;
 
   constructor(private readonly sink: FrameSink) {}
@@ -68,15 +82,15 @@ export class FrameDecoder {
     return this.#paused;
   }
 
-  /** Bytes allocated for an incomplete frame. */
+  /** The number of bytes allocated for an incomplete frame. */
   get carryBytes(): number {
     return this.#carry.length;
   }
 
   /**
-   * Hands over every frame that `chunk` completes. While paused, `chunk` must not change before
-   * `resume` returned with `paused` false.
-   * @throws WireFault 501, WrongProtocol; the decoder is then of no use any more
+   * Passes every frame that `chunk` completes to the sink. If the decoder pauses, `chunk` must not
+   * change until `resume` has returned with `paused` false.
+   * @throws WireFault with code 501, or WrongProtocol; the decoder cannot be used afterwards
    */
   decode(chunk: Uint8Array): void {
     if (this.#paused) throw new Error("bytes were pushed into a paused decoder");
@@ -85,7 +99,7 @@ export class FrameDecoder {
     this.#run();
   }
 
-  /** Goes on behind the frame that paused. */
+  /** Continues decoding after a pause. */
   resume(): void {
     this.#paused = false;
     this.#run();
@@ -105,7 +119,10 @@ export class FrameDecoder {
     this.#at = 0;
   }
 
-  /** False: wait for more, or paused. */
+  /**
+   * Reads the protocol header. Returns false if more bytes are needed or the sink paused the
+   * decoder.
+   */
   #greet(): boolean {
     while (this.#at < this.#chunk.length) {
       const byte = this.#chunk[this.#at];
@@ -146,12 +163,12 @@ export class FrameDecoder {
     return this.#handOver(carry, 0);
   }
 
-  /** Moves `count` bytes of the chunk into the carry. */
+  /** Moves `count` bytes from the chunk to the carry buffer. */
   #keep(count: number): void {
     const needed = this.#kept + count;
     if (needed > this.#carry.length) {
-      const bound = this.#frameBytes === 0 ? FIRST_CARRY_BYTES : this.#frameBytes;
-      const grown = new Uint8Array(Math.min(bound, Math.max(FIRST_CARRY_BYTES, needed * 2)));
+      const limit = this.#frameBytes === 0 ? FIRST_CARRY_BYTES : this.#frameBytes;
+      const grown = new Uint8Array(Math.min(limit, Math.max(FIRST_CARRY_BYTES, needed * 2)));
       grown.set(this.#carry.subarray(0, this.#kept));
       this.#carry = grown;
     }
@@ -160,7 +177,7 @@ export class FrameDecoder {
     this.#at += count;
   }
 
-  /** Reads the frame header in `[start, end)` as far as it goes and judges it. */
+  /** Reads and validates as much of the frame header as `[start, end)` contains. */
   #readHeader(bytes: Uint8Array, start: number, end: number): void {
     this.#frameBytes = 0;
     if (end === start) return;

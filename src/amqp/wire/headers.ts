@@ -1,4 +1,7 @@
-/** The `headers` of a message, which are well-formed and may have names that are no UTF-8. */
+/**
+ * Reads and changes the `headers` property of a message. The table is already validated, but its
+ * names may be invalid UTF-8.
+ */
 import { type AmqpMessage, bodyOf } from "../message.ts";
 import { WireFault } from "./fault.ts";
 import { composeMessage, propertiesOf } from "./properties.ts";
@@ -13,10 +16,13 @@ import {
 } from "./table.ts";
 import { decodeText } from "./text.ts";
 
-/** New values by name; undefined takes the header out. */
+/** New header values by name. The value undefined removes the header. */
 export type HeaderChanges = ReadonlyMap<string, FieldValue | undefined>;
 
-/** The headers that can be named. The others are carried, and nothing is decided by them. */
+/**
+ * Decodes the headers of a message. A header that cannot be decoded, such as one whose name is not
+ * UTF-8, is skipped here but stays in the message.
+ */
 export function readHeaders(bytes: Uint8Array | undefined): FieldTable {
   if (bytes === undefined) return EMPTY_TABLE;
   const headers = new Map<string, FieldValue>();
@@ -35,7 +41,9 @@ export function headersOf(message: AmqpMessage): FieldTable {
   return readHeaders(propertiesOf(message).headers);
 }
 
-/** Every header that `changes` does not name stays byte for byte. */
+/**
+ * Returns the encoded headers with `changes` applied. All other headers are copied byte for byte.
+ */
 export function changeHeaders(bytes: Uint8Array | undefined, changes: HeaderChanges): Uint8Array {
   const fields = new Map<string, FieldValue>();
   for (const [name, value] of changes) if (value !== undefined) fields.set(name, value);

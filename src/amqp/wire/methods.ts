@@ -3,17 +3,17 @@ import { WireFault } from "./fault.ts";
 import type { FieldReader } from "./reader.ts";
 import { type FieldTable, readTable } from "./table.ts";
 
-/** The argument domains of the standard (4.2.5) and what they are here. */
+/** Maps each AMQP argument type (section 4.2.5) to the TypeScript type of its value. */
 export interface Domains {
   octet: number;
   short: number;
   long: number;
-  /** A Number, exact up to 2^53: delivery tags. */
+  /** A 64-bit integer, used for delivery tags. As a number it is exact up to 2^53. */
   longlong: number;
   shortstr: string;
   longstr: Uint8Array;
   table: FieldTable;
-  /** Bits that follow each other share octets, the first in the lowest place. */
+  /** A flag. Consecutive flags are packed into one byte, starting at its lowest bit. */
   bit: boolean;
 }
 
@@ -21,9 +21,12 @@ export type Domain = keyof Domains;
 
 interface Definition {
   readonly id: readonly [classId: number, methodId: number];
-  /** Who sends it. */
+  /** The side that may send this method. */
   readonly from: "client" | "server" | "both";
-  /** In the order of the wire. Names that begin with `reserved` are written as zero and not read. */
+  /**
+   * The arguments in their encoded order. Those whose names begin with `reserved` are written as
+   * zero and ignored when read.
+   */
   readonly arguments: Readonly<Record<string, Domain>>;
 }
 
@@ -32,8 +35,8 @@ const CLOSE = { replyCode: "short", replyText: "shortstr", classId: "short", met
 const NOTHING = {} as const;
 
 /**
- * Every method of AMQP 0-9-1 with RabbitMQ's additions, what is refused by name included. All of
- * decoding and encoding follows from here.
+ * Every method of AMQP 0-9-1 and of RabbitMQ's extensions, including those that the broker only
+ * recognizes in order to refuse them. This table drives decoding and encoding.
  */
 const DEFINITIONS = {
   "connection.start": {
@@ -323,7 +326,7 @@ export type Arguments<N extends MethodName> = {
     : never;
 };
 
-/** A method with its arguments, told apart by `method`. */
+/** A decoded method with its arguments. The `method` field holds its name. */
 export type Method = {
   [N in MethodName]: { readonly method: N } & Readonly<Arguments<N>>;
 }[MethodName];
@@ -334,7 +337,7 @@ export interface Argument {
   readonly name: string;
   readonly domain: Domain;
   readonly reserved: boolean;
-  /** Of a bit: its place in the octet it shares; 0 takes a new one. */
+  /** For a flag, its bit position within the shared byte. Position 0 starts a new byte. */
   readonly bit: number;
 }
 
@@ -370,14 +373,14 @@ for (const [name, definition] of Object.entries<Definition>(DEFINITIONS)) {
   BY_ID.set(classId << 16 | methodId, form);
 }
 
-/** The form of a method by name. */
+/** Returns the ids and the argument list of the named method. */
 export function formOf(name: MethodName): MethodForm {
   return METHODS.get(name)!;
 }
 
 /**
- * Decodes the method frame that `reader` stands at.
- * @throws WireFault 503 for a method that the standard does not know, 501 or 502 for its arguments
+ * Decodes the method frame at the reader's position.
+ * @throws WireFault with code 503 for an unknown method, or 501 or 502 for malformed arguments
  */
 export function readMethod(reader: FieldReader): Method {
   const classId = reader.short();

@@ -1,15 +1,21 @@
-/** The properties of a message. They are carried as bytes, and taken apart only where one changes. */
+/**
+ * Reads and writes AMQP message properties. Messages keep their properties encoded, and they are
+ * fully decoded only when needed.
+ */
 import type { AmqpMessage } from "../message.ts";
 import { Reply } from "../reply.ts";
 import { type FieldReader, readerOf } from "./reader.ts";
 import { walkTable } from "./table.ts";
 import { decodeText } from "./text.ts";
 
-/** A length octet stands before the value. */
+/** Marks a property whose value is preceded by a one-byte length. */
 const SHORT_STRING = 0;
 const TABLE = -1;
 
-/** The properties of the class basic, from the highest flag bit down, with their sizes. */
+/**
+ * The properties of the AMQP class `basic` and their sizes in bytes, in order from the highest flag
+ * bit down.
+ */
 const PROPERTIES = [
   ["content_type", SHORT_STRING],
   ["content_encoding", SHORT_STRING],
@@ -30,27 +36,34 @@ const PROPERTIES = [
 export type PropertyName = typeof PROPERTIES[number][0];
 export const PROPERTY_NAMES: readonly PropertyName[] = PROPERTIES.map(([name]) => name);
 
-/** Each value as on the wire: a short string without its length, `headers` with it. */
+/**
+ * The encoded value of each property. A short string excludes its length prefix, while `headers`
+ * includes it.
+ */
 export type BasicProperties = { [Name in PropertyName]?: Uint8Array };
 
 export const LONGEST_SHORT_STRING = 255;
 export const PERSISTENT = 2;
-/** RabbitMQ's pseudo queue of direct reply-to. */
+/** The name of the pseudo-queue that RabbitMQ uses for direct reply-to. */
 export const DIRECT_REPLY = "amq.rabbitmq.reply-to";
 
-/** What the broker itself looks at in the properties of a message. */
+/** The message properties that the broker itself acts on. */
 export class PropertyNotes {
   persistent = false;
   priority = 0;
   expiration: string | undefined = undefined;
   userId: string | undefined = undefined;
-  /** `reply_to` is the pseudo queue itself. */
+  /** True if `reply_to` names the direct reply-to pseudo-queue. */
   directReply = false;
-  /** There is a header `CC` or `BCC`. */
+  /** True if the message has a `CC` or `BCC` header, which holds additional routing keys. */
   furtherKeys = false;
 }
 
-/** Walks the flags word and the property list that `reader` stands at, to its end. @throws WireFault 502 */
+/**
+ * Validates the property flags and the property list at the reader's position, and returns the
+ * values that the broker needs.
+ * @throws WireFault with code 502 if they are malformed
+ */
 export function readProperties(reader: FieldReader): PropertyNotes {
   reader.code = Reply.SyntaxError;
   const flags = reader.short();
@@ -98,7 +111,10 @@ export function hasProperty({ content }: AmqpMessage, name: PropertyName): boole
   return (content[i >> 3] & 0x80 >> (i & 7)) !== 0;
 }
 
-/** The values are views of the message. */
+/**
+ * Splits a message's properties into their encoded values. The values are views into the message,
+ * not copies.
+ */
 export function propertiesOf({ content, propertyBytes }: AmqpMessage): BasicProperties {
   const reader = readerOf(content, 0, propertyBytes);
   const flags = reader.short();
@@ -112,7 +128,10 @@ export function propertiesOf({ content, propertyBytes }: AmqpMessage): BasicProp
   return properties;
 }
 
-/** A message in memory of its own. The caller has seen that every short string fits. */
+/**
+ * Builds a message in a newly allocated buffer. The caller must ensure that no short string exceeds
+ * 255 bytes.
+ */
 export function composeMessage(
   { exchange, routingKey }: Pick<AmqpMessage, "exchange" | "routingKey">,
   properties: BasicProperties,

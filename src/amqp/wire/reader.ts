@@ -5,8 +5,8 @@ import { decodeText } from "./text.ts";
 export const NO_BYTES = new Uint8Array(0);
 
 /**
- * Reads the primitives of AMQP 0-9-1 (4.2.5) from `bytes[at, end)`. Whatever would pass `end` is a
- * fault of the code in force: 501 in arguments, 502 inside tables and properties.
+ * Reads the AMQP 0-9-1 data types (section 4.2.5) from `bytes[at, end)`. Reading past `end` throws
+ * a `WireFault` with the current `code`: 501 in method arguments, and 502 in tables and properties.
  */
 export class FieldReader {
   bytes: Uint8Array = NO_BYTES;
@@ -14,7 +14,7 @@ export class FieldReader {
   end = 0;
   code: ReplyCode = Reply.FrameError;
 
-  /** Takes up a frame's payload. */
+  /** Points the reader at the payload of a frame. */
   begin(bytes: Uint8Array, at: number, end: number): void {
     this.bytes = bytes;
     this.at = at;
@@ -26,7 +26,7 @@ export class FieldReader {
     throw new WireFault(this.code, detail);
   }
 
-  /** Moves past `count` bytes; answers where they begin. */
+  /** Skips `count` bytes and returns the index of the first one. */
   skip(count: number): number {
     const start = this.at;
     if (count > this.end - start) this.fail("a value reaches beyond the end of its frame");
@@ -49,7 +49,10 @@ export class FieldReader {
     return (bytes[at] << 24 | bytes[at + 1] << 16 | bytes[at + 2] << 8 | bytes[at + 3]) >>> 0;
   }
 
-  /** As a Number: exact up to 2^53, which no delivery tag and no size of ours passes. */
+  /**
+   * Reads a 64-bit integer as a number. It is exact up to 2^53, which no delivery tag or size
+   * reaches.
+   */
   longlong(): number {
     const high = this.long();
     return high * 2 ** 32 + this.long();
@@ -72,7 +75,7 @@ export class FieldReader {
     this.skip(this.octet());
   }
 
-  /** A copy. */
+  /** Reads a long string and returns a copy of its bytes. */
   longstr(): Uint8Array {
     const length = this.long();
     const start = this.skip(length);

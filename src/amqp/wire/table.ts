@@ -3,7 +3,7 @@ import type { FieldReader } from "./reader.ts";
 import { bytesText, encodeText, wholeText } from "./text.ts";
 
 /**
- * Field tables. A value keeps the type letter it came with:
+ * A value in an AMQP field table. It keeps the type letter with which it was received:
  *
  * ```
  * t bool   b i8   B u8   s i16   u u16   I i32   i u32   l i64   L u64   f f32   d f64
@@ -20,15 +20,20 @@ export type FieldValue =
   | { readonly type: "F"; readonly value: FieldTable }
   | { readonly type: "V" };
 
-/** Of two fields with one name the later counts. */
+/** A decoded AMQP field table. If two fields have the same name, the later one wins. */
 export type FieldTable = ReadonlyMap<string, FieldValue>;
 
 export const EMPTY_TABLE: FieldTable = new Map();
 
-/** Tables and arrays inside each other; what is deeper is refused, since each level is a call. */
+/**
+ * The maximum nesting depth of tables and arrays. Deeper input is refused, because decoding is
+ * recursive.
+ */
 const DEEPEST_NESTING = 64;
 
-/** Fixed sizes by type letter; the rest carry their length. */
+/**
+ * The size in bytes of each fixed-size type, by type letter. The other types have a length prefix.
+ */
 const SIZES: Readonly<Record<string, number>> = {
   t: 1,
   b: 1,
@@ -46,7 +51,10 @@ const SIZES: Readonly<Record<string, number>> = {
   V: 0,
 };
 
-/** Decodes a table, its length first. @throws WireFault 502 */
+/**
+ * Decodes a table, starting at its length prefix.
+ * @throws WireFault with code 502 if the table is malformed
+ */
 export function readTable(reader: FieldReader): FieldTable {
   const { code } = reader;
   reader.code = Reply.SyntaxError;
@@ -55,14 +63,18 @@ export function readTable(reader: FieldReader): FieldTable {
   return fields;
 }
 
-/** Decodes one value, its type first. @throws WireFault */
+/**
+ * Decodes one value, starting at its type letter.
+ * @throws WireFault if the value is malformed
+ */
 export function readValue(reader: FieldReader): FieldValue {
   return value(reader, 1);
 }
 
 /**
- * Moves past a table that is well-formed without making anything of it, and says where each field
- * begins, where its value begins and where it ends. @throws WireFault
+ * Validates and skips a table without decoding its values. Calls `visit` for each field with the
+ * indexes of its start, its value and its end.
+ * @throws WireFault if the table is malformed
  */
 export function walkTable(
   reader: FieldReader,
@@ -79,7 +91,10 @@ export function walkTable(
   reader.end = outer;
 }
 
-/** Narrows the reader to `length` bytes; answers where it ended before. */
+/**
+ * Reads the length prefix of a table or array and limits the reader to that length. Returns the
+ * reader's previous end.
+ */
 function enter(reader: FieldReader, depth: number): number {
   if (depth > DEEPEST_NESTING) {
     reader.fail(`tables are nested more than ${DEEPEST_NESTING} deep`);
@@ -192,14 +207,14 @@ function skip(reader: FieldReader, type: string, depth: number): void {
 
 // -------------------------------------------------------------------------------------- encoding
 
-/** Encodes a table, its length first. */
+/** Encodes a table, including its length prefix. */
 export function encodeTable(fields: FieldTable): Uint8Array {
   const writer = new TableWriter();
   writer.table(fields);
   return writer.written();
 }
 
-/** Room of a first piece; doubled as it fills. */
+/** The initial size of the encoding buffer, which doubles when it is full. */
 const FIRST_BYTES = 512;
 
 class TableWriter {
@@ -211,7 +226,7 @@ class TableWriter {
     return this.#bytes.slice(0, this.#at);
   }
 
-  /** Where `count` more bytes go. */
+  /** Reserves `count` bytes and returns the index of the first one. */
   #take(count: number): number {
     const at = this.#at;
     this.#at += count;
@@ -234,7 +249,7 @@ class TableWriter {
     this.#bytes.set(bytes, at);
   }
 
-  /** What `run` writes, behind its length. */
+  /** Calls `run` and puts a four-byte length prefix before the bytes that it writes. */
   #withLength(run: () => void): void {
     const start = this.#take(4);
     run();
@@ -292,8 +307,8 @@ class TableWriter {
 // -------------------------------------------------------------------------------------- comparing
 
 /**
- * The form in which tables are stored and compared: names in order, and every integer as `l`, since
- * clients choose the width of an integer by its value.
+ * Normalizes a table for storing and comparing. Names are sorted and integers of up to 32 bits
+ * become type `l`, because clients choose an integer's width by its value.
  */
 export function canonicalTable(fields: FieldTable): FieldTable {
   const names = [...fields.keys()].sort();
@@ -318,7 +333,7 @@ function canonicalValue(field: FieldValue): FieldValue {
   }
 }
 
-/** A field's text for a message: what a human wrote, as far as it can be shown. */
+/** Formats a field's value for an error message. */
 export function fieldText(field: FieldValue | undefined): string {
   if (field === undefined) return "nothing";
   switch (field.type) {
@@ -336,7 +351,7 @@ export function fieldText(field: FieldValue | undefined): string {
   }
 }
 
-/** A text as a field. */
+/** Returns a long-string field that holds `text`. */
 export function textField(text: string): FieldValue {
   return { type: "S", value: encodeText(text) };
 }
@@ -345,18 +360,18 @@ export function integerField(value: number): FieldValue {
   return { type: "l", value: BigInt(value) };
 }
 
-/** Undefined for anything but a string of UTF-8. */
+/** Returns the field's text, or undefined if the field is not a UTF-8 string. */
 export function textOf(field: FieldValue | undefined): string | undefined {
   return field?.type === "S" ? wholeText(field.value) : undefined;
 }
 
-/** Undefined for anything but an integer, of whatever width. */
+/** Returns the value of an integer field of any width, or undefined for any other field. */
 export function integerOf(field: FieldValue | undefined): number | undefined {
   const wide = field && canonicalValue(field);
   return wide?.type === "l" || wide?.type === "L" ? Number(wide.value) : undefined;
 }
 
-/** A text that is equal for equal canonical tables. */
+/** Returns a string that is the same for equal canonical tables, for use as a key. */
 export function tableIdentity(fields: FieldTable): string {
   const bytes = encodeTable(fields);
   return bytesText(bytes, 0, bytes.length);

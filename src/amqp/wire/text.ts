@@ -1,18 +1,21 @@
 import { Buffer } from "node:buffer";
 
-/** Fatal, and a byte order mark is a character like any other. */
+/** A strict decoder: it throws on invalid UTF-8 and keeps a byte order mark. */
 const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** On any Uint8Array: strings in a fraction of the time of a TextDecoder. */
+/** Buffer methods that work on any Uint8Array and are much faster than a TextDecoder. */
 const { latin1Slice, utf8Slice } = Buffer.prototype as unknown as {
   latin1Slice(this: Uint8Array, start: number, end: number): string;
   utf8Slice(this: Uint8Array, start: number, end: number): string;
 };
 
-/** Up to this a string is put together faster than any call makes it. */
+/** Up to this length, building a string in a loop is faster than calling the runtime. */
 const QUICK_TEXT_BYTES = 12;
 
-/** The string in `bytes[start, end)`; undefined when that is no UTF-8. U+0000 is a character. */
+/**
+ * Decodes the string in `bytes[start, end)`. Returns undefined if it is not valid UTF-8. U+0000 is
+ * allowed.
+ */
 export function decodeText(bytes: Uint8Array, start: number, end: number): string | undefined {
   for (let i = start; i < end; i++) {
     if (bytes[i] >= 0x80) return decodeOtherText(bytes, start, end);
@@ -31,25 +34,28 @@ function decodeOtherText(bytes: Uint8Array, start: number, end: number): string 
   const text = utf8Slice.call(bytes, start, end);
   if (!text.includes("\ufffd")) return text;
   try {
-    // U+FFFD may have been sent as such: only the fatal decoder knows.
+    // The client may really have sent U+FFFD. Only the strict decoder can tell.
     return utf8Decoder.decode(bytes.subarray(start, end));
   } catch {
-    return undefined; // The only error a fatal decoder knows: these bytes are no UTF-8.
+    return undefined; // A strict decoder throws only for invalid UTF-8.
   }
 }
 
-/** A string with one character for each byte: equal for equal bytes, and not meant to be read. */
+/**
+ * Returns a string with one character for each byte. It is meant for comparisons and map keys, not
+ * for display.
+ */
 export function bytesText(bytes: Uint8Array, start: number, end: number): string {
   return latin1Slice.call(bytes, start, end);
 }
 
-/** Up to this size the runtime keeps the bytes of an array within the array. */
+/** Up to this size, V8 stores the bytes of a typed array inline, without a separate buffer. */
 const SMALL_ARRAY_BYTES = 64;
 
 const encoder = new TextEncoder();
 
 export function encodeText(text: string): Uint8Array {
-  // The encoder gives each text a buffer of its own, which for a name costs more than the name.
+  // TextEncoder allocates a separate buffer for each string, which is costly for short names.
   if (text.length > SMALL_ARRAY_BYTES) return encoder.encode(text);
   const bytes = new Uint8Array(text.length);
   for (let i = 0; i < text.length; i++) {
@@ -60,7 +66,10 @@ export function encodeText(text: string): Uint8Array {
   return bytes;
 }
 
-/** Writes `text` at `at` and answers how many bytes it took; the caller made room for 3 a unit. */
+/**
+ * Writes `text` as UTF-8 at index `at` and returns the number of bytes written. The caller must
+ * reserve 3 bytes for each UTF-16 code unit.
+ */
 export function writeText(text: string, bytes: Uint8Array, at: number): number {
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i);
