@@ -1,17 +1,18 @@
 import type { Clock } from "../platform/clock.ts";
 
-/** Most sockets that may be open without a slot. */
+/** The maximum number of sockets that may be open without a connection slot. */
 const OVERFLOW_PLACES = 32;
 
 /**
- * The connections of all MQTT and AMQP listeners together, bounded by `limits.max_connections`:
+ * Enforces `limits.max_connections` across all MQTT and AMQP listeners:
  *
- *     enter() -> slot ------------------------------> left
- *            \-> waiting -> slot (first come) -------> left
- *                       \-> refusing (wait is over) -> left
- *
- * A place that waits or refuses is one of a few overflow places. Knows no time: how long a place waits
- * is its listener's business.
+ * ```
+ * enter() -> slot ------------------------------> left
+ *        \-> waiting -> slot (first come) -------> left
+ *                   \-> refusing (wait is over) -> left
+ * ```
+ * A socket that is waiting or being refused uses one of a few overflow places. This class has no
+ * timers; each listener decides how long a socket may wait.
  */
 export class Admission {
   #slots = 0;
@@ -24,17 +25,20 @@ export class Admission {
     this.#overflowPlaces = Math.min(maximum, OVERFLOW_PLACES);
   }
 
-  /** Connections that hold a slot. */
+  /** The number of connections that hold a slot. */
   get open(): number {
     return this.#slots;
   }
 
-  /** Open sockets without a slot. */
+  /** The number of open sockets that have no slot. */
   get overflow(): number {
     return this.#overflow;
   }
 
-  /** The place of a socket that arrived; undefined when it has to be closed at once. */
+  /**
+   * Gives a new socket a slot or an overflow place. Returns undefined if the socket must be closed
+   * at once.
+   */
   enter(): AdmissionSlot | undefined {
     if (this.#stopped) return undefined;
     if (this.#slots < this.maximum) {
@@ -48,7 +52,7 @@ export class Admission {
     return place;
   }
 
-  /** Nobody is admitted any more; whoever waits for a slot hears that there is none. */
+  /** Stops admitting connections and refuses all sockets that are waiting for a slot. */
   stop(): void {
     this.#stopped = true;
     const waiting = this.#waiting;
@@ -59,7 +63,8 @@ export class Admission {
   /** @internal */
   leave(state: PlaceState, place: AdmissionSlot): void {
     if (state === "slot") {
-      // First come, first served; a newcomer finds no slot free as long as somebody waits.
+      // Pass the slot to the socket that has waited longest, so that a new socket cannot overtake
+      // it.
       const next = this.#waiting.shift();
       if (next === undefined) this.#slots--;
       else {
@@ -81,7 +86,7 @@ export class Admission {
 
 type PlaceState = "slot" | "waiting" | "refusing" | "left";
 
-/** What one socket holds of the bound. */
+/** One socket's share of the connection limit: a slot, or an overflow place. */
 export class AdmissionSlot {
   #onSettled: (() => void) | undefined;
 
@@ -92,20 +97,26 @@ export class AdmissionSlot {
     return this.state === "slot";
   }
 
-  /** Runs `settled` once the place has got a slot or may not wait any more; at once when it is so. */
+  /**
+   * Calls `settled` when the socket gets a slot or stops waiting. The call is immediate if the
+   * socket is not waiting.
+   */
   onSettled(settled: () => void): void {
     if (this.state === "waiting") this.#onSettled = settled;
     else settled();
   }
 
-  /** The wait is over: without a slot by now, the place is there for refusing its client. */
+  /**
+   * Ends the wait for a slot. A socket that has none keeps its overflow place while its client is
+   * refused.
+   */
   stopWaiting(): void {
     if (this.state !== "waiting") return;
     this.admission.giveUp(this);
     this.settle("refusing");
   }
 
-  /** Gives back what it holds. Idempotent. */
+  /** Frees the slot or overflow place. It is safe to call more than once. */
   leave(): void {
     const { state } = this;
     if (state === "left") return;
@@ -127,18 +138,24 @@ export class AdmissionSlot {
   }
 }
 
-/** `limits.max_connect_rate` of one listener: a token bucket with a burst of twice the rate. */
+/**
+ * Enforces `limits.max_connect_rate` for one listener, as a token bucket with a burst of twice the
+ * rate.
+ */
 export class ConnectRate {
   #tokens: number;
   #filledAt: number;
 
-  /** `perSecond` undefined admits everything. */
+  /** If `perSecond` is undefined, there is no limit. */
   constructor(private readonly perSecond: number | undefined, private readonly clock: Clock) {
     this.#tokens = (perSecond ?? 0) * 2;
     this.#filledAt = clock.monotonic();
   }
 
-  /** Milliseconds until the next connection may be taken from the accept queue; 0 takes it now. */
+  /**
+   * Returns the milliseconds to wait before accepting the next connection. If it returns 0, a token
+   * was used and the connection may be accepted now.
+   */
   next(): number {
     if (this.perSecond === undefined) return 0;
     const now = this.clock.monotonic();

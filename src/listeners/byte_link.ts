@@ -1,21 +1,28 @@
 /**
- * A stream of bytes in both directions, whatever carries it: TCP, a Unix socket, TLS or WebSocket. One
- * reader and one writer at a time.
+ * A bidirectional byte stream over TCP, a Unix socket, TLS or WebSocket. At most one read and one
+ * write may be pending at a time.
  */
 export interface ByteLink {
   /**
-   * Bytes read into `buffer`, at least one; null at the end of the stream or once closed. Never rejects.
-   * Nothing is taken from the peer while no read is pending, save what one read of the layer below
-   * brought: a link that is not read makes its peer wait.
+   * Reads at least one byte into `buffer` and returns the count, or null at the end of the stream
+   * or after `close`. The promise never rejects. The link buffers at most one read of the layer
+   * below it, so not reading applies backpressure to the peer.
    */
   read(buffer: Uint8Array): Promise<number | null>;
   /**
-   * Writes all of `bytes`, which stay as they are until it settles. Resolves once the system has taken
-   * them, so that a peer that reads nothing keeps it pending. Rejects when the peer is gone.
+   * Writes all of `bytes`, which must not change until the promise settles. Resolves when the
+   * kernel has accepted them, so it stays pending if the peer does not read. Rejects if the
+   * connection is lost.
    */
   write(bytes: Uint8Array): Promise<void>;
-  /** Bytes that have come and cannot be read yet: the beginning of a TLS record. */
+  /**
+   * The number of bytes that have arrived but cannot be read yet, because they are an incomplete
+   * TLS record.
+   */
   readonly arriving?: number;
-  /** Idempotent. Pending reads answer null, pending writes reject. */
+  /**
+   * Closes the link. Pending reads return null and pending writes reject. It is safe to call more
+   * than once.
+   */
   close(): void;
 }

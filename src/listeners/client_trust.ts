@@ -1,4 +1,7 @@
-/** Which client certificates a listener believes: asked at the handshake, and again after a reload. */
+/**
+ * Decides which client certificates a listener trusts. The check runs during the TLS handshake and
+ * again after a reload.
+ */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { type Certificate, readCertificate } from "../platform/tls/certificate.ts";
@@ -8,23 +11,32 @@ import { verifyChain } from "../platform/tls/verifier.ts";
 const INTEGER = 0x02;
 const REVOCATION_LIST = /-----BEGIN X509 CRL-----([^-]+)-----END X509 CRL-----/g;
 
-/** What a verified certificate leans on: short enough to be stored with a session. */
+/**
+ * The data needed to recheck a verified certificate after a reload. It is small enough to be stored
+ * with a session.
+ */
 export interface CertificateProof {
-  /** Keys of `client_ca_file`, as digests. */
+  /** The digests of the public keys in `client_ca_file` that the certificate depends on. */
   readonly authorities: readonly string[];
-  /** Issuer and serial number of the certificate and of those between it and its authority. */
+  /** The issuer and serial number of the certificate and of each intermediate certificate. */
   readonly serials: readonly string[];
 }
 
 export interface VerifiedCertificate {
   readonly proof: CertificateProof;
-  /** Every certificate below the authority is valid between these times, in milliseconds since 1970. */
+  /**
+   * The period in which the certificate and all its intermediates are valid, in milliseconds since
+   * 1970.
+   */
   readonly notBefore: number;
   readonly notAfter: number;
 }
 
 export class ClientTrust {
-  /** Digests of the keys, so that an authority that is renewed stays the same one. */
+  /**
+   * The digests of the authorities' public keys. Keys are compared so that a renewed CA certificate
+   * still counts as the same authority.
+   */
   readonly #keys: ReadonlySet<string>;
 
   constructor(
@@ -36,7 +48,7 @@ export class ClientTrust {
 
   /**
    * Verifies a client's chain, which begins with its own certificate.
-   * @return for a refused chain, the end of a sentence that begins with "the certificate"
+   * @return the result, or for a refused chain a phrase that completes "the certificate ..."
    */
   verify(chain: readonly Uint8Array[], nowMs: number): VerifiedCertificate | string {
     const { authorities } = this;
@@ -47,7 +59,8 @@ export class ClientTrust {
       nowMs,
     });
     if (path === undefined) return fault;
-    // The runtime does not check that a client holds the key of such a certificate.
+    // For a certificate older than version 3, Deno does not check that the client holds its private
+    // key.
     if (path[0].version < 3) return "is not of X.509 version 3";
     // A revoked certificate that the client sent counts even where a shorter path avoids it.
     const serials = chain.filter(readCertificate).map((der) => fieldsOf(der).serial);
@@ -59,7 +72,7 @@ export class ClientTrust {
     };
   }
 
-  /** Why the certificate is not believed any more; undefined while it is. */
+  /** Returns the reason why a certificate is no longer trusted, or undefined if it still is. */
   withdrawn({ authorities, serials }: CertificateProof): string | undefined {
     if (serials.some((serial) => this.revoked.has(serial))) {
       return "the certificate is revoked by crl_file";
@@ -71,8 +84,9 @@ export class ClientTrust {
 }
 
 /**
- * Every certificate that the revocation lists in a PEM text name; undefined when it holds none, or a
- * damaged one. The file is the operator's own word, so neither signatures nor dates are looked at.
+ * Returns the issuer and serial number of every certificate in the revocation lists of a PEM text.
+ * Returns undefined if the text has no list or a damaged one. The operator provides the file, so
+ * signatures and dates are not checked.
  */
 export function revokedBy(pem: string): Set<string> | undefined {
   const lists = [...pem.matchAll(REVOCATION_LIST)].map(([, text]) => Buffer.from(text, "base64"));

@@ -1,15 +1,15 @@
 import type { ByteLink } from "./byte_link.ts";
 
 /**
- * Bytes of one peer after which the event loop has a turn. A read that finds bytes waiting resolves within
- * the turn it was asked in, so a peer that sends faster than it is read would be all that is ever served.
+ * The link yields to the event loop after reading this many bytes. A read resolves without yielding
+ * if bytes are already waiting, so a fast sender could otherwise starve all other connections.
  */
 const TURN_BYTES = 16 * 1024;
 
-/** A connection as the system accepted it: TCP or a Unix socket. */
+/** A `ByteLink` over a plain TCP or Unix socket. */
 export class ConnLink implements ByteLink {
   #closed = false;
-  /** Bytes read since the event loop last had its turn. */
+  /** The number of bytes read since the link last yielded to the event loop. */
   #sinceTurn = 0;
   readonly #count = (count: number | null) => {
     this.#sinceTurn += count ?? 0;
@@ -18,7 +18,8 @@ export class ConnLink implements ByteLink {
 
   constructor(private readonly conn: Deno.Conn) {}
 
-  // Not an async function: what one keeps while it waits is half a kilobyte for each idle connection.
+  // This is not an async function, because a suspended one would cost half a kilobyte for each idle
+  // connection.
   read(buffer: Uint8Array): Promise<number | null> {
     if (this.#sinceTurn < TURN_BYTES) return this.conn.read(buffer).then(this.#count, ended);
     this.#sinceTurn = 0;
@@ -41,7 +42,7 @@ export class ConnLink implements ByteLink {
   }
 }
 
-/** Reset or closed: for the reader, the end of the stream either way. */
+/** Reports a read error, such as a reset or a closed socket, as the end of the stream. */
 function ended(): null {
   return null;
 }

@@ -1,12 +1,15 @@
-/** A connection that is told to end, and may not. */
+/** A connection that was asked to close and may not do so in time. */
 export interface ClosingConnection {
-  /** Resolves when it has ended. */
+  /** Resolves when the connection has closed. */
   readonly closed: Promise<void>;
-  /** Ends it without a word. Idempotent. */
+  /** Closes the socket immediately, without sending anything. It is safe to call more than once. */
   cut(): void;
 }
 
-/** Waits until all have ended, for `deadlineMs` at the most, and cuts those that are left then. */
+/**
+ * Waits up to `deadlineMs` for the connections to close, and then closes the remaining ones by
+ * force.
+ */
 export async function drain(
   connections: ReadonlySet<ClosingConnection>,
   deadlineMs: number,

@@ -7,7 +7,10 @@ import {
   type LayeredConnection,
 } from "./layers.ts";
 
-/** The connections of one listener whose layers are being put on, each with a deadline. */
+/**
+ * Tracks the connections of one listener that are still in their TLS or PROXY handshake, and
+ * applies a timeout to each.
+ */
 export class Handshakes {
   readonly #links = new Set<ByteLink>();
 
@@ -17,12 +20,15 @@ export class Handshakes {
     private readonly deadlineMs: number,
   ) {}
 
-  /** How many are under way. */
+  /** The number of handshakes in progress. */
   get size(): number {
     return this.#links.size;
   }
 
-  /** Undefined when there is nothing to serve: the connection is closed. Never rejects. */
+  /**
+   * Runs the handshakes of a new connection. Returns undefined and closes the socket if one fails
+   * or times out. The promise never rejects.
+   */
   async carry(accepted: AcceptedSocket): Promise<LayeredConnection | undefined> {
     const { link } = accepted;
     this.#links.add(link);
@@ -34,7 +40,7 @@ export class Handshakes {
     return carried;
   }
 
-  /** Closes all that are under way. */
+  /** Closes all connections whose handshake is in progress. */
   cut(): void {
     for (const link of this.#links) link.close();
   }

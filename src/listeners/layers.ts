@@ -6,45 +6,61 @@ import { believedName, type ProxyReading, readProxyHeader } from "./proxy_header
 import type { TlsTerminator } from "./tls_terminator.ts";
 import type { CertificateProof } from "./client_trust.ts";
 
-/** A connection as it was accepted. */
+/** A newly accepted socket, before any handshake. */
 export interface AcceptedSocket {
   readonly link: ByteLink;
-  /** Peer address as logs print it. */
+  /** The client's address, formatted for the log. */
   readonly address: string;
 }
 
-/** What one connection has become so far. */
+/** A connection with the layers (PROXY header, TLS, WebSocket) that have been set up so far. */
 export interface LayeredConnection extends AcceptedSocket {
-  /** Somebody was vouched for: a certificate was verified, here or by a proxy. It may name nobody. */
+  /**
+   * True if the broker or a proxy verified a client certificate, even one that contains no user
+   * name.
+   */
   readonly certified: boolean;
-  /** The user name that a certificate or a proxy proved. */
+  /** The user name that a client certificate or a proxy authenticated, if any. */
   readonly proved: string | undefined;
-  /** Of a certificate that was verified here. */
+  /**
+   * The data for rechecking the client certificate. It is set only if the broker itself verified
+   * the certificate.
+   */
   readonly certificate?: CertificateProof;
 }
 
-/** What a layer needs to know of its connection's listener. */
+/** The listener's dependencies and callbacks that a layer uses. */
 export interface LayerContext {
   readonly log: Log;
   readonly timers: Timers;
   /** The listener's name, for logs. */
   readonly listener: string;
-  /** The connection is not going to be served: its place is free before the last answer leaves. */
+  /**
+   * Called when the connection will be refused, so that its slot is freed before the last reply is
+   * sent.
+   */
   readonly closing?: () => void;
-  /** A layer refused the connection; one that its peer or its deadline ended was not refused by it. */
+  /**
+   * Called when a layer refuses the connection. It is not called when the client disconnects or the
+   * listener's timeout closes the socket.
+   */
   readonly onRefused?: (code: ReasonCode) => void;
 }
 
 /**
- * One layer of a connection, put on before its protocol begins. Undefined when that failed: the reason is
- * then logged and the link below is not used any more. Ends when the link below is closed. Never rejects.
+ * Sets up one layer of a connection, such as TLS, before the application protocol starts. On
+ * failure it logs the reason and returns undefined, and the link below must not be used again.
+ * Closing that link ends the setup. The promise never rejects.
  */
 export type Layer = (
   below: LayeredConnection,
   context: LayerContext,
 ) => Promise<LayeredConnection | undefined>;
 
-/** Puts on all layers of a listener, in order; undefined when one of them failed. Never rejects. */
+/**
+ * Sets up all layers of a listener in order. Returns undefined if one of them fails. The promise
+ * never rejects.
+ */
 export async function carry(
   { link, address }: AcceptedSocket,
   layers: readonly Layer[],
@@ -86,7 +102,7 @@ export function tlsLayer(terminator: TlsTerminator): Layer {
   };
 }
 
-/** How long a proxy has for its header. */
+/** The time that a proxy has to send its PROXY header. */
 export const PROXY_HEADER_MS = 5_000;
 
 export const proxyLayer: Layer = async (
@@ -129,7 +145,7 @@ export const proxyLayer: Layer = async (
   return { link, address: client, certified: proved !== undefined, proved };
 };
 
-/** Reads the header and not a byte more; undefined when the stream ends first. */
+/** Reads exactly the bytes of the PROXY header. Returns undefined if the stream ends first. */
 async function readHeader(
   link: ByteLink,
 ): Promise<Exclude<ProxyReading, { state: "incomplete" }> | undefined> {

@@ -4,17 +4,21 @@ import type { ByteLink } from "./byte_link.ts";
 import { askedFragmentBytes, HandshakeCutter, missingOfRecord } from "./tls_fragments.ts";
 import { handshakeTurns } from "./turns.ts";
 
-/** A link that waits for its peer holds a buffer of this size; it grows after a read that filled it. */
+/**
+ * The initial read size, which is all that an idle link holds. It grows after a read fills the
+ * buffer.
+ */
 const SMALLEST_BYTES = 512;
 const LARGEST_BYTES = 16 * 1024;
 
 /**
- * A link as the stream that node:tls is put upon.
+ * Adapts a `ByteLink` to the Duplex stream that node:tls needs.
  *
- * It reads only on demand: the TLS layer of this runtime goes on asking for bytes when nobody reads what
- * it made of them (70 MB of one client's in its own memory, measured), so the demand comes from above it.
+ * It reads only while `demand` is set. Deno's TLS layer keeps reading even when nobody consumes the
+ * decrypted bytes (70 MB were measured for one client), so backpressure has to come from the reader
+ * above it.
  *
- * While the handshake goes on, what was read is handed up in a turn of its own.
+ * During the handshake, each read is passed to TLS in its own event-loop turn.
  */
 export class LinkDuplex extends Duplex {
   #size = SMALLEST_BYTES;
@@ -24,23 +28,32 @@ export class LinkDuplex extends Duplex {
   #shakingHands = true;
   #first: Buffer | undefined;
   #cutter: HandshakeCutter | undefined;
-  /** Plain bytes that the peer takes in one record; undefined where it has not said. */
+  /**
+   * The maximum plaintext size of a TLS record that the client asked for, or undefined if it asked
+   * for none.
+   */
   fragmentBytes: number | undefined;
-  /** Bytes read since whoever reads above set it to 0. */
+  /** The number of encrypted bytes received since the reader above TLS last reset this to 0. */
   arriving = 0;
 
   constructor(private readonly link: ByteLink) {
     super({ readableHighWaterMark: LARGEST_BYTES, writableHighWaterMark: LARGEST_BYTES });
   }
 
-  /** Whether bytes are wanted; at first, for the handshake, they are. It is over when this is set. */
+  /**
+   * Turns reading on or off. Reading is on during the handshake, and the first assignment marks the
+   * handshake as finished.
+   */
   set demand(wanted: boolean) {
     this.#shakingHands = false;
     this.#demand = wanted;
     if (wanted) this.#pull();
   }
 
-  /** Waits until the peer has said hello, which the first read then brings; false when it left. */
+  /**
+   * Waits for the ClientHello and keeps it for the first read. Returns false if the client
+   * disconnects before that.
+   */
   async opened(): Promise<boolean> {
     let bytes = Buffer.alloc(this.#size);
     let have = 0;
@@ -69,7 +82,10 @@ export class LinkDuplex extends Duplex {
     this.link.write(this.#cutter?.cut(bytes) ?? bytes).then(() => done(), done);
   }
 
-  /** The runtime destroys the stream of a failed handshake first and writes its alert afterwards. */
+  /**
+   * Delays the destruction during a handshake, because Deno destroys the stream of a failed
+   * handshake before it writes the TLS alert.
+   */
   override destroy(error?: Error): this {
     if (!this.#shakingHands) return super.destroy(error);
     setImmediate(() => super.destroy(error));
@@ -86,7 +102,8 @@ export class LinkDuplex extends Duplex {
     this.#asked = false;
     const first = this.#first;
     if (first !== undefined) {
-      // In the turn in which the server took this stream.
+      // Pass on the ClientHello in the same event-loop turn in which the TLS server received this
+      // stream.
       this.#first = undefined;
       this.push(first);
       return;

@@ -9,15 +9,18 @@ import { UnixSocket } from "./unix_socket.ts";
 import type { ClientTrust } from "./client_trust.ts";
 
 /**
- * Connections the kernel keeps while they wait to be accepted: a fleet that comes back at once. Linux takes
- * `net.core.somaxconn` where that is less.
+ * The length of the kernel's accept queue, sized for a fleet that reconnects all at once. Linux
+ * caps it at `net.core.somaxconn`.
  */
 const BACKLOG = 16_384;
 
-/** A storm is admitted in groups, which share their commits and reads. The rate stays the same. */
+/**
+ * The minimum pause when the connect rate is exceeded. Connections are then accepted in batches
+ * that share commits and reads; the average rate is unchanged.
+ */
 const SHORTEST_WAIT_MS = 100;
 
-/** How long accepting rests when the process is out of descriptors. */
+/** The pause after a failed accept, for example when the process is out of file descriptors. */
 const EXHAUSTED_MS = 100;
 
 const PEER_GONE = [
@@ -26,13 +29,13 @@ const PEER_GONE = [
   Deno.errors.ConnectionAborted,
 ];
 
-/** What a listener needs of its listener's configuration, whatever protocol is spoken there. */
+/** The listener settings that do not depend on the protocol. */
 export type ListenerConfiguration = PortConfiguration | SocketConfiguration;
 
 interface Named {
-  /** The listener id of logs and routes. */
+  /** The listener's name, as shown in the log and the HTTP API. */
   readonly name: string;
-  /** How errors call the listener: `broker.mqtt.listen.tcp`. */
+  /** The listener's configuration path for error messages, such as `broker.mqtt.listen.tcp`. */
   readonly path: string;
 }
 
@@ -44,32 +47,37 @@ interface PortConfiguration extends Named {
 
 interface SocketConfiguration extends Named {
   readonly kind: "unix";
-  /** Absolute, or `@name` for an abstract one. */
+  /** The socket's absolute path, or `@name` for an abstract socket. */
   readonly socket: string;
-  /** Permission bits. */
+  /** The permission bits of the socket file. */
   readonly mode: number;
   readonly proxyProtocol: boolean;
 }
 
-/** What a reload has read for one listener and not yet put into force. */
+/** The settings that a reload has read for one listener but not applied yet. */
 export interface Renewal {
-  /** When the listener's certificate ends; undefined for a listener without TLS. */
+  /** The expiry date of the listener's certificate, or undefined for a listener without TLS. */
   readonly expires: Date | undefined;
-  /** Cannot fail. Later connections are served by what was read; open ones keep what they have. */
+  /**
+   * Applies the new settings to future connections and leaves open connections unchanged. It cannot
+   * fail.
+   */
   apply(): void;
 }
 
 /**
- * One address that connections come in by, whatever is spoken over them:
+ * Accepts connections on one address, for any protocol:
  *
- *     made (files read) -> bound -> accepting -> closed -> released
- *                              \-> abandoned (never accepted: as if it had not been bound)
- *
- * Its files are read when it is made and its address is opened by `bind`, both before storage is touched,
- * so that a bad certificate or a port in use changes nothing. It does not own the connections.
+ * ```
+ * made (files read) -> bound -> accepting -> closed -> released
+ *                          \-> abandoned (never accepted: as if it had not been bound)
+ * ```
+ * The constructor reads the TLS files and `bind` opens the address. Both run before storage is
+ * opened, so that a bad certificate or a port in use changes nothing. The listener does not own its
+ * connections.
  */
 export class Listener {
-  /** Between the socket and the protocol: TLS, or the PROXY header. */
+  /** The layers between the socket and the protocol: TLS or the PROXY header. */
   readonly layers: readonly Layer[];
   readonly #terminator: TlsTerminator | undefined;
   #listener: Deno.Listener | undefined;
@@ -77,7 +85,10 @@ export class Listener {
   #closed = false;
   #accepting: Promise<void> | undefined;
 
-  /** @throws Error with one sentence naming the listener, the key and the file */
+  /**
+   * @throws Error if a TLS file cannot be used; the message names the listener, the key and the
+   *   file
+   */
   constructor(private readonly configuration: ListenerConfiguration) {
     const layers: Layer[] = [];
     if (configuration.kind === "unix") {
@@ -90,7 +101,10 @@ export class Listener {
     this.layers = layers;
   }
 
-  /** Opens the address. @throws Error with one sentence naming the listener and its address */
+  /**
+   * Binds the listener's address.
+   * @throws Error if that fails; the message names the listener and its address
+   */
   bind(): void {
     const { configuration } = this;
     const where = configuration.kind === "unix" ? configuration.socket : configuration.address.text;
@@ -109,26 +123,30 @@ export class Listener {
     }
   }
 
-  /** As bound: `host:port`, with the port the system chose when 0 was asked, or the socket's path. */
+  /**
+   * The bound address: `host:port`, or the path of a Unix socket. If port 0 was configured, it
+   * shows the port that the kernel chose.
+   */
   get address(): string {
     if (this.configuration.kind === "unix") return this.configuration.socket;
     return hostPort(this.#listener!.addr as Deno.NetAddr);
   }
 
-  /** As read last; undefined without TLS. */
+  /** The client-certificate trust from the most recently loaded files, or undefined without TLS. */
   get trust(): ClientTrust | undefined {
     return this.#terminator?.trust;
   }
 
-  /** Nobody new gets in any more. */
+  /** True once the listener has stopped accepting connections. */
   get closed(): boolean {
     return this.#closed;
   }
 
   /**
-   * Hands every connection from now on to `take`, which owns it and does not throw.
+   * Starts accepting connections and passes each one to `take`, which then owns it and must not
+   * throw.
    *
-   * @param rate how fast they are taken from the kernel's queue; as fast as they come without it
+   * @param rate limits how fast connections are accepted; without it there is no limit
    */
   accept(take: (accepted: AcceptedSocket) => void, log: Log, rate?: ConnectRate): void {
     this.#accepting = this.#accept(this.#listener!, take, log, rate);
@@ -168,7 +186,10 @@ export class Listener {
     }
   }
 
-  /** The next connection that is still there: a health check that has reset its own costs nobody time. */
+  /**
+   * Accepts the next connection. Connections that the client has already reset, as health checks
+   * do, are skipped without a pause.
+   */
   async #next(listener: Deno.Listener): Promise<AcceptedSocket> {
     for (;;) {
       try {
@@ -179,7 +200,11 @@ export class Listener {
     }
   }
 
-  /** @throws Error when the peer is gone already, where the system says so; the connection is closed */
+  /**
+   * Wraps an accepted socket in a link.
+   * @throws Error if the kernel reports that the client has already disconnected; the socket is
+   *   then closed
+   */
   #accepted(conn: Deno.Conn): AcceptedSocket {
     const link = new ConnLink(conn);
     if (this.configuration.kind === "unix") return { link, address: this.configuration.socket };
@@ -193,8 +218,9 @@ export class Listener {
   }
 
   /**
-   * Reads the certificate files again.
-   * @throws Error with one sentence naming the listener, the key and the file; nothing has changed then
+   * Rereads the certificate files.
+   * @throws Error if a file cannot be used; the message names the listener, the key and the file,
+   *   and nothing has changed
    */
   renew(): Renewal {
     const { configuration } = this;
@@ -203,7 +229,10 @@ export class Listener {
     return { expires: material.expires, apply: () => this.#terminator!.renew(material) };
   }
 
-  /** No new connections from now on; one that has never accepted leaves nothing behind. Idempotent. */
+  /**
+   * Stops accepting connections. A listener that never started accepting also removes the files
+   * that it created. It is safe to call more than once.
+   */
   close(): void {
     if (this.#closed || this.#listener === undefined) return;
     this.#closed = true;
@@ -214,12 +243,14 @@ export class Listener {
     }
   }
 
-  /** Resolves, after `close`, when nothing more will be handed to `take`. */
+  /**
+   * Resolves after `close`, when the accept loop has finished and `take` will not be called again.
+   */
   async ended(): Promise<void> {
     await this.#accepting;
   }
 
-  /** Gives the claim on a socket's path back, after `close`. */
+  /** Releases the lock on a Unix socket's path. Call it after `close`. */
   release(): void {
     this.#socket?.release();
   }
@@ -227,7 +258,10 @@ export class Listener {
 
 const NOTHING_TO_RENEW: Renewal = { expires: undefined, apply: () => {} };
 
-/** No host is every address of the machine, of IPv6 too where it has that. */
+/**
+ * Listens on a TCP address. An empty host means all addresses of the machine, including IPv6 if it
+ * is available.
+ */
 function listen({ host, port }: Address): Deno.TcpListener {
   const at = (hostname: string, port: number) =>
     Deno.listen({ hostname, port, tcpBacklog: BACKLOG });
@@ -240,7 +274,8 @@ function listen({ host, port }: Address): Deno.TcpListener {
     return at("0.0.0.0", port);
   }
   try {
-    // Where the system keeps the two apart, `::` is IPv6 alone and this is free: then IPv4 it is.
+    // This bind succeeds only if `::` covers IPv6 alone on this system. In that case, listen on
+    // IPv4 instead.
     const four = at("0.0.0.0", both.addr.port);
     both.close();
     return four;
@@ -249,7 +284,7 @@ function listen({ host, port }: Address): Deno.TcpListener {
   }
 }
 
-/** An IPv4 peer of a socket for both is written as what it is. */
+/** Formats an address as `host:port`. An IPv4-mapped IPv6 address is shown as plain IPv4. */
 function hostPort({ hostname: written, port }: Deno.NetAddr): string {
   const hostname = written.replace(/^::ffff:(?=\d+\.)/, "");
   return hostname.includes(":") ? `[${hostname}]:${port}` : `${hostname}:${port}`;

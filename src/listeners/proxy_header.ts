@@ -1,17 +1,21 @@
 /**
- * The PROXY protocol, version 2: what a proxy says about the client before the client's own bytes. A
- * pure reading of bytes; `believedName` decides which name counts.
+ * Parses version 2 of the PROXY protocol, the header in which a proxy describes the client before
+ * forwarding its bytes. This module does no I/O. `believedName` decides whether the name in a
+ * header is trusted.
  */
 
-/** The longest header that is read; proxies write a few hundred bytes. */
+/** The maximum accepted size of a PROXY header. Proxies normally send a few hundred bytes. */
 export const LONGEST_PROXY_HEADER_BYTES = 16 * 1024;
 
 const SIGNATURE = Uint8Array.of(
   ...[0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0x54, 0x0a],
 );
-/** How a version 1 header begins. */
+/** The first bytes of a version 1 PROXY header. */
 const VERSION_1 = new TextEncoder().encode("PROXY ");
-/** Signature, version and command, family and transport, length of the rest. */
+/**
+ * The size of the header's fixed part: the signature, version and command, family and transport,
+ * and remaining length.
+ */
 const FIXED_BYTES = 16;
 
 const COMMAND_LOCAL = 0x0;
@@ -20,12 +24,12 @@ const COMMAND_PROXY = 0x1;
 const FAMILY_INET = 0x1;
 const FAMILY_INET6 = 0x2;
 const FAMILY_UNIX = 0x3;
-/** Bytes that both addresses and both ports take, by family. */
+/** The size of both addresses and both ports, indexed by address family. */
 const ADDRESS_BYTES = [0, 12, 36, 216];
-/** The highest transport there is: 0 unspecified, 1 stream, 2 datagram. */
+/** The highest valid transport code: 0 is unspecified, 1 is stream and 2 is datagram. */
 const LAST_TRANSPORT = 0x2;
 
-/** Types of entries (TLVs); all others are accepted unread. */
+/** The TLV (type-length-value) types that are parsed. All other types are skipped. */
 const TYPE_SSL = 0x20;
 const SUBTYPE_SSL_CN = 0x22;
 
@@ -33,30 +37,38 @@ const CLIENT_SSL = 0x01;
 const CLIENT_CERT_CONN = 0x02;
 const CLIENT_CERT_SESS = 0x04;
 
-/** What the proxy says about TLS between the client and itself. */
+/** The proxy's report about the TLS connection between the client and the proxy. */
 export interface ProxyTls {
   readonly used: boolean;
-  /** The client showed a certificate, on this connection or in the session it resumed. */
+  /**
+   * True if the client presented a certificate, on this connection or in the TLS session that it
+   * resumed.
+   */
   readonly certificate: boolean;
-  /** 0: verified; otherwise the proxy's own code. */
+  /** 0 if the proxy verified the certificate, and otherwise the proxy's own error code. */
   readonly verifyResult: number;
   readonly commonName: string | undefined;
 }
 
 export interface ProxyHeader {
-  /** The client's `address:port`; undefined for a connection of the proxy's own, or of no known kind. */
+  /**
+   * The client's `address:port`. It is undefined for the proxy's own connections and for an
+   * unspecified address family.
+   */
   readonly source: string | undefined;
   readonly tls: ProxyTls | undefined;
 }
 
 export type ProxyReading =
-  /** It takes so many bytes in all to get further; they are never past the header. */
+  /**
+   * `needed` is the total number of bytes required to continue. It never extends past the header.
+   */
   | { readonly state: "incomplete"; readonly needed: number }
   | { readonly state: "complete"; readonly size: number; readonly header: ProxyHeader }
-  /** Why it is no acceptable header: the end of a sentence. */
+  /** `reason` explains why the header is invalid, as a phrase for the log. */
   | { readonly state: "refused"; readonly reason: string };
 
-/** Reads the header that `bytes` begin with. */
+/** Parses the PROXY header at the start of `bytes`. */
 export function readProxyHeader(bytes: Uint8Array): ProxyReading {
   const compared = Math.min(bytes.length, SIGNATURE.length);
   for (let i = 0; i < compared; i++) {
@@ -76,7 +88,7 @@ export function readProxyHeader(bytes: Uint8Array): ProxyReading {
     );
   }
   if (bytes.length < size) return { state: "incomplete", needed: size };
-  // What a proxy's own connection says about addresses is to be discarded.
+  // The addresses in a LOCAL header, which is the proxy's own connection, must be ignored.
   if (command === COMMAND_LOCAL) {
     return { state: "complete", size, header: { source: undefined, tls: undefined } };
   }
@@ -96,7 +108,10 @@ export function readProxyHeader(bytes: Uint8Array): ProxyReading {
   };
 }
 
-/** The name that the proxy vouches for: verified, of a certificate that was really shown. */
+/**
+ * Returns the Common Name from the header, but only if the client presented a certificate and the
+ * proxy verified it.
+ */
 export function believedName(tls: ProxyTls | undefined): string | undefined {
   if (tls === undefined || !tls.used || !tls.certificate || tls.verifyResult !== 0) {
     return undefined;
@@ -124,7 +139,7 @@ function notVersion2(bytes: Uint8Array): ProxyReading {
 
 const MALFORMED: unique symbol = Symbol("malformed");
 
-/** The SSL entry among those in [from, end). */
+/** Finds and parses the SSL entry among the TLVs in `[from, end)`. */
 function readTls(
   bytes: Uint8Array,
   from: number,
@@ -137,7 +152,7 @@ function readTls(
     const next = value + uint16(bytes, at + 1);
     if (next > end) return MALFORMED;
     if (bytes[at] === TYPE_SSL) {
-      // Of two of them nobody could say which one is true.
+      // A second SSL entry is refused, because it would be unclear which one to trust.
       if (tls !== undefined || value + 5 > next) return MALFORMED;
       const commonName = readCommonName(bytes, value + 5, next);
       if (commonName === MALFORMED) return MALFORMED;
@@ -176,7 +191,9 @@ function readCommonName(
   return name;
 }
 
-/** The text, verbatim; undefined for one that is empty or not UTF-8. */
+/**
+ * Decodes the bytes without any normalization. Returns undefined if they are empty or not UTF-8.
+ */
 function utf8(bytes: Uint8Array): string | undefined {
   if (bytes.length === 0) return undefined;
   try {
@@ -202,7 +219,10 @@ function sourceAddress(bytes: Uint8Array, family: number): string | undefined {
   }
 }
 
-/** IPv6 groups with their longest run of zeros, the first of equals, written as `::` (RFC 5952). */
+/**
+ * Joins IPv6 groups, writing the longest run of zeros as `::`. Of equal runs the first is chosen
+ * (RFC 5952).
+ */
 function compressed(groups: readonly string[]): string {
   let start = -1;
   let length = 1;

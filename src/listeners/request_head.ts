@@ -1,15 +1,18 @@
-/** The head of an HTTP/1.1 request, read strictly: RFC 9112 without what it tolerates of old software. */
+/**
+ * Parses the request line and headers of an HTTP/1.1 request strictly by RFC 9112, without its
+ * allowances for obsolete syntax.
+ */
 
-/** A request line and its header fields, names in lower case, values without the space around them. */
+/** A parsed request line and its headers. Header names are in lower case and values are trimmed. */
 export interface RequestHead {
   readonly method: string;
   readonly target: string;
-  /** `1.1` */
+  /** The HTTP version, such as `1.1`. */
   readonly version: string;
   readonly fields: ReadonlyMap<string, readonly string[]>;
 }
 
-/** Why it is no request: an HTTP status and the end of a sentence. */
+/** The HTTP status and the explanation for a request that is refused. */
 export interface BadRequest {
   readonly status: number;
   readonly reason: string;
@@ -23,7 +26,10 @@ const FORBIDDEN = /[\x00-\x08\x0a-\x1f\x7f]/;
 const CR = 0x0d;
 const LF = 0x0a;
 
-/** Where the head ends: behind its empty line; -1 when that is not there yet. Looks from `from` on. */
+/**
+ * Returns the index just after the empty line that ends the headers, or -1 if it has not arrived
+ * yet. The search starts at `from`.
+ */
 export function headEnd(bytes: Uint8Array, from: number): number {
   for (let at = Math.max(from, 3); at < bytes.length; at++) {
     if (
@@ -33,7 +39,10 @@ export function headEnd(bytes: Uint8Array, from: number): number {
   return -1;
 }
 
-/** @param head up to and with its empty line */
+/**
+ * Parses a request line and its headers.
+ * @param head the bytes up to and including the empty line
+ */
 export function parseRequestHead(head: Uint8Array): RequestHead | BadRequest {
   let text = "";
   for (const byte of head) text += String.fromCharCode(byte);
@@ -59,13 +68,15 @@ function bad(reason: string): BadRequest {
   return { status: 400, reason };
 }
 
-/** The elements of a comma-separated field, over all its lines, in lower case. */
+/**
+ * Returns the elements of a comma-separated header in lower case, from all lines with that name.
+ */
 export function listed(head: RequestHead, name: string): string[] {
   return (head.fields.get(name) ?? []).flatMap((value) => value.split(","))
     .map((element) => element.trim().toLowerCase()).filter((element) => element !== "");
 }
 
-/** The value of a field that stands there once; undefined otherwise. */
+/** Returns the value of a header that appears exactly once, and otherwise undefined. */
 export function single(head: RequestHead, name: string): string | undefined {
   const values = head.fields.get(name);
   return values?.length === 1 ? values[0] : undefined;

@@ -9,35 +9,37 @@ import { errorText } from "../platform/log.ts";
 import { certificatesIn } from "../platform/tls/certificate.ts";
 import { ClientTrust, revokedBy } from "./client_trust.ts";
 
-/** Certificates that were read and found to belong together, ready to be put into force. */
+/** The validated certificates and key of a listener, ready to be used. */
 export interface TlsMaterial {
   readonly context: SecureContextOptions;
-  /** When the listener's own certificate ends. */
+  /** The expiry date of the listener's own certificate. */
   readonly expires: Date;
   readonly trust: ClientTrust;
 }
 
-/** What is wrong with one file of a `tls` block. */
+/** A problem with one file of a `tls` block. */
 interface TlsFault {
   readonly key: "cert_file" | "key_file" | "client_ca_file" | "crl_file";
   readonly file: string;
-  /** The end of a sentence that begins with the file. */
+  /** The problem, as a phrase that follows the file name in the error message. */
   readonly says: string;
 }
 
 const SERVED_KEYS = "RSA of 2048 to 8192 bits, ECDSA on P-256, P-384 or P-521, or Ed25519";
 const SERVED_CURVES = ["prime256v1", "secp384r1", "secp521r1"];
 
-/** A key may share its file with certificates, or with the parameters of its curve. */
+/**
+ * Matches the private key in a PEM file, which may also contain certificates or curve parameters.
+ */
 const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]+-----END [A-Z ]*PRIVATE KEY-----/;
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /**
- * Reads the files of a `tls` block. The runtime takes any text for a certificate and says so at the
- * first handshake; here it is said before a port opens.
+ * Reads and validates the files of a `tls` block. Deno accepts any text as a certificate and fails
+ * only at the first handshake, so this function reports problems before a port is opened.
  *
- * @param listener how messages call it, such as `broker.mqtt.listen.tcp`
- * @throws Error with one sentence naming the listener, the key and the file
+ * @param listener the listener's configuration path, such as `broker.mqtt.listen.tcp`
+ * @throws Error if a file cannot be used; the message names the listener, the key and the file
  */
 export function readTlsFiles(tls: TlsConfiguration, listener: string): TlsMaterial {
   const read = new TlsFiles(tls, readNamedFile);
@@ -48,7 +50,7 @@ export function readTlsFiles(tls: TlsConfiguration, listener: string): TlsMateri
   return read.material!;
 }
 
-/** Reads the TLS files of every listener and tells `findings` all that is wrong with them. */
+/** Reads the TLS files of every listener and adds all their problems to `findings`. */
 export function checkTlsFiles(
   { mqtt, operations, amqp, files }: Configuration,
   readFile: ReadFile,
@@ -60,7 +62,8 @@ export function checkTlsFiles(
   ) {
     if (!("tls" in listener) || listener.tls === undefined) continue;
     for (const { file, says } of new TlsFiles(listener.tls, readFile).faults) {
-      // Listeners may share a file, and what is wrong with it is told at every key already.
+      // Listeners may share a file. Report each problem once, since `refuse` reports it at every
+      // key that names the file.
       if (told.has(`${file} ${says}`)) continue;
       told.add(`${file} ${says}`);
       files.refuse(file, says, findings);
@@ -68,10 +71,10 @@ export function checkTlsFiles(
   }
 }
 
-/** The files of one block as they are now. */
+/** Reads and validates the files of one `tls` block, and collects their problems. */
 export class TlsFiles {
   readonly faults: TlsFault[] = [];
-  /** Undefined when there are faults. */
+  /** The validated certificates and key, or undefined if any file has a problem. */
   readonly material: TlsMaterial | undefined;
 
   constructor(tls: TlsConfiguration, private readonly readFile: ReadFile) {
@@ -103,7 +106,7 @@ export class TlsFiles {
       trust: new ClientTrust(certificatesIn(ca ?? ""), revoked!),
     };
     try {
-      // A reload does the same when it can no longer turn back.
+      // Try it now, because a reload makes the same call at a point where it must not fail.
       createSecureContext(material.context);
       this.material = material;
     } catch (error) {
@@ -130,7 +133,10 @@ export class TlsFiles {
     return revokedBy(text) ?? this.#fault("crl_file", file, says);
   }
 
-  /** At least one. */
+  /**
+   * Parses the certificates of a PEM file. Records a problem and returns undefined if there is none
+   * or one is damaged.
+   */
   #certificates(key: TlsFault["key"], file: string, text: string): X509Certificate[] | undefined {
     const certificates: X509Certificate[] = [];
     for (const block of text.match(CERTIFICATE) ?? []) {
@@ -159,7 +165,7 @@ export class TlsFiles {
         `holds a key that TLS cannot be served with (${unserved}); write ${SERVED_KEYS}`,
       );
     } catch {
-      // What the runtime says of a key may quote from it.
+      // Deno's error message is not used, because it may quote part of the key.
       return this.#fault(
         "key_file",
         file,
@@ -169,7 +175,9 @@ export class TlsFiles {
   }
 }
 
-/** What kind of key it is, where the runtime would fail every handshake with it. */
+/**
+ * Describes the key's type if Deno cannot serve TLS with it. Returns undefined for a supported key.
+ */
 function unservedKind(
   { asymmetricKeyType: type, asymmetricKeyDetails }: KeyObject,
 ): string | undefined {
@@ -183,7 +191,7 @@ function isKeyOf(certificate: X509Certificate, key: KeyObject): boolean {
   try {
     return certificate.checkPrivateKey(key);
   } catch {
-    // The certificate is for a kind of key that the runtime cannot read, which this one is not.
+    // Deno cannot read the certificate's key type. It could read this key, so the two do not match.
     return false;
   }
 }

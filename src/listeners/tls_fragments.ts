@@ -1,17 +1,24 @@
 /**
- * The maximum fragment length that small devices ask for (RFC 6066). The runtime ignores it, so records
- * are kept short from outside. The extension cannot be confirmed, since the ServerHello is signed.
+ * Supports the TLS maximum fragment length that small devices request (RFC 6066). Deno ignores the
+ * extension, so this module keeps records short from outside the TLS layer. It cannot confirm the
+ * extension to the client, because the ServerHello is signed.
  */
 import { Buffer } from "node:buffer";
 
 const HEADER_BYTES = 5;
 const HANDSHAKE = 22;
 const MAX_FRAGMENT_LENGTH = 1;
-/** The headers of record and message, the version and the random of a ClientHello. */
+/**
+ * The size of the fixed start of a ClientHello: the record header, message header, version and
+ * random bytes.
+ */
 const HELLO_FIXED_BYTES = HEADER_BYTES + 4 + 2 + 32;
 const LONGEST_FRAGMENT_BYTES = 16 * 1024;
 
-/** Bytes that are missing from the handshake record that `bytes` begin; 0 where they begin none. */
+/**
+ * Returns how many bytes are missing from the handshake record at the start of `bytes`. Returns 0
+ * if it is complete or is not a valid handshake record.
+ */
 export function missingOfRecord(bytes: Buffer): number {
   if (bytes[0] !== HANDSHAKE) return 0;
   if (bytes.length < HEADER_BYTES) return HEADER_BYTES - bytes.length;
@@ -19,10 +26,14 @@ export function missingOfRecord(bytes: Buffer): number {
   return length > LONGEST_FRAGMENT_BYTES ? 0 : Math.max(0, HEADER_BYTES + length - bytes.length);
 }
 
-/** The bytes a record that a ClientHello asks for; undefined where it asks for nothing or is none. */
+/**
+ * Returns the maximum record size that a ClientHello requests. Returns undefined if it requests
+ * none or is not a ClientHello.
+ */
 export function askedFragmentBytes(hello: Buffer): number | undefined {
   let at = HELLO_FIXED_BYTES;
-  // The session id, the suites and the compression methods stand before the extensions.
+  // Skip the session id, the cipher suites and the compression methods, which precede the
+  // extensions.
   for (const lengthBytes of [1, 2, 1]) {
     if (at + lengthBytes > hello.length) return undefined;
     at += lengthBytes + hello.readUIntBE(at, lengthBytes);
@@ -35,14 +46,20 @@ export function askedFragmentBytes(hello: Buffer): number | undefined {
   return undefined;
 }
 
-/** Cuts the server's records for as long as they are not encrypted: in TLS 1.2, past its certificate. */
+/**
+ * Splits the server's unencrypted handshake records into shorter ones. In TLS 1.2 these include the
+ * server's certificate.
+ */
 export class HandshakeCutter {
   #rest: Uint8Array = new Uint8Array(0);
   #encrypted = false;
 
   constructor(private readonly longest: number) {}
 
-  /** What is sent in place of `written`. A record that is not whole waits for the next call. */
+  /**
+   * Returns the bytes to send in place of `written`. An incomplete record is held until the next
+   * call.
+   */
   cut(written: Uint8Array): Uint8Array {
     if (this.#encrypted) return written;
     let bytes = Buffer.concat([this.#rest, written]);

@@ -2,12 +2,12 @@ import type { TLSSocket } from "node:tls";
 import type { ByteLink } from "./byte_link.ts";
 import type { LinkDuplex } from "./link_duplex.ts";
 
-/** How long the end of the stream may take to leave before the connection is cut. */
+/** The time allowed for sending close_notify before the socket is closed anyway. */
 const GOODBYE_MS = 1_000;
 
-/** The plain bytes inside a TLS connection whose handshake is over. */
+/** A `ByteLink` for the plaintext of a TLS connection whose handshake has completed. */
 export class TlsLink implements ByteLink {
-  /** What the last read of the stream brought and no buffer had room for. */
+  /** Decrypted bytes that did not fit into the caller's buffer at the last read. */
   #rest: Uint8Array | undefined;
   #ended = false;
   #closed = false;
@@ -23,7 +23,7 @@ export class TlsLink implements ByteLink {
     socket.on("end", end);
     socket.on("close", end);
     below.on("close", end);
-    // Told to whoever reads or writes; without a listener the process would end.
+    // Reads and writes report the error. Without an error listener, the process would crash.
     socket.on("error", end);
   }
 
@@ -51,7 +51,7 @@ export class TlsLink implements ByteLink {
   }
 
   async write(bytes: Uint8Array): Promise<void> {
-    // The runtime makes one record of each write that is short enough.
+    // Deno sends each short write as one TLS record.
     const step = this.below.fragmentBytes ?? bytes.length;
     for (let at = 0; at < bytes.length; at += step) {
       await this.#write(bytes.subarray(at, at + step));
@@ -61,7 +61,7 @@ export class TlsLink implements ByteLink {
   #write(bytes: Uint8Array): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (error?: Error | null) => {
-        // The TLS layer goes on taking bytes for a while when there is nothing below it any more.
+        // The TLS layer still accepts writes for a while after the underlying socket has closed.
         if (error || this.#gone) reject(error ?? new Error("the connection is closed"));
         else resolve();
       };
@@ -79,7 +79,7 @@ export class TlsLink implements ByteLink {
     this.#closed = true;
     this.#rest = undefined;
     this.#notify();
-    // A peer that has not taken what was written would not take the end of the stream either.
+    // A peer that has not accepted the earlier output would not accept close_notify either.
     if (this.socket.destroyed || this.below.destroyed || this.socket.writableLength > 0) {
       this.socket.destroy();
       this.below.destroy();
@@ -87,7 +87,8 @@ export class TlsLink implements ByteLink {
     }
     const timer = setTimeout(() => this.below.destroy(), GOODBYE_MS);
     this.below.once("close", () => clearTimeout(timer));
-    // The runtime may report the end before it has written close_notify, so the socket lives one turn more.
+    // Deno may call back before it has written close_notify, so keep the socket for one more
+    // event-loop turn.
     this.socket.end(() => setImmediate(() => this.socket.destroy()));
   }
 

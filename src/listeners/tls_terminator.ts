@@ -13,41 +13,56 @@ import { handshakeTurns } from "./turns.ts";
 import { TlsLink } from "./tls_link.ts";
 import type { CertificateProof, ClientTrust, VerifiedCertificate } from "./client_trust.ts";
 
-/** Certificates that a listener remembers to have verified; the longest unseen goes first. */
+/**
+ * The number of verified certificates that a listener caches. The least recently used one is
+ * evicted first.
+ */
 const REMEMBERED_CERTIFICATES = 10_000;
 
-/** The runtime's own end of a handshake; a listener's `connect_timeout` comes before it. */
+/**
+ * Deno's own handshake timeout. It is set high so that the listener's `connect_timeout` applies
+ * first.
+ */
 const HANDSHAKE_TIMEOUT_MS = 3_600_000;
 
-/** A handshake that was completed. */
+/** The result of a successful TLS handshake. */
 export interface Secured {
   readonly link: TlsLink;
-  /** Undefined: there was no certificate, or it names nobody. */
+  /**
+   * The user name from the client's certificate. It is undefined if there was no certificate or it
+   * contains no name.
+   */
   readonly name: string | undefined;
-  /** There was a certificate, and it was verified. */
+  /** True if the client presented a certificate and it was verified. */
   readonly certificate: boolean;
   readonly proof?: CertificateProof;
 }
 
-/** Why there is no connection: the end of a sentence. */
+/** The result of a failed TLS handshake. `refused` is the explanation for the log. */
 export interface NotSecured {
   readonly refused: string;
-  /** What the refusal is; undefined when the connection ended by itself. */
+  /**
+   * The reason code under which the refusal is counted, or undefined if the connection was simply
+   * lost.
+   */
   readonly code: ReasonCode | undefined;
 }
 
 /**
- * TLS of one listener. A client's certificate has to pass both the runtime and the shared verifier, against
- * `client_ca_file` alone.
+ * Terminates TLS for one listener. A client's certificate must pass both Deno's check and the
+ * broker's own verifier, against `client_ca_file` only.
  *
- * Sessions need care: a ticket of any TLS server in this process is resumed by every other one, with the
- * certificate it was made with and no verification at all. So where certificates count, a resumed
- * session is taken only when this listener itself has verified that very certificate, under the authorities
- * that are in force.
+ * Every TLS server in a Deno process resumes the session tickets of all the others, without
+ * verifying the certificate again. So if client certificates are used, a resumed session is
+ * accepted only when this listener has verified that same certificate against its current
+ * authorities.
  */
 export class TlsTerminator {
   readonly #server: Server;
-  /** Fingerprints verified under the authorities in force, in the order in which they were last seen. */
+  /**
+   * The certificates verified against the current authorities, by fingerprint, with the least
+   * recently used first.
+   */
   #verified = new Map<string, VerifiedCertificate>();
   trust: ClientTrust;
 
@@ -59,18 +74,22 @@ export class TlsTerminator {
       rejectUnauthorized: tls.requireCertificate,
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
     });
-    // Every handshake has a listener of its own (`secure`); a connection that ends here has none.
+    // `secure` handles the events of each handshake itself. A connection that reaches this handler
+    // has no owner.
     this.#server.on("secureConnection", (socket) => socket.destroy());
   }
 
-  /** Later handshakes use these; what is open stays as it is. */
+  /** Uses the new certificates for future handshakes. Open connections are not affected. */
   renew(material: TlsMaterial): void {
     this.#server.setSecureContext(material.context);
     this.#verified = new Map();
     this.trust = material.trust;
   }
 
-  /** The handshake, over `link`, which is closed when it fails. Ends when `link` does. Never rejects. */
+  /**
+   * Runs the TLS handshake over `link` and closes the link if it fails. Closing the link ends the
+   * handshake. The promise never rejects.
+   */
   secure(link: ByteLink): Promise<Secured | NotSecured> {
     const below = new LinkDuplex(link);
     const verified = this.#verified;
@@ -80,14 +99,15 @@ export class TlsTerminator {
         below.destroy();
         resolve({ refused, code });
       };
-      // What ended it, where it was the handshake itself, is said just after.
+      // Wait one event-loop turn, because a handshake error, which is the better reason, is
+      // reported just after the close.
       const ended = () =>
         void setImmediate(refuse, "the connection ended during the handshake", undefined);
       below.on("error", (error) => refuse(errorText(error), undefined));
       below.on("end", ended);
       below.on("close", ended);
-      // The server's events do not say which connection they are about, so each connection is given to
-      // a stand-in that inherits everything but where its events go.
+      // The server's events do not identify their connection. Each connection therefore gets its
+      // own object that inherits from the server and overrides only `emit`.
       const server = Object.create(this.#server) as Server;
       server.emit = (event: string | symbol, ...about: unknown[]): boolean => {
         if (event === "secureConnection") {
@@ -107,7 +127,10 @@ export class TlsTerminator {
     });
   }
 
-  /** `trust` was in force when the handshake began; a reload may have come since. */
+  /**
+   * Checks the client's certificate after the handshake. `trust` is the one from the start of the
+   * handshake; a reload may have replaced it since.
+   */
   #admit(
     socket: TLSSocket,
     below: LinkDuplex,
@@ -144,8 +167,8 @@ export class TlsTerminator {
 }
 
 /**
- * Verifies a client's certificate, or returns why it is refused. `verified` remembers the result, so that
- * a client that comes again costs no second check of its signatures.
+ * Verifies a client's certificate, or returns the reason for refusing it. The result is cached in
+ * `verified`, so the signatures are not checked again when the client reconnects.
  */
 function verifyClient(
   socket: TLSSocket,
@@ -163,7 +186,7 @@ function verifyClient(
       ? "the client resumed a session whose certificate this listener has not verified"
       : "the client resumed a session whose certificate has expired";
   }
-  // A client whose intermediate was revoked may come again with another chain.
+  // A client whose intermediate certificate was revoked may reconnect with a different chain.
   const holds = isCurrent && trust.withdrawn(known.proof) === undefined;
   const found = holds ? known : trust.verify(chain, now);
   if (typeof found === "string") return `the client's certificate was not verified: it ${found}`;
@@ -184,8 +207,9 @@ function failure(error: unknown, socket: unknown): string {
 }
 
 /**
- * The runtime says the same of every certificate that it does not believe, so what may be wrong is said
- * beside it. Version 1 is what `openssl x509 -req` makes of a request without extensions.
+ * Builds the message for a client certificate that Deno rejected. Deno gives the same error for
+ * every cause, so the message lists the likely ones. `openssl x509 -req` creates a version 1
+ * certificate from a request without extensions.
  */
 function unverified(why: unknown): string {
   return `the client's certificate was not verified: ${why}; it has to be of X.509 version 3, not expired, ` +

@@ -1,13 +1,16 @@
 /**
- * Costly steps on the event loop, one at a time and never more than half of its time: after each the loop
- * has as long for everybody else. What waits here is late; what is connected already is not.
+ * Runs CPU-heavy steps one at a time, using at most half of the event loop's time: after each step
+ * it pauses for as long as the step took. New handshakes may be delayed, but established
+ * connections stay responsive.
  */
 export class Turns {
   #waiting: (() => void)[] = [];
   #next = 0;
   #scheduled = false;
 
-  /** Runs `step` in its turn; resolves with what it returns, and rejects with what it throws. */
+  /**
+   * Queues `step`. The promise resolves with its result, or rejects with the error that it throws.
+   */
   run<T>(step: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#waiting.push(() => {
@@ -35,13 +38,13 @@ export class Turns {
     }
     const begun = performance.now();
     this.#waiting[this.#next++]();
-    // Also after the last one: the next may come while the loop is still owed its half.
+    // Pause even after the last step, because a new step may arrive before the pause is over.
     this.#schedule(performance.now() - begun);
   }
 }
 
 /**
- * The turns of TLS handshakes, one for the whole process: what they compute, the runtime computes on the
- * event loop, one to three milliseconds for each.
+ * The process-wide queue for TLS handshakes. Deno computes each handshake on the event loop, which
+ * takes one to three milliseconds.
  */
 export const handshakeTurns = new Turns();

@@ -1,12 +1,14 @@
 import { errorText } from "../platform/log.ts";
 
-/** A socket that another process may not connect to before it has its own permissions. */
+/**
+ * The umask used while binding, so that other users cannot connect before the socket's mode is set.
+ */
 const PRIVATE_MASK = 0o177;
 
 /**
- * A Unix socket that this process listens on, and the claim that says so: `<path>.lock` is
- * held as long as the socket is served, so that what a killed broker left behind is told from a socket
- * in use. A name that begins with `@` is abstract: no file, no lock.
+ * A listening Unix socket with its lock file. `<path>.lock` is locked while the socket is served,
+ * which distinguishes a socket in use from one that a killed broker left behind. A name that begins
+ * with `@` is an abstract socket, which has no file and no lock.
  */
 export class UnixSocket {
   private constructor(
@@ -16,8 +18,9 @@ export class UnixSocket {
   ) {}
 
   /**
-   * @param mode permission bits
-   * @throws Error, the end of a sentence, when the path is taken or cannot be used; nothing is changed
+   * Locks the path and listens on it.
+   * @param mode the permission bits of the socket file
+   * @throws Error if the path is in use or cannot be used; nothing is changed then
    */
   static bind(path: string, mode: number): UnixSocket {
     if (path.startsWith("@")) {
@@ -41,24 +44,26 @@ export class UnixSocket {
     }
   }
 
-  /** Takes the socket away: nobody new gets in. The path stays claimed until `release`. */
+  /** Stops listening and removes the socket file. The lock is held until `release`. */
   close(): void {
     this.listener.close();
     if (this.lock === undefined) return;
     try {
       Deno.removeSync(this.path);
     } catch (error) {
-      // Closing the listener has removed it.
+      // Closing the listener may already have removed the file.
       if (!(error instanceof Deno.errors.NotFound)) throw error;
     }
   }
 
-  /** Gives the claim back, after `close`; the lock file stays for the next start. */
+  /** Releases the lock after `close`. The lock file stays for the next start. */
   release(): void {
     this.lock?.release();
   }
 
-  /** In place of `release`, by a start that was refused: leaves nothing that it created. */
+  /**
+   * Releases the lock after a failed start, and removes the lock file if this process created it.
+   */
   abandon(): void {
     this.lock?.abandon();
   }
@@ -68,7 +73,7 @@ function listen(path: string): Deno.UnixListener {
   return Deno.listen({ transport: "unix", path });
 }
 
-/** Makes room at `path` for a socket, where a stale one lies. The lock is held. */
+/** Removes a stale socket file at `path`. The caller must hold the lock. */
 function removeStale(path: string): void {
   let found: Deno.FileInfo;
   try {
@@ -83,7 +88,10 @@ function removeStale(path: string): void {
   Deno.removeSync(path);
 }
 
-/** A file with an exclusive lock that the system gives back when the process ends, however it ends. */
+/**
+ * A file with an exclusive lock. The kernel releases the lock when the process ends, even if it is
+ * killed.
+ */
 class LockFile {
   #file: Deno.FsFile | undefined;
 
@@ -95,13 +103,16 @@ class LockFile {
     this.#file = file;
   }
 
-  /** @throws Error, the end of a sentence, when somebody holds it or it cannot be written */
+  /**
+   * Opens and locks the file, creating it if needed.
+   * @throws Error if another process holds the lock or the file cannot be written
+   */
   static take(path: string): LockFile {
     const { file, created } = LockFile.#open(path);
     try {
       if (!file.tryLockSync(true)) throw new Error(`${path} is held by another broker`);
-      // Whoever holds a file that is no longer at this path holds nothing: a refused start takes its
-      // own lock file away again.
+      // A failed start removes its own lock file, and a lock on a file that is no longer at this
+      // path protects nothing.
       if (Deno.statSync(path).ino !== file.statSync().ino) {
         throw new Error(`${path} was replaced while it was being taken; start again`);
       }
