@@ -1,14 +1,23 @@
-/** Lets another user's program, such as Grafana, read a database. */
+/**
+ * Sets the mode and group of the database files, so that another user's program, such as Grafana,
+ * can read them.
+ */
 import { errorText } from "../../platform/log.ts";
 import { StorageFailure } from "../contract.ts";
 
-/** What is absent stays as the file has it. */
+/**
+ * The configured `file_mode` and `file_group`. A missing field leaves that attribute of the files
+ * unchanged.
+ */
 export interface FileAccess {
   readonly fileMode?: number;
   readonly fileGroup?: string;
 }
 
-/** Called while the database is open: a reader needs the log and its index too. */
+/**
+ * Applies the mode and group to the database and its `-wal` and `-shm` files. Call it while the
+ * database is open, so that all three exist.
+ */
 export function grantAccess(filePath: string, { fileMode, fileGroup }: FileAccess): void {
   try {
     const group = fileGroup === undefined ? undefined : groupId(fileGroup);

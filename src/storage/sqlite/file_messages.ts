@@ -1,4 +1,4 @@
-/** What only the worker threads of a SQLite file are asked, and what they answer. */
+/** The requests and replies of the worker threads that only the SQLite provider uses. */
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { StoreSpec } from "../contract.ts";
 import type {
@@ -16,18 +16,21 @@ export interface OpenWriter {
   readonly revision: string;
   readonly now: Nanoseconds;
   readonly stores: readonly StoreSpec[];
-  /** Bytes; undefined for no bound. */
+  /** The provider's `max_bytes`, or undefined for no limit. */
   readonly maxBytes: number | undefined;
   readonly reserveBytes: number;
   readonly pageSize?: number;
-  /** The disk has less than `LOW_SPACE_BYTES` free. */
+  /** True if the disk has less than `LOW_SPACE_BYTES` free. */
   readonly lowSpace?: boolean;
   readonly lockTimeoutMs?: number;
-  /** One Int32: not 0 while a publish waits, so that a session transaction gives way. */
+  /**
+   * One shared Int32 that is nonzero while a publish waits. The writer then commits its session
+   * transaction early.
+   */
   readonly publishWaits: SharedArrayBuffer;
   /** Whether the AMQP tables are kept in this file. */
   readonly amqp?: boolean;
-  /** The ingest tables of this file; none or undefined: it has none. */
+  /** The ingest tables to keep in this file, if any. */
   readonly ingest?: readonly IngestTable[];
 }
 
@@ -37,12 +40,15 @@ export interface OpenReader {
   readonly channels: readonly string[];
 }
 
-/** Copies what it can of the log into the file without holding anybody up (PASSIVE). */
+/**
+ * Requests a PASSIVE checkpoint, which copies as much of the write-ahead log as it can without
+ * blocking readers or the writer.
+ */
 export interface Checkpoint {
   readonly ask: "checkpoint";
 }
 
-/** The free space has changed, and the writer is to adjust its limits. */
+/** Asks the writer to measure the free disk space again and adjust its limits. */
 export interface MeasureDisk {
   readonly ask: "measureDisk";
 }
@@ -65,17 +71,23 @@ export type CheckpointerRequest = OpenReader | Checkpoint | Close;
 export interface Opened extends OpenedContents {
   readonly pageSize: number;
   readonly pages: number;
-  /** Pages at which publishes stop, and pages in all; undefined without a bound. */
+  /**
+   * The page count at which publishes are refused, and the page count that `max_bytes` allows in
+   * total. It is undefined without `max_bytes`.
+   */
   readonly ceiling: { readonly publish: number; readonly total: number } | undefined;
 }
 
-/** What one pass of the keeper found and did, in frames of the log. */
+/**
+ * The result of a checkpoint: the number of frames in the write-ahead log, and how many of them are
+ * copied into the database.
+ */
 export interface Copied {
   readonly log: number;
   readonly copied: number;
 }
 
-/** A line for the log. A worker may send it at any time; it is no answer. */
+/** A log line from a worker thread. It can arrive at any time and is not the reply to a request. */
 export interface Said {
   readonly said: string;
   readonly fields: Readonly<Record<string, string | number>>;

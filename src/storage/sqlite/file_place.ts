@@ -1,8 +1,14 @@
-/** Places where a database file can be parted from its log or its lock, which lie beside its name. */
+/**
+ * Detects setups in which a database file can be separated from its write-ahead log or its lock
+ * file.
+ */
 import { removeIfThere } from "../../platform/files.ts";
 import type { Log } from "../../platform/log.ts";
 
-/** Warns of what cannot be kept where the file lies. The file is there, and its lock is held. */
+/**
+ * Logs a warning if the database file is a bind mount or has a hard link. The file must exist, and
+ * its lock must be held.
+ */
 export function warnOfPlace(path: string, provider: string, log: Log): void {
   if (isMountOfItsOwn(path)) {
     log.warn(
@@ -18,8 +24,9 @@ export function warnOfPlace(path: string, provider: string, log: Log): void {
 }
 
 /**
- * A bind mount may have the device number of its folder, and the table of mounts is closed to this program.
- * But no hard link leads from one mount into another.
+ * Returns whether the file is a mount point. It tries to create a hard link beside the file, which
+ * fails across mounts. Device numbers do not reveal a bind mount, and this process may not read the
+ * mount table.
  */
 function isMountOfItsOwn(path: string): boolean {
   const probe = `${path}.lock-probe`;
@@ -27,7 +34,7 @@ function isMountOfItsOwn(path: string): boolean {
   try {
     Deno.linkSync(path, probe);
   } catch (error) {
-    // Any other refusal is that of a filesystem without hard links, such as FAT.
+    // Any other error comes from a file system without hard links, such as FAT.
     return (error as { code?: string }).code === "EXDEV";
   }
   Deno.removeSync(probe);

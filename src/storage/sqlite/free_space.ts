@@ -1,4 +1,4 @@
-/** How much space the file system of a database has left. */
+/** Computes the free space of the file system that holds a database. */
 
 /** Below this much free space the writer sizes the write-ahead log itself and keeps a reserve. */
 export const LOW_SPACE_BYTES = 512 * 1024 * 1024;
@@ -10,7 +10,7 @@ export interface FreeSpace {
   readonly forRoot: number;
 }
 
-/** The fields of `statfs` that count. */
+/** The fields of the `statfs` result that this module uses. */
 interface Blocks {
   readonly bsize: number;
   readonly blocks: number;
@@ -18,7 +18,10 @@ interface Blocks {
   readonly bavail: number;
 }
 
-/** What is assumed of a file system that does not say. It is then found full by a failed write. */
+/**
+ * The value for a file system that does not report its free space. A full disk is then detected
+ * only by a failed write.
+ */
 export const UNKNOWN_SPACE: FreeSpace = { available: Infinity, forRoot: 0 };
 
 export function freeSpaceOf({ bsize, blocks, bfree, bavail }: Blocks): FreeSpace {

@@ -8,16 +8,23 @@ const HEAD_WORDS = 8;
 const CLOSED = 0, OPEN = 1, FILLED = 2;
 const NO_SIZES = -1;
 
-/** A larger group goes as a message, whose cost it hardly feels. */
+/**
+ * The size of the shared buffer. A larger batch is sent with `postMessage`, whose overhead is small
+ * in comparison.
+ */
 const MAILBOX_BYTES = 64 * 1024;
 
-/** The commit of more rows outlasts a spin. */
+/**
+ * The largest batch for whose reply the event loop spins. A larger commit takes longer than a spin
+ * lasts.
+ */
 const AWAITED_ROWS = 32;
 
 /**
- * Shared memory through which the next publish group reaches a writer that has just answered the last, and
- * a quick answer comes back. A message, with the turn of an event loop that it takes, costs more than a
- * small commit. Each direction has one word, which its receiver opens and closes:
+ * Passes publish batches to the writer thread, and quick replies back, through shared memory. This
+ * avoids `postMessage` and its event-loop turn, which cost more than a small commit. It is used
+ * while the writer is waiting after its previous batch. Each direction has one state word, which
+ * the receiver opens and closes:
  *
  * ```
  * closed --> open --> filled --> closed
@@ -27,7 +34,10 @@ const AWAITED_ROWS = 32;
 export class Mailbox {
   readonly #head: Int32Array;
   readonly #body: Buffer;
-  /** The body as an answer: pages, frames, offsets, counters. */
+  /**
+   * A view of the body as a reply: the page count, the WAL frame count, the offsets, and then the
+   * counters.
+   */
   readonly #numbers: Float64Array;
 
   readonly #forAnswer = new Spin();
@@ -39,7 +49,10 @@ export class Mailbox {
     this.#numbers = new Float64Array(memory, this.#head.byteLength);
   }
 
-  /** For the event loop, when all that it asked is answered. False: the group has to go as a message. */
+  /**
+   * Passes a batch to the writer. The event loop calls this only when no other request is pending.
+   * Returns false if the batch must be sent with `postMessage`.
+   */
   put({ rows, text, buffer }: Pack): boolean {
     const head = this.#head;
     const fits = buffer.byteLength + 3 * text.length <= this.#body.length;
@@ -51,7 +64,10 @@ export class Mailbox {
     return this.#wake(FILLED);
   }
 
-  /** For the event loop, in the turn of `put`: the answer if it comes at once. Otherwise it is a message. */
+  /**
+   * Spins briefly for the writer's reply. The event loop calls this in the same turn as `put`.
+   * Returns undefined if the reply will arrive as a message.
+   */
   answer(): PublishAnswer | undefined {
     const [head, numbers] = [this.#head, this.#numbers];
     if (head[ROWS] > AWAITED_ROWS || !this.#forAnswer.worthwhile()) return undefined;
@@ -67,18 +83,27 @@ export class Mailbox {
     return { offsets: numbers.slice(2, end), counters, sizes };
   }
 
-  /** For the event loop: it has sent `count` messages so far, which the writer must not keep waiting. */
+  /**
+   * Tells the writer that the event loop has posted `count` messages in total, so that it stops
+   * waiting here and handles them.
+   */
   posted(count: number): void {
     Atomics.store(this.#head, POSTED, count);
     this.#wake(CLOSED);
   }
 
-  /** For the writer, before it answers. `take` has to follow. */
+  /**
+   * Opens the mailbox for the next batch. The writer calls this before it replies, and must then
+   * call `take`.
+   */
   open(): void {
     Atomics.store(this.#head, STATE, OPEN);
   }
 
-  /** For the writer. False: the answer has to go as a message. */
+  /**
+   * Passes the writer's reply to the event loop. Returns false if the reply must be sent with
+   * `postMessage`.
+   */
   reply({ offsets, failures, counters, sizes, evicted }: PublishAnswer): boolean {
     if (offsets === undefined || failures !== undefined || evicted !== undefined) return false;
     const numbers = this.#numbers;
@@ -93,8 +118,11 @@ export class Mailbox {
   }
 
   /**
-   * For the writer, which has `received` messages so far: the group that comes within `waitMs`.
-   * @param soon its client has waited for the last answer
+   * Waits on the writer thread up to `waitMs` for the next batch. Returns undefined if none
+   * arrives.
+   * @param received the number of posted messages that the writer has handled
+   * @param soon true if the event loop spun for the last reply, so the next batch is likely to
+   *   follow at once
    */
   take(received: number, waitMs: number, soon = false): Pack | undefined {
     const head = this.#head;

@@ -1,11 +1,17 @@
-/** Below this a buffer is copied: handing it over costs more. */
+/**
+ * Buffers of at least this size are transferred to the other thread. Smaller ones are cheaper to
+ * copy.
+ */
 const HANDED_OVER_BYTES = 16 * 1024;
 
 export interface Port {
   postMessage(message: unknown, transfer?: Transferable[]): void;
 }
 
-/** Sends a message to another thread. The runtime takes a slower way for any list, even an empty one. */
+/**
+ * Posts a message to another thread. It passes a transfer list only for large buffers, because any
+ * list, even an empty one, makes the runtime take a slower path.
+ */
 export function post(port: Port, message: unknown, buffers: Transferable[]): void {
   const large = (each: Transferable) => (each as ArrayBuffer).byteLength >= HANDED_OVER_BYTES;
   if (buffers.some(large)) port.postMessage(message, buffers);

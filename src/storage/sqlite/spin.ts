@@ -1,13 +1,17 @@
-/** On one core, a thread that spins keeps away the one that it waits for. */
+/**
+ * The longest spin. It is 0 on a single core, where spinning would block the thread that is being
+ * waited for.
+ */
 const LONGEST_MS = navigator.hardwareConcurrency > 1 ? 0.25 : 0;
-/** Waits that are left out after spins in vain, at most. */
+/** The maximum number of waits that skip spinning after spins have timed out. */
 const MOST_SKIPPED = 64;
-/** Looks at the word between two at the clock. */
+/** How often to poll the shared memory between two reads of the clock. */
 const LOOKS = 32;
 
 /**
- * Watches a word of shared memory for a moment, because falling asleep and being woken takes longer than a
- * small commit. Where that does not pay, as on a slow or busy machine, it is tried less and less often.
+ * Busy-waits briefly on a word of shared memory, because sleeping and waking take longer than a
+ * small commit. If spins keep timing out, as on a slow or busy machine, it spins less and less
+ * often.
  */
 export class Spin {
   #skips = 0;
@@ -15,12 +19,12 @@ export class Spin {
 
   constructor(private readonly longestMs = LONGEST_MS) {}
 
-  /** Whether the wait at hand is worth a spin. Asked once for each. */
+  /** Returns whether to spin for the current wait. Call it once per wait. */
   worthwhile(): boolean {
     return this.longestMs > 0 && --this.#skips < 0;
   }
 
-  /** Returns when the word is no longer `value`, or the time is up. */
+  /** Spins until `words[word]` differs from `value`, or until the time limit. */
   while(words: Int32Array, word: number, value: number): void {
     const until = performance.now() + this.longestMs;
     do {

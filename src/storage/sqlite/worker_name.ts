@@ -1,4 +1,7 @@
-/** A storage worker's part: the one write connection, one of the read connections, or upkeep. */
+/**
+ * The job of a storage worker thread: it runs the only write connection, a read connection, or WAL
+ * checkpoints.
+ */
 export type WorkerRole = "writer" | "reader" | "checkpointer";
 
 const PREFIX = "saguin-storage-";
@@ -7,7 +10,7 @@ export function workerName(role: WorkerRole, provider: string): string {
   return `${PREFIX}${role}:${provider}`;
 }
 
-/** Whether a module that runs under this name runs as a storage worker. */
+/** Returns whether `name` is the name of a storage worker thread. */
 export function isStorageWorker(name: string): boolean {
   return name.startsWith(PREFIX);
 }

@@ -5,39 +5,52 @@ import type { WorkerLink } from "./worker_link.ts";
 
 const MIB = 1024 * 1024;
 
-/** Growth of the log after which the keeper copies it into the file. */
+/** A background checkpoint starts when the write-ahead log has grown by this many bytes. */
 const COPY_AFTER_BYTES = 16 * MIB;
-/** Size past which the writer starts the log again in a turn of its own. */
+/** When the write-ahead log reaches this size, the writer pauses other work to restart it. */
 const RESET_AFTER_BYTES = 64 * MIB;
-/** Further growth during a copy at which writes wait for it: the disk is slower than they are. */
+/**
+ * Writes pause if the log grows this far past the restart size during a checkpoint, because the
+ * disk cannot keep up with them.
+ */
 const HOLD_AFTER_BYTES = 48 * MIB;
-/** Growth after a reset that an outside reader prevented, before the next try. */
+/**
+ * If another program's reader prevented a restart of the log, the next attempt waits for this much
+ * more growth.
+ */
 const RETRY_AFTER_BYTES = 16 * MIB;
-/** What may be left for the writer to copy in its turn; more is copied by another pass first. */
+/**
+ * The most bytes of the log that the writer copies itself at a restart. If more is left, another
+ * background checkpoint runs first.
+ */
 const LEFT_FOR_WRITER_BYTES = 4 * MIB;
 const MOST_PASSES = 3;
 
 export interface CheckpointSchedulerOptions {
   readonly provider: string;
   readonly pageSize: number;
-  /** The worker that copies, started and opened when it is first needed. */
+  /** Returns the checkpoint worker, and starts it on first use. */
   checkpointer(): Promise<WorkerLink<CheckpointerRequest>>;
   readonly log: Log;
-  /** The writer is given nothing new while this says true. */
+  /** Pauses new writes when called with true, and resumes them when called with false. */
   holdWrites(held: boolean): void;
-  /** Gives the writer a turn to start the log again; reads are held back meanwhile. */
+  /** Asks the writer to restart the write-ahead log. Reads are paused meanwhile. */
   resetLog(answered: (answer: WorkerReply | undefined) => void): void;
 }
 
 /**
- * Decides when the write-ahead log is copied and started again. Light load: the keeper's
- * copy catches up and the writer starts again by itself. Under load it never quite does, so past a
- * bound the writer gets one turn for the little that is left. On a disk that is low on space the writer
- * checkpoints sooner by itself (`workers/disk_space.ts`).
+ * Decides when to checkpoint the write-ahead log and when to restart it. Under light load the
+ * background checkpoint catches up, and SQLite restarts the log by itself. Under heavy load it
+ * never quite catches up, so above a size limit the writer copies the remainder and restarts the
+ * log. On a disk that is low on space the writer checkpoints earlier by itself
+ * (`workers/disk_space.ts`).
  */
 export class CheckpointScheduler {
   #copiedAtFrames = 0;
-  /** As the writer last saw them. The keeper knows only those that were there when its pass began. */
+  /**
+   * The number of frames in the log, as the writer last reported it. The checkpointer's count
+   * covers only the frames that existed when its checkpoint began.
+   */
   #frames = 0;
   #resetAfterFrames: number;
   #failing = false;
@@ -65,7 +78,7 @@ export class CheckpointScheduler {
     this.#closed = true;
   }
 
-  /** The log began again. */
+  /** Resets the thresholds after the write-ahead log has restarted. */
   #started(): void {
     this.#copiedAtFrames = 0;
     this.#resetAfterFrames = RESET_AFTER_BYTES / this.options.pageSize;
@@ -88,7 +101,10 @@ export class CheckpointScheduler {
     );
   }
 
-  /** A copy or a reset has ended. True when writes have waited for it. */
+  /**
+   * Marks the end of a checkpoint or restart, and resumes writes. Returns true if writes were
+   * paused.
+   */
   #done(): boolean {
     const held = this.#holding;
     this.#busy = this.#holding = false;
@@ -96,7 +112,7 @@ export class CheckpointScheduler {
     return held;
   }
 
-  /** Said once until a copy succeeds. */
+  /** Logs a failed checkpoint, but only once until a checkpoint succeeds. */
   #notCopied(why: string): void {
     if (this.#failing) return;
     this.#failing = true;

@@ -3,16 +3,16 @@ import type { Timer, Timers } from "../../../platform/timers.ts";
 import { StorageFailure } from "../../contract.ts";
 import type { SyncedFile } from "./log_flusher.ts";
 
-/** Between two looks while nothing is flushed; every flush looks too. */
+/** The interval between checks of the files. Every flush also checks them. */
 const LOOK_EVERY_MS = 1000;
 
 export interface FileWatchOptions {
   readonly provider: string;
-  /** Of the database, opened; its log is beside it. */
+  /** The path of the open database. Its write-ahead log is in the same folder. */
   readonly filePath: string;
   readonly timers: Timers;
   readonly log: Log;
-  /** Hears why nothing that is written can be kept; undefined when it can again. */
+  /** Called with a failure when a file goes missing, and with undefined when it is back. */
   changed(failure: StorageFailure | undefined): void;
 }
 
@@ -22,9 +22,10 @@ interface OpenedFile {
 }
 
 /**
- * Whether the database and its log are still the files at their paths. What was deleted, moved away or
- * replaced under a running broker goes on taking commits, and all of them are gone with the process: a
- * promise that cannot be kept. Asks for names only; no descriptor of the database is opened.
+ * Checks that the open database and its write-ahead log are still the files at their paths. A file
+ * that was deleted, moved or replaced still accepts commits, but they are lost when the process
+ * exits, so they must not be acknowledged. This class only calls `stat`, and never opens the
+ * database.
  */
 export class FileWatch {
   readonly #opened: readonly OpenedFile[];
@@ -32,10 +33,16 @@ export class FileWatch {
   #timer: Timer | undefined;
   #closed = false;
   #looksBegun = 0;
-  /** Looks overlap and end in any order: one that began before this one has no news. */
+  /**
+   * The number of the newest check that has finished. Checks can finish out of order, and the
+   * result of an older one is ignored.
+   */
   #latestLook = 0;
 
-  /** Notes which files are open. Both are there: the writer has just opened them. */
+  /**
+   * Records the device and inode of both files. They exist, because the writer has just opened
+   * them.
+   */
   constructor(private readonly options: FileWatchOptions) {
     const { filePath } = options;
     this.#opened = [filePath, filePath + "-wal"].map((path) => ({
@@ -45,16 +52,19 @@ export class FileWatch {
     this.#arm();
   }
 
-  /** What the latest look found: nothing that is written is kept. */
+  /** True if the latest check found a file missing or replaced, so new writes would be lost. */
   get missing(): boolean {
     return this.#failure !== undefined;
   }
 
-  /** Why what was committed until now is not kept; undefined when it is. */
+  /**
+   * Checks the files now. Returns a failure if the commits so far would be lost, or else undefined.
+   */
   async look(): Promise<StorageFailure | undefined> {
     const look = ++this.#looksBegun;
     const [database, log] = this.#opened;
-    // The database is asked for last, so that it is the one named when both go between the questions.
+    // The database is checked last, so that the error names it if both files disappear between the
+    // two checks.
     const logMissing = await whyNot(log);
     const missing = await whyNot(database) ?? logMissing;
     if (!this.#closed && look > this.#latestLook) {
@@ -64,11 +74,12 @@ export class FileWatch {
     return this.#failure;
   }
 
-  /** A flush of `file` that fails where the file flushed is not the one at the path. */
+  /** Wraps `file` so that a flush fails if the database or its log is no longer at its path. */
   guard(file: SyncedFile): SyncedFile {
     return {
       syncData: async () => {
-        // Both begin after the commits that they are about, so neither has to wait for the other.
+        // The flush and the check both begin after the commits that they cover, so they can run in
+        // parallel.
         const [, failure] = await Promise.all([file.syncData(), this.look()]);
         if (failure !== undefined) throw failure;
       },
@@ -76,13 +87,19 @@ export class FileWatch {
     };
   }
 
-  /** Whatever is found from now on is nobody's news: SQLite itself takes the log away at its close. */
+  /**
+   * Stops the checks. Call it before closing the database, because SQLite then deletes the
+   * write-ahead log itself.
+   */
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
   }
 
-  /** After the close: why the database, which has taken its log in, does not hold what was kept. */
+  /**
+   * Checks the database file once more after it is closed. Returns a failure if it is missing or
+   * replaced.
+   */
   async lost(): Promise<StorageFailure | undefined> {
     const [database] = this.#opened;
     const missing = await whyNot(database);
@@ -97,7 +114,7 @@ export class FileWatch {
     });
   }
 
-  /** Said once for each time that it is so. */
+  /** Records the result of a check, and logs and reports it if the state has changed. */
   #found(missing: string | undefined): void {
     if ((missing === undefined) === (this.#failure === undefined)) return;
     const { provider, filePath, log, changed } = this.options;
@@ -130,7 +147,7 @@ function identityOf({ dev, ino }: Deno.FileInfo): string {
   return `${dev}:${ino}`;
 }
 
-/** The end of a sentence when `path` is not the file that was opened. */
+/** Returns an error text if `path` is no longer the file that was opened, or else undefined. */
 async function whyNot({ path, identity }: OpenedFile): Promise<string | undefined> {
   try {
     if (identityOf(await Deno.stat(path)) === identity) return undefined;
@@ -139,7 +156,7 @@ async function whyNot({ path, identity }: OpenedFile): Promise<string | undefine
     if (
       error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotADirectory
     ) return `there is no file at ${path} any more`;
-    // A path that cannot be asked about says nothing of the file, which is open.
+    // Other errors of `stat` do not show that the open file is gone.
     return undefined;
   }
 }

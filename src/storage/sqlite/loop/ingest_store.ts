@@ -18,24 +18,30 @@ import type { IngestPiece } from "../../database/ingest_messages.ts";
 import type { ReadPool } from "../../database/read_pool.ts";
 import type { WriteQueue } from "../../database/write_queue.ts";
 
-/** Documents of one answer, in characters: what a query may cost the heap. */
+/**
+ * The maximum total length of the documents in one query result, in characters. This limits a
+ * query's heap use.
+ */
 const MOST_CHARACTERS = 4 * 1024 * 1024;
 
-/** How long a query may look for rows before it says how far it came. */
+/** After this long a query returns the rows that it has found, with a cursor to continue from. */
 const LONGEST_QUERY_MS = 2_000;
 
-/** How long a piece should take: others that read wait for it, and so does the start of a new log. */
+/**
+ * The target duration of one step of a query. Other reads and a restart of the write-ahead log wait
+ * for the step.
+ */
 const PIECE_MS = 20;
 const FIRST_SCAN = 500;
 const LEAST_SCAN = 16;
 const MOST_SCAN = 20_000;
 
-/** Queries that gather documents at the same time. */
+/** The maximum number of queries that collect documents at the same time. */
 const LANES = 4;
 
 const NO_INDEXES: ReadonlyMap<string, string> = new Map();
 
-/** The ingest tables of a sqlite provider as the broker knows them. */
+/** The event loop's interface to the ingest tables of a SQLite provider. */
 export class SqliteIngest implements IngestStore {
   readonly #lanes = Array.from({ length: LANES }, () => new Serial());
   #queries = 0;

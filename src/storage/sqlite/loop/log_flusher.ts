@@ -3,7 +3,7 @@ import type { Clock } from "../../../platform/clock.ts";
 import type { Timer, Timers } from "../../../platform/timers.ts";
 import { StorageFailure } from "../../contract.ts";
 
-/** The part of an open file the flusher uses. */
+/** The methods of an open file that the flusher uses. */
 export interface SyncedFile {
   syncData(): Promise<void>;
   close(): void;
@@ -12,24 +12,25 @@ export interface SyncedFile {
 export interface LogFlusherOptions {
   readonly provider: string;
   readonly filePath: string;
-  /** Opened once, of the `-wal`, and kept open. */
+  /** The `-wal` file, which is opened once and stays open. */
   readonly file: SyncedFile;
-  /** Milliseconds between flushes while something commits. */
+  /** The interval between flushes while there are new commits. */
   readonly intervalMs: number;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
   /**
-   * Copies the log into the file and syncs that instead: after a failed flush the blocks that were
-   * not written may be lost whatever a later flush of the same file says. Calls back with success.
+   * Checkpoints the log and syncs the database file, then calls `done` with whether that succeeded.
+   * It is used after a failed flush, because the unwritten blocks may be lost even if a later flush
+   * of the log succeeds.
    */
   recover(done: (recovered: boolean) => void): void;
 }
 
 /**
- * Flushes a provider's write-ahead log to the disk: every interval in which something was committed,
- * and at once for those who answer only what is on the disk (`acknowledge: synced`). The flush runs on
- * the runtime's own threads, so neither the loop nor the writer waits for it.
+ * Flushes a provider's write-ahead log to disk. It flushes once per interval if something was
+ * committed, and immediately if a caller waits for it (`acknowledge: synced`). The flush runs on
+ * the runtime's thread pool, so it blocks neither the event loop nor the writer.
  */
 export class LogFlusher {
   #committed = 0;
@@ -38,18 +39,21 @@ export class LogFlusher {
   #timer: Timer | undefined;
   #waiting: { readonly commit: number; then(failure: StorageFailure | undefined): void }[] = [];
   #failing = false;
-  /** Monotonic ms since when something committed has not been on the disk; undefined when all is. */
+  /**
+   * The monotonic time in ms of the oldest commit that is not flushed, or undefined if all are
+   * flushed.
+   */
   #unflushedSince: number | undefined;
-  /** The same for what a running flush does not cover. */
+  /** The monotonic time in ms of the oldest commit that the running flush does not cover. */
   #newerSince: number | undefined;
   #closed = false;
 
-  /** Flushes that failed since the start (`saguin_storage_errors_total`). */
+  /** The number of flushes that have failed since startup, for `saguin_storage_errors_total`. */
   failures = 0;
 
   constructor(private readonly options: LogFlusherOptions) {}
 
-  /** A transaction has committed. */
+  /** Records that a transaction has committed, and schedules a flush. */
   committed(): void {
     this.#committed++;
     const now = this.options.clock.monotonic();
@@ -58,20 +62,23 @@ export class LogFlusher {
     this.#arm();
   }
 
-  /** Calls back once every commit so far is on the disk, in the order of the calls. */
+  /**
+   * Calls `then` once all commits so far are on disk. Callbacks run in the order in which they were
+   * registered.
+   */
   whenFlushed(then: (failure: StorageFailure | undefined) => void): void {
     if (this.#flushed >= this.#committed && !this.#failing) return then(undefined);
     this.#waiting.push({ commit: this.#committed, then });
     this.#flush();
   }
 
-  /** Milliseconds for which the oldest commit that is not on the disk has waited; 0 for none. */
+  /** The age in milliseconds of the oldest commit that is not flushed, or 0 if there is none. */
   get unflushedMs(): number {
     if (this.#unflushedSince === undefined) return 0;
     return this.options.clock.monotonic() - this.#unflushedSince;
   }
 
-  /** The latest flush failed. */
+  /** True if the latest flush failed. */
   get failing(): boolean {
     return this.#failing;
   }
@@ -90,7 +97,7 @@ export class LogFlusher {
     });
   }
 
-  /** Notes which commit it covers before it starts. */
+  /** Starts a flush that covers all commits so far, unless one is already running. */
   #flush(): void {
     if (this.#running || this.#closed || this.#flushed >= this.#committed) return;
     this.#running = true;
@@ -121,7 +128,7 @@ export class LogFlusher {
         "failed",
         `storage ${this.options.filePath}: cannot be flushed to the disk: ${errorText(error)}`,
       );
-    // Those that joined while this flush ran are covered by the next one.
+    // Callers that began to wait during this flush are covered by the next one.
     const all = this.#waiting;
     const rest = all.findIndex((waiting) => waiting.commit > commit);
     this.#waiting = rest < 0 ? [] : all.splice(rest);
@@ -132,12 +139,12 @@ export class LogFlusher {
     }
   }
 
-  /** Counted each time, said once per streak. */
+  /** Counts a failed flush. Only the first of a series of failures is logged. */
   #failed(error: unknown): void {
     this.failures++;
     if (this.#failing) return;
     this.#failing = true;
-    // That there is no file to flush to was said by whoever found it.
+    // A missing file has already been logged by `FileWatch`.
     if (error instanceof StorageFailure) return;
     this.options.log.error(
       "cannot flush storage to the disk; what was committed may not survive a power cut",

@@ -28,47 +28,61 @@ import { WriteQueue } from "../../database/write_queue.ts";
 import type { IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 
-/** A commit writes a page of each index for each device, so a backlog is cheaper in large groups. */
+/**
+ * The maximum number of publishes per transaction when ingest tables have indexes. A commit writes
+ * one page per index and device, so large batches clear a backlog faster.
+ */
 const ENTRIES_WITH_INDEXES = 2048;
 
-/** Each is started when a question has to wait. */
+/**
+ * The maximum number of worker threads for queries on ingest tables. Each one starts only when a
+ * query would have to wait.
+ */
 const QUERY_WORKERS = 2;
 
 export interface SqliteProviderOptions extends FileAccess {
   readonly name: string;
-  /** Absolute path of the database; the lock is beside it. */
+  /** The absolute path of the database. The lock file is in the same folder. */
   readonly filePath: string;
-  /** Bound on the file in bytes; undefined for none. */
+  /** The size limit of the database file in bytes, or undefined for no limit. */
   readonly maxBytes: number | undefined;
-  /** What publishes leave of it: one largest record. */
+  /**
+   * The part of `maxBytes` that publishes may not use. It is the size of the largest possible
+   * record.
+   */
   readonly reserveBytes: number;
   readonly acknowledge: "committed" | "synced";
   readonly publishCommit: PublishCommit;
-  /** Read workers, 0 to 8. */
+  /** The maximum number of read worker threads, from 0 to 8. */
   readonly readConnections: number;
   readonly flushIntervalMs: number;
-  /** Of a file that is created; one that exists keeps its own. */
+  /** The page size in bytes for a new database. An existing database keeps its own. */
   readonly pageSize?: number;
   /** How long writes wait for another program's write lock. */
   readonly lockTimeoutMs?: number;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
-  /** Of the build, written into a file created here. */
+  /** The revision of this build, which is recorded in a new database. */
   readonly revision: string;
-  /** Whether the durable half of AMQP is kept in this file. */
+  /** Whether durable AMQP queues, exchanges and bindings are stored in this file. */
   readonly amqp?: boolean;
   /** The ingest tables of this file. */
   readonly ingest?: readonly IngestTable[];
-  /** Starts the program's entry module as a worker of this name (`runStorageWorker`). */
+  /**
+   * Starts the program's entry module as a worker thread with this name (see `runStorageWorker`).
+   */
   readonly spawn: (name: string) => Worker;
-  /** Opens the write-ahead log for flushing; a disk that fails or forgets is put here. */
+  /**
+   * Opens the write-ahead log for flushing. Tests replace it to simulate a disk that fails or loses
+   * writes.
+   */
   readonly openLog?: (path: string) => SyncedFile;
-  /** The writer ended by itself: nothing more can be kept, and the broker stops. */
+  /** Called when a worker thread dies. Nothing can be stored after that, so the broker stops. */
   readonly onFatal: (failure: StorageFailure) => void;
 }
 
-/** Everything that exists only while the file is open. */
+/** The state that exists only while the database is open. */
 interface OpenSqlite extends OpenDatabase {
   readonly lock: ProviderLock;
   readonly writer: WorkerLink<WriterRequest>;
@@ -76,14 +90,17 @@ interface OpenSqlite extends OpenDatabase {
   readonly watch: FileWatch;
   readonly spaceWatch: SpaceWatch;
   readonly checkpoints: CheckpointScheduler;
-  /** Reads ingest tables, so that no client waits behind a dashboard. */
+  /**
+   * A separate pool of readers for ingest tables, so that clients never wait behind a dashboard's
+   * query.
+   */
   readonly queryPool: ReadPool;
 }
 
 /**
- * A provider kept in one SQLite file: one thread that writes, some
- * that read, one that copies the log. On the event loop are the queue of what is written next, the
- * counters, and the stores as the broker knows them.
+ * A storage provider backed by one SQLite file. It has one writer thread, some reader threads and
+ * one checkpoint thread. The write queue, the counters and the store objects live on the event
+ * loop.
  */
 export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   readonly kind = "sqlite";
@@ -119,7 +136,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     try {
       const publishWaits = new SharedArrayBuffer(4);
       const writer = this.#threads.start<WriterRequest>("writer");
-      // It gets ready while the writer opens the file.
+      // The reader thread starts up while the writer opens the file.
       const reader = this.options.readConnections === 0
         ? undefined
         : this.#threads.start<ReaderRequest>("reader");
@@ -167,7 +184,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     publishWaits: Int32Array,
     { lock, writer, reader, available }: Pick<OpenSqlite, "lock" | "writer"> & {
       readonly reader: WorkerLink<ReaderRequest> | undefined;
-      /** Free bytes of the disk. */
+      /** The free space of the disk, in bytes. */
       readonly available: number;
     },
   ): OpenSqlite {
@@ -270,12 +287,12 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     return { lock, writer, flusher, watch, spaceWatch, checkpoints, queryPool, ...kept };
   }
 
-  /** A provider at its bound is no error. */
+  /** Reports a failed write as a storage error, unless it only reached `max_bytes`. */
   #failed({ kind, text, diskFull }: Failure): void {
     if (kind !== "full" || diskFull) this.notWritten(text);
   }
 
-  /** What `max_bytes` came to in pages. */
+  /** Logs the size limits that result from `max_bytes`, rounded to whole pages. */
   #sayBound({ ceiling, pageSize, pages }: Opened): void {
     if (ceiling === undefined) return;
     this.options.log.info("storage is bounded", {
@@ -298,7 +315,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     this.options.onFatal(failure);
   }
 
-  /** Transactions, reads and flushes that failed since the start (`saguin_storage_errors_total`). */
+  /**
+   * The number of transactions, reads and flushes that have failed since startup, for
+   * `saguin_storage_errors_total`.
+   */
   override get errors(): number {
     return super.errors + (this.deps?.flusher.failures ?? 0) +
       (this.deps?.queryPool.failures ?? 0);
@@ -316,7 +336,11 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
 
   // --------------------------------------------------------------------------------------- close
 
-  /** @throws StorageFailure when the file was taken away meanwhile: what it kept went with it */
+  /**
+   * Closes the provider.
+   * @throws StorageFailure if the database file was removed or replaced while it was open, so its
+   *   data is lost
+   */
   async close(): Promise<void> {
     const gone = await (this.#closing ??= this.#close());
     if (gone !== undefined) throw gone;
@@ -326,7 +350,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     await (this.#closing ??= this.#close());
   }
 
-  /** Writes settle first, and the lock goes last. @return why the file does not hold what was kept */
+  /**
+   * Finishes pending writes, closes the database, and releases the lock last.
+   * @return a failure if the database file is missing or replaced
+   */
   async #close(): Promise<StorageFailure | undefined> {
     const open = this.deps;
     if (open === undefined) return undefined;
@@ -343,7 +370,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       const whole = await this.#threads.close();
       if (!whole) this.#sayNotWhole("another program reads it");
     } catch (error) {
-      // The data is committed either way: the next open replays the log.
+      // The data is committed either way, and the next open replays the write-ahead log.
       this.#sayNotWhole(errorText(error));
     }
     const gone = await open.watch.lost();

@@ -4,18 +4,24 @@ import type { Timer, Timers } from "../../../platform/timers.ts";
 import { freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../free_space.ts";
 
 const CHECK_EVERY_MS = 1000;
-/** While a large disk fills fast, so that the writer makes its reserve in time. */
+/**
+ * The check interval while a large disk is filling quickly, so that the writer creates its reserve
+ * file in time.
+ */
 const CHECK_FAST_MS = 100;
 
-/** Bytes that are available beside a database. Infinity where the file system does not say. */
+/**
+ * Returns the free bytes on the file system of a database, or Infinity if it does not report them.
+ */
 export async function availableBeside(filePath: string): Promise<number> {
   const { available } = await statfs(dirname(filePath)).then(freeSpaceOf, () => UNKNOWN_SPACE);
   return available;
 }
 
 /**
- * Tells the writer when the free space changes on a disk that is low on space. Other programs fill and empty
- * a disk while the writer sleeps, and on a large disk the writer does not measure at all.
+ * Notifies the writer when the free space changes on a disk that is low on space. The writer cannot
+ * notice this itself: other programs change the disk while it is idle, and it does not measure a
+ * disk with plenty of space.
  */
 export class SpaceWatch {
   #timer: Timer | undefined;

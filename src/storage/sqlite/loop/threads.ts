@@ -12,9 +12,9 @@ interface ThreadsOptions {
   readonly spawn: (name: string) => Worker;
 }
 
-/** Starts and ends the worker threads of one provider. */
+/** Starts and stops the worker threads of one provider. */
 export class Threads {
-  /** The writer first. */
+  /** The connections to all worker threads. The first is the writer. */
   readonly #links: WorkerLink<unknown>[] = [];
   #checkpointer: Promise<WorkerLink<CheckpointerRequest>> | undefined;
 
@@ -39,20 +39,23 @@ export class Threads {
     return link;
   }
 
-  /** Starts a worker beside the writer and opens its connection. */
+  /** Starts a reader or checkpointer thread and opens its database connection. */
   async another(
     role: "reader" | "checkpointer",
     channels: readonly string[],
   ): Promise<WorkerLink<ReaderRequest | CheckpointerRequest>> {
     const { filePath } = this.options;
-    // It would create what it does not find.
+    // Opening a missing file would create a new, empty database.
     if (this.fileIsMissing()) throw new Error(`there is no file at ${filePath} any more`);
     const link = this.start<ReaderRequest | CheckpointerRequest>(role);
     await this.ask(link, { ask: "open", filePath, channels });
     return link;
   }
 
-  /** Started when it is first needed; where that fails, when it is needed again. */
+  /**
+   * Returns the checkpoint worker, and starts it on first use. If that fails, the next call tries
+   * again.
+   */
   checkpointer(): Promise<WorkerLink<CheckpointerRequest>> {
     return this.#checkpointer ??= this.another("checkpointer", []).catch((error) => {
       this.#checkpointer = undefined;
@@ -60,7 +63,7 @@ export class Threads {
     });
   }
 
-  /** The answer of a worker to a request nobody queues for. */
+  /** Sends a request directly to a worker, bypassing the queues, and resolves with its reply. */
   ask<Request>(link: WorkerLink<Request>, request: Request): Promise<unknown> {
     const { filePath } = this.options;
     return new Promise((resolve, reject) => {
@@ -75,7 +78,10 @@ export class Threads {
     });
   }
 
-  /** Closes every connection, the writer's last. True when the main file alone is the whole database. */
+  /**
+   * Closes all connections, the writer's last. Returns true if the write-ahead log was fully
+   * checkpointed.
+   */
   async close(): Promise<boolean> {
     const [writer, ...beside] = this.#links;
     for (const link of beside) await this.ask(link, { ask: "close" });

@@ -4,22 +4,29 @@ import { Mailbox } from "../mailbox.ts";
 import { post } from "../post.ts";
 import { Fifo } from "../../../platform/fifo.ts";
 
-/** Answers that the loop waits for before it looks at its sockets again, where each leads to the next group. */
+/**
+ * The maximum number of replies that the event loop spins for in one turn. Each reply can trigger
+ * another batch, and sockets are not served meanwhile.
+ */
 const AWAITED_A_TURN = 8;
 
 /**
- * The event loop's end of one worker: requests go out in order, each answer goes to the handler of the
- * oldest request not answered. When the worker dies every handler still waiting hears of it.
+ * The event loop's connection to one worker thread. Requests are sent in order, and each reply goes
+ * to the callback of the oldest pending request. If the worker dies, all pending callbacks get the
+ * error.
  */
 export class WorkerLink<Request> {
   readonly #waiting = new Fifo<(answer: unknown, death: Error | undefined) => void>();
   #death: Error | undefined;
-  /** A writer sends its own with its first publish group. */
+  /**
+   * The shared-memory mailbox. Only the writer has one, and sends it when it handles its first
+   * publish batch.
+   */
   #mailbox: Mailbox | undefined;
   #posted = 0;
   #awaited = 0;
 
-  /** @param died called once, after the waiting handlers were, when the worker ended by itself */
+  /** @param died called once if the worker exits unexpectedly, after the pending callbacks */
   constructor(private readonly worker: Worker, died: (cause: Error) => void, say?: Say) {
     worker.onmessage = ({ data }) => {
       if (data.said !== undefined) say?.(data.said, data.fields);
@@ -28,18 +35,21 @@ export class WorkerLink<Request> {
     };
     worker.onmessageerror = () => this.#die(new Error("a message could not be read"), died);
     worker.onerror = (event) => {
-      // Unhandled it would end the process before anybody was told.
+      // An unhandled error event would end the process before the callbacks run.
       event.preventDefault();
       this.#die(new Error(event.message || "the worker ended"), died);
     };
   }
 
-  /** Requests sent and not answered. */
+  /** The number of requests that are sent and not yet answered. */
   get outstanding(): number {
     return this.#waiting.length;
   }
 
-  /** `answered` runs in the turn of the answer; with `death` set the answer never comes. */
+  /**
+   * Sends a request, and calls `answered` as soon as the reply arrives. If the worker has died,
+   * `death` is set and there is no reply.
+   */
   ask<Answer>(
     request: Request,
     transfer: Transferable[],
@@ -51,9 +61,9 @@ export class WorkerLink<Request> {
     }
     this.#waiting.push(answered as (answer: unknown, death: Error | undefined) => void);
     const { ask, pack, lone } = request as PackedPublishes;
-    // Behind another request a group could overtake it.
+    // The mailbox is used only if no other request is pending, because the batch could overtake it.
     if (ask === "publish" && this.outstanding === 1 && this.#mailbox?.put(pack)) {
-      // What this turn has to send leaves first.
+      // Wait in a microtask, so that this turn's output is sent first.
       if (lone) queueMicrotask(this.#awaitAnswer);
       return;
     }
@@ -63,7 +73,7 @@ export class WorkerLink<Request> {
   }
 
   readonly #awaitAnswer = () => {
-    // With a second request under way, the answer in the mailbox could be that one's.
+    // If a second request is pending, the reply in the mailbox could belong to that one.
     if (this.outstanding !== 1 || this.#awaited === AWAITED_A_TURN) return;
     const answer = this.#mailbox!.answer();
     if (answer === undefined) return;
@@ -71,7 +81,7 @@ export class WorkerLink<Request> {
     this.#waiting.shift()!(answer, undefined);
   };
 
-  /** Ends the worker; nothing is asked any more. */
+  /** Terminates the worker thread. No requests may follow. */
   terminate(): void {
     this.worker.onerror = null;
     this.worker.onmessage = null;

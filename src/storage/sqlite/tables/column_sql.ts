@@ -1,6 +1,7 @@
 /**
- * The columns of an ingest table as SQL. Other programs evaluate these expressions with their own SQLite,
- * so they use only functions that it has had for years, and none that a payload can make fail.
+ * Builds the SQL for the generated columns of an ingest table. Other programs evaluate these
+ * expressions with their own SQLite, so they use only long-established functions that no payload
+ * can cause to fail.
  */
 import { quoted } from "../../../config/ingest_names.ts";
 import type { Column, ColumnType, DocumentPath } from "../../../config/ingest_table.ts";
@@ -9,7 +10,10 @@ import { EPOCH_UNITS } from "../../tables/column_values.ts";
 const EXTRACT = "json_extract(doc,'$.";
 const LEVELS = `json_extract('['||replace(json_quote(_topic),'/','","')||']',`;
 
-/** How the expressions made here begin, which tells them from an operator's. */
+/**
+ * The prefixes of the expressions that this module generates. They distinguish the broker's columns
+ * from those that an operator added.
+ */
 const BEGINNINGS = [EXTRACT, `coalesce(${EXTRACT}`, LEVELS]
   .flatMap((value) => [value, `CASE WHEN CAST(${value}`]);
 
@@ -17,7 +21,11 @@ export function storedType(type: ColumnType): string {
   return type === "TIMESTAMP" ? "INTEGER" : type;
 }
 
-/** @param checked false for the column as the first release made it, which let any value through */
+/**
+ * Returns the SQL definition of a generated column.
+ * @param checked false for the first release's definition, which did not check the type of the
+ *   value
+ */
 export function definitionOf(column: Column, checked = true): string {
   const { name, type, source } = column;
   const value = "level" in source ? `${LEVELS}'$[${source.level - 1}]')` : extraction(source.path);
@@ -33,7 +41,10 @@ export function isMadeHere(column: string, tableSql: string): boolean {
   );
 }
 
-/** SQLite before 3.45 finds a key only as it is spelled, and Python and PHP escape umlauts. */
+/**
+ * Returns the SQL that extracts `path` from the document. It also tries the `\u`-escaped spelling
+ * of keys, which Python and PHP write, because SQLite before 3.45 compares keys literally.
+ */
 function extraction(path: DocumentPath): string {
   const plain = path.map((step) => {
     if (typeof step === "number") return `[${step}]`;
@@ -47,7 +58,10 @@ function extraction(path: DocumentPath): string {
   return first === second ? first : `coalesce(${first},${second})`;
 }
 
-/** SQL would count "29,53" as 29, and any text would win `max()`: what does not fit is NULL. */
+/**
+ * Wraps `value` in SQL that gives NULL if it does not fit the column's type. Otherwise SQL would
+ * read "29,53" as 29, and any text would win in `max()`.
+ */
 function fitting({ type, source }: Column, value: string): string {
   if (type === "TEXT") return value;
   if (type === "TIMESTAMP") {
@@ -58,7 +72,10 @@ function fitting({ type, source }: Column, value: string): string {
   return `CASE ${spellings.map((each) => whenNumber(each, each)).join(" ")} END`;
 }
 
-/** A text equals its cast only when the whole of it is a number. */
+/**
+ * Returns a WHEN clause that matches numbers. A text equals its numeric cast only if all of it is a
+ * number.
+ */
 function whenNumber(value: string, then: string): string {
   return `WHEN CAST(${value} AS NUMERIC) = ${value} THEN ${then}`;
 }
@@ -70,7 +87,10 @@ function epoch(value: string): string {
   return `CASE WHEN ${value}+0 <= 1 THEN NULL ${units.join(" ")} END`;
 }
 
-/** The pattern comes first, because the date functions fail in a column on the word "now". */
+/**
+ * Returns a WHEN clause that converts an ISO 8601 time to milliseconds. It checks the pattern
+ * first, because the date functions fail on the word "now" in a generated column.
+ */
 function whenMoment(value: string): string {
   const text = `upper(${value})`;
   const form = "0000-00-00[T ]00:00:00*".replaceAll("0", "[0-9]");

@@ -1,10 +1,12 @@
 /**
- * Builds an index in many short transactions, where CREATE INDEX would hold the write lock throughout.
+ * Builds an index in many short transactions, because CREATE INDEX would hold the write lock for
+ * the whole time.
  *
- * The indexed columns are copied, with their row ids, into a scaffold table that has the index. Triggers
- * carry anybody's changes of copied rows over. An index entry is its columns and the row id, so the
- * finished tree is that of the wanted index, and the schema is told that it belongs to the real table.
- * All progress is in the file: a build goes on after a restart.
+ * The indexed columns and row ids are copied into a helper table, the scaffold, which has the
+ * index. Triggers apply later changes of copied rows to the scaffold. An index entry consists of
+ * its columns and the row id, so the finished B-tree is identical to the wanted index, and
+ * `sqlite_schema` is edited to assign it to the real table. All progress is stored in the file, so
+ * a build continues after a restart.
  */
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
@@ -19,10 +21,13 @@ const EVENTS = ["INSERT", "UPDATE", "DELETE"] as const;
 const ROWS_A_STATEMENT = 500;
 const ROWS_CLEARED = 20_000;
 
-/** Publishes wait for one piece and its commit. */
+/** The time limit for one step of an index build. Publishes wait for the step and its commit. */
 const PIECE_MS = 10;
 
-/** Does one piece in the caller's transaction. */
+/**
+ * Runs one step of the first unfinished index build, in the caller's transaction. Returns undefined
+ * if all indexes are complete.
+ */
 export function buildIndexes(
   database: DatabaseSync,
   tables: readonly IngestTable[],
@@ -36,7 +41,10 @@ export function buildIndexes(
   return undefined;
 }
 
-/** Gives up the builds of all indexes but those that are still wanted as they were begun. */
+/**
+ * Cancels unfinished index builds and drops their helper tables, except for the indexes that `keep`
+ * accepts.
+ */
 export function dropScaffolds(database: DatabaseSync, keep: (index: string) => boolean): void {
   const names = database.prepare(
     `SELECT name FROM sqlite_schema WHERE type = 'table' AND name GLOB '${SCAFFOLD}*'`,
@@ -56,7 +64,9 @@ function dropTriggers(database: DatabaseSync, scaffold: string): void {
 class Scaffold {
   readonly #name: string;
   readonly #tree: string;
-  /** The scaffold has every row up to this id. */
+  /**
+   * The SQL expression for the row id up to which all rows have been copied to the scaffold table.
+   */
   readonly #reached: string;
 
   constructor(
@@ -69,11 +79,15 @@ class Scaffold {
     this.#reached = `coalesce((SELECT max(_id) FROM ${quoted(this.#name)}), -9e999)`;
   }
 
-  /** How much is done after this piece; undefined when there was nothing to do. */
+  /**
+   * Runs one step of the build. Returns the progress from 0 to 1, or undefined if there was nothing
+   * to do.
+   */
   work(): number | undefined {
     const has = (name: string) => isInSchema(this.database, name);
     if (has(this.index.name)) return has(this.#name) ? this.#clear() : undefined;
-    // Without its triggers, as after the table was dropped or renamed, a copy is worthless.
+    // If the triggers are missing, as after the table was dropped or renamed, the copy is stale and
+    // the build starts over.
     const trigger = this.database.prepare(
       "SELECT 1 FROM sqlite_schema WHERE name = ? AND tbl_name = ? COLLATE NOCASE",
     );
@@ -122,15 +136,16 @@ class Scaffold {
 
   #handOver(): number {
     const { table, index } = this;
-    // In this runtime, and not yet in its types.
+    // The runtime has this method, but its type declarations do not list it yet.
     const database = this.database as DatabaseSync & { enableDefensive(on: boolean): void };
-    // What a REPLACE removes for the sake of somebody's unique index fires no trigger.
+    // A row that REPLACE deletes because of a user's unique index fires no trigger, so remove its
+    // copy now.
     if (database.prepare('SELECT 1 FROM pragma_index_list(?) WHERE "unique"').get(table)) {
       this.#run(
         `DELETE FROM ${quoted(this.#name)} WHERE _id NOT IN (SELECT _id FROM ${quoted(table)})`,
       );
     }
-    // This raises the schema's version too, so that every other connection reads the schema again.
+    // This also raises the schema version, so that all other connections reload the schema.
     dropTriggers(database, this.#name);
     database.enableDefensive(false);
     try {
@@ -141,7 +156,8 @@ class Scaffold {
       pragma(database, "writable_schema=RESET");
       database.enableDefensive(true);
     }
-    // A change by ordinary means makes this connection prepare its statements again, with the index.
+    // An ordinary schema change makes this connection prepare its statements again, now with the
+    // index.
     this.#run(`CREATE VIEW ${quoted(this.#tree)} AS SELECT 1`);
     this.#run(`DROP VIEW ${quoted(this.#tree)}`);
     return 1;

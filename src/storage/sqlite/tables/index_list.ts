@@ -2,12 +2,15 @@ import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
 import type { TableIndex } from "../../../config/ingest_table.ts";
 
-/** What follows CREATE INDEX. */
+/** Returns the part of a CREATE INDEX statement that follows those two words. */
 export function indexOn(table: string, { name, columns }: TableIndex): string {
   return `${quoted(name)} ON ${quoted(table)}(${columns.map(quoted).join(",")})`;
 }
 
-/** The indexes of a table that hold every row by plain columns, whoever made them. */
+/**
+ * Returns the indexes of a table that are not partial and use only plain columns, including those
+ * that users created.
+ */
 export function storedIndexes(database: DatabaseSync, table: string): TableIndex[] {
   return database.prepare(
     "SELECT l.name, json_group_array(c.name ORDER BY c.seqno) AS columns " +
@@ -25,5 +28,8 @@ export function isInSchema(database: DatabaseSync, name: string): boolean {
     .get(name) !== undefined;
 }
 
-/** The schema stands in the way of the configuration; the file itself is sound. */
+/**
+ * Thrown when an existing table, column or index conflicts with the configuration. The database
+ * file is not damaged.
+ */
 export class Mismatch extends Error {}

@@ -6,7 +6,10 @@ import { isInSchema } from "./index_list.ts";
 import { Where } from "./where.ts";
 import { arraysOf } from "../workers/connection.ts";
 
-/** So many rows of a column's index are looked at, and sorted, in one piece. */
+/**
+ * A query uses a column's index only if at most this many rows match, because it must sort them in
+ * one step.
+ */
 const MOST_INDEXED = 2_000;
 
 type DocumentRow = [
@@ -19,9 +22,9 @@ type DocumentRow = [
 ];
 
 /**
- * Reads one piece of what a query asks for. Where the index of a column leaves few rows, it leads, and the
- * piece is the whole; otherwise the rows are gone through by time, `scan` of them. Either way the piece
- * costs what those rows cost, whatever is asked for.
+ * Runs one step of a query on an ingest table. If a column's index narrows the query to few rows,
+ * this step answers all of it. Otherwise the step examines the next `scan` rows in time order.
+ * Either way its cost is limited, whatever the query.
  */
 export function readIngested(database: DatabaseSync, read: IngestRead): IngestPiece {
   const { table, conditions } = read;
@@ -58,7 +61,10 @@ export function readIngested(database: DatabaseSync, read: IngestRead): IngestPi
   return take(database, read, index, range.conditions(conditions), end);
 }
 
-/** The rows that a query is about, whatever their columns hold. */
+/**
+ * Returns the WHERE clause for a query's topic, time range and cursor, without its conditions on
+ * columns.
+ */
 function within({ topic, from, to, before }: IngestRead): Where {
   const where = new Where();
   if (topic !== undefined) where.add("_topic = ?", topic);
@@ -71,7 +77,10 @@ function within({ topic, from, to, before }: IngestRead): Where {
   return where;
 }
 
-/** @param end where the rows end that the piece looks at; undefined at the end of the table */
+/**
+ * Reads the matching rows, newest first, up to the query's row and size limits.
+ * @param end the last row that this step examines, or undefined if it reaches the end of the table
+ */
 function take(
   database: DatabaseSync,
   { table, limit, room }: IngestRead,

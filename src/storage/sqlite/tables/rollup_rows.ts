@@ -1,4 +1,6 @@
-/** Rollup tables, and how far each has come. The transaction is the caller's. */
+/**
+ * Creates and updates rollup tables, and tracks their progress. The caller manages the transaction.
+ */
 import type { DatabaseSync } from "node:sqlite";
 import { quoted, timeIndex, topicIndex } from "../../../config/ingest_names.ts";
 import { type IngestTable, type Rollup, typesOf } from "../../../config/ingest_table.ts";
@@ -15,7 +17,10 @@ import { arraysOf } from "../workers/connection.ts";
 import { storedType } from "./column_sql.ts";
 import { indexOn, isInSchema, Mismatch } from "./index_list.ts";
 
-/** A rollup may be all that is left of its rows, so one of another definition is never made anew. */
+/**
+ * Creates a rollup table if it is missing. An existing rollup with a different definition is
+ * refused and never rebuilt, because its source rows may already be deleted.
+ */
 export function createRollup(database: DatabaseSync, table: IngestTable, rollup: Rollup): void {
   const { name, by, values } = rollup;
   const run = (sql: string, ...bound: string[]) => database.prepare(sql).run(...bound);
@@ -30,7 +35,7 @@ export function createRollup(database: DatabaseSync, table: IngestTable, rollup:
     )?.definition;
     if (stored === undefined) throw new Mismatch("it is no rollup");
     if (stored !== definition) throw new Mismatch(`it holds the figures ${stored}`);
-    // An ingest table that was dropped and made again counts its rows from 1.
+    // An ingest table that was dropped and created again starts its row ids at 1.
     run(
       "UPDATE saguin_rollups SET up_to = 0 WHERE name = ? AND up_to > " +
         "coalesce((SELECT seq FROM sqlite_sequence WHERE name = ? COLLATE NOCASE), 0)",

@@ -12,13 +12,19 @@ import { pragma } from "../workers/connection.ts";
 import { quoted } from "../../../config/ingest_names.ts";
 import type { Unpacker } from "../../database/packing.ts";
 
-/** Rows one trim takes in one transaction. */
+/** The maximum number of rows that retention deletes in one transaction. */
 const TRIM_ROWS = 1000;
 
-/** Each index has a page in use for each device, and SQLite's 2 MiB do not hold those of one commit. */
+/**
+ * The size of SQLite's page cache. A commit touches one page per index and device, which does not
+ * fit in the default of 2 MiB.
+ */
 const CACHE_KIB = 16 * 1024;
 
-/** Rows of one INSERT. A statement sets up every column and index, which is half of what a lone row costs. */
+/**
+ * The number of rows in one batched INSERT. Setting up a statement's columns and indexes is half
+ * the cost of inserting a single row.
+ */
 const ROWS_AT_ONCE = 32;
 
 type IngestedMessage = Pick<Unpacker, "tag" | "topic" | "timestamp" | "messageId" | "payload">;
@@ -26,16 +32,19 @@ type Values = [topic: string, receivedAt: number, messageId: string | null, doc:
 
 const NANOSECONDS_PER_MS = 1_000_000n;
 
-/** Every write to the ingest tables. The transaction is the caller's. */
+/** Performs all writes to the ingest tables. The caller manages the transaction. */
 export class IngestRows {
   readonly stamps: IngestStamps;
   readonly #inserts: readonly StatementSync[];
   readonly #batchInserts: readonly StatementSync[];
-  /** Rows that are not inserted yet, by table. */
+  /** The rows that wait to be inserted, for each table. */
   readonly #queued: readonly Values[][];
   #epoch: bigint | undefined;
   readonly #trims: readonly StatementSync[];
-  /** Undefined after work on indexes, until that has been committed or undone. */
+  /**
+   * For each table, the statement that finds a duplicate row. It is cleared by work on indexes, and
+   * prepared again at the next insert.
+   */
   #repeats: readonly (StatementSync | undefined)[] | undefined;
 
   constructor(
@@ -44,7 +53,8 @@ export class IngestRows {
   ) {
     this.stamps = new IngestStamps(database, tables);
     pragma(database, `cache_size=-${CACHE_KIB}`);
-    // A statement of several rows keeps a copy of each page that it changes, otherwise in a file.
+    // A multi-row statement saves a copy of each page that it changes. Keep those copies in memory,
+    // not in a temporary file.
     pragma(database, "temp_store=MEMORY");
     const into = (name: string) =>
       `INSERT INTO ${quoted(name)} (_topic, _received_at, _message_id, doc)`;
@@ -68,13 +78,13 @@ export class IngestRows {
     );
   }
 
-  /** Writes a row at once. */
+  /** Inserts a row immediately. */
   publish(row: IngestedMessage): void {
     const { doc, text } = documentOf(row.payload);
     this.#insert(row.tag, this.#valuesOf(row, doc), text === undefined);
   }
 
-  /** Writes a row by the next `flush`, which comes before the commit. */
+  /** Queues a row for a batched insert. The caller must call `flush` before it commits. */
   queue(row: IngestedMessage): void {
     const { tag, payload } = row;
     if (this.tables[tag].unique !== undefined) return this.publish(row);
@@ -89,14 +99,14 @@ export class IngestRows {
     }
   }
 
-  /** Forgets what was not inserted, after a failure. */
+  /** Discards the queued rows after a failure. */
   drop(): void {
     for (const queued of this.#queued) queued.length = 0;
   }
 
   #valuesOf({ topic, timestamp, messageId }: IngestedMessage, doc: string): Values {
     if (epochOf(timestamp) !== this.#epoch) {
-      // The ids tell which rows came before a step of the clock.
+      // Row ids show which rows were written before a clock step, so insert the queued rows first.
       this.flush();
       this.stamps.note(timestamp);
       this.#epoch = epochOf(timestamp);
@@ -112,7 +122,10 @@ export class IngestRows {
     }
   }
 
-  /** Without its index the search would read the whole table for each publish. */
+  /**
+   * Prepares the statement that finds a duplicate by the table's `unique` columns. Returns
+   * undefined until their index exists, because each publish would scan the whole table.
+   */
   #repeatFinder(table: IngestTable): StatementSync | undefined {
     const { unique } = table;
     const index = unique &&
@@ -150,14 +163,20 @@ export class IngestRows {
     return ids.reduce((removed, id) => removed + Number(remove.run(id).changes), 0);
   }
 
-  /** Deletes the oldest rows received before `before`, at most `TRIM_ROWS`; how many. */
+  /**
+   * Deletes up to `TRIM_ROWS` of the oldest rows received before `before`, and returns how many. If
+   * there are none, it deletes rows that earlier runs dated after `after`.
+   */
   trim(table: number, before: number, after?: number): number {
     const old = Number(this.#trims[table].run(before).changes);
     return old > 0 || after === undefined ? old : this.stamps.trimFuture(table, after);
   }
 }
 
-/** What the runtime takes for JSON and SQLite does not is kept as text. */
+/**
+ * Returns SQL that wraps a document as text if SQLite rejects it as JSON, although JavaScript
+ * accepted it.
+ */
 function asJson(doc: string): string {
   return `iif(json_valid(${doc}), ${doc}, json_object('payload', ${doc}))`;
 }

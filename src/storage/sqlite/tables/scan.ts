@@ -1,9 +1,10 @@
 /**
- * Reads a scan in pieces. The runtime cannot interrupt a statement, so each one is given a stretch of an
- * index with a known number of entries, and the cursor between pieces is plain data.
+ * Scans an ingest table in short steps. The runtime cannot interrupt a statement, so each statement
+ * reads an index range with a known number of entries. The cursor between steps is plain data.
  *
- * Rows are written and deleted between pieces, so the cursor holds keys and never a count. A row that
- * exists throughout the scan comes exactly once. A scan by `_id` also leaves out no row below one it gives.
+ * Rows are inserted and deleted between steps, so the cursor holds keys and never a count. A row
+ * that exists during the whole scan is returned exactly once. A scan by `_id` also never skips a
+ * row with a lower id than one that it returns.
  */
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest_names.ts";
@@ -19,23 +20,30 @@ const PIECE_CHARACTERS = 128 * 1024;
 
 export interface ScanCursor {
   readonly plan: ScanPlan;
-  /** The SQL of one row as a JSON array. */
+  /** The SQL expression that formats one row as a JSON array. */
   readonly row: string;
-  /** Values of the leading columns; fewer than those on the way to a strand. */
+  /**
+   * The current values of the index's leading columns (see `ScanPlan`). The list is shorter while
+   * the scan is still choosing them.
+   */
   strand: SqlValue[];
-  /** The value of the next leading column that was finished last. */
+  /** The last value of the next leading column whose entries have all been read. */
   finished?: SqlValue;
-  /** Undefined before a strand is begun. */
+  /**
+   * The position among the entries that match `strand`, or undefined before the first of them is
+   * read.
+   */
   place?: ScanPosition;
   ended: boolean;
 }
 
 interface ScanPosition {
-  /** The value of `along` that was reached. */
+  /** The value that the scan has reached in the plan's `along` column. */
   at: SqlValue;
   /**
-   * Undefined when all entries with that very value were read. Otherwise the entries were read up to and
-   * including those whose trailing columns begin with these values; empty when none was read.
+   * The progress among the index entries whose `along` column equals `at`. It is undefined if all
+   * are read, and empty if none is. Otherwise the scan has read up to and including the entries
+   * whose trailing columns begin with these values.
    */
   equals: SqlValue[] | undefined;
   stride: number;
@@ -43,7 +51,10 @@ interface ScanPosition {
 }
 
 export interface ScanPiece {
-  /** A JSON array: one text crosses to the event loop several times faster than its rows would. */
+  /**
+   * The rows as one JSON array. A single string passes to the event loop several times faster than
+   * row objects.
+   */
   readonly rows: string;
   readonly cursor: ScanCursor;
 }
@@ -165,7 +176,10 @@ class Walk {
     return { at: along === time ? from : null, equals: [], ...begun };
   }
 
-  /** Reads the entries between the place and the value that stands `stride` entries further on. */
+  /**
+   * Reads the index entries between the current position and the value that is `stride` entries
+   * further on.
+   */
   #readStretch(place: ScanPosition): void {
     const { along, newestOnly } = this.cursor.plan;
     const { time, from = -Infinity, to = Infinity } = this.scan;
@@ -191,7 +205,10 @@ class Walk {
     place.stride = Math.min(MOST_STRIDE, place.stride * 4 + 4);
   }
 
-  /** A device whose clock stands still has any number of entries with one value. */
+  /**
+   * Reads the next batch of index entries that have the same value in the `along` column. There can
+   * be any number, for example from a device whose clock has stopped.
+   */
   #readEquals(place: ScanPosition, after: readonly SqlValue[]): void {
     const trailing = this.cursor.plan.trailing.map(quoted);
     const depth = Math.max(0, after.length - 1);
@@ -208,7 +225,10 @@ class Walk {
     if (place.equals === undefined && place.found && this.cursor.plan.newestOnly) this.#ascend();
   }
 
-  /** Keeps the chosen rows of a stretch; how many entries it had. */
+  /**
+   * Appends the matching rows of an index range to the result. Returns the number of index entries
+   * that it read.
+   */
   #take(place: ScanPosition, stretch: Where): number {
     const { entries, rows } = this.#get(
       "SELECT count(*) AS entries, group_concat(row) AS rows FROM (SELECT " +
@@ -230,7 +250,8 @@ class Walk {
       `FROM ${this.#source} ${where} ORDER BY ${order} LIMIT 1 OFFSET ?+0`;
     const values = [...where.values, skip];
     const value = this.#get(sql, values)?.["a.value"];
-    // JSON can spell a NUL or half a surrogate pair, and only bytes bring those back as they are.
+    // JSON can encode a NUL or half a surrogate pair, and only reading bytes returns those
+    // unchanged.
     if (typeof value !== "string" || !value.includes("\ufffd") || name === '"_topic"') return value;
     return this.#get(`SELECT CAST("a.value" AS BLOB) AS bytes FROM (${sql})`, values)!.bytes;
   }
@@ -252,7 +273,7 @@ class Walk {
   }
 }
 
-/** What a row has to meet beyond lying in its strand. */
+/** Returns the conditions that a row must meet, apart from those on the index's leading columns. */
 function chosen(scan: Omit<IngestScan, "table" | "columns">, leading: readonly string[]): Where {
   const { time, from = -Infinity, to = Infinity, filter, present, except } = scan;
   const where = new Where().add(`${quoted(time)} >= ? AND ${quoted(time)} < ?`, from, to)

@@ -2,21 +2,25 @@ import type { TableIndex } from "../../../config/ingest_table.ts";
 import type { IngestScan } from "../../ingest.ts";
 
 /**
- * A scan goes through an index strand by strand. A strand is the entries with one set of values in the
- * `leading` columns, such as one device's, and lies in the order of the column `along`.
+ * Describes how a scan walks an index. It reads one strand at a time: the entries that have the
+ * same values in the `leading` columns, such as those of one device. A strand is sorted by the
+ * column `along`.
  */
 export interface ScanPlan {
-  /** Undefined for the table itself. */
+  /** The name of the index to use, or undefined to read the table itself. */
   readonly index: string | undefined;
   readonly leading: readonly string[];
   readonly along: string;
-  /** These columns order the entries with one value of `along`. The last is `_id`. */
+  /** The columns that order entries with the same value of `along`. The last one is `_id`. */
   readonly trailing: readonly string[];
-  /** Each strand is read from its end, and only until a row is found. */
+  /**
+   * True if only the newest matching row of each group of index entries is needed, so each is read
+   * backwards until a row matches.
+   */
   readonly newestOnly: boolean;
 }
 
-/** Guesses that only have to rank indexes. Costs are in index entries read. */
+/** Rough estimates that are used only to rank indexes. Costs are measured in index entries read. */
 const ROWS = 1e7;
 const VALUES_OF_A_COLUMN = 100;
 const KEPT_BY_A_RANGE = 0.1;
@@ -54,7 +58,7 @@ export function planOf(
         newestBy.every((column) => leading.includes(column) || among.get(column)?.length === 1);
       const bounded = along === time && (scan.from ?? scan.to) !== undefined;
       const read = newestOnly ? strands : rows * (bounded ? KEPT_BY_A_RANGE : 1);
-      // Along another column than a time, many entries are equal and have to be counted through.
+      // A column other than a time has many equal entries, and stepping through them costs extra.
       const counting = along === time || along === "_id" ? 1 : 2;
       const cost = strands * COST_OF_A_STRAND + read * perRow * counting;
       const trailing = [...columns.slice(depth + 1), "_id"];

@@ -12,16 +12,20 @@ import { dropScaffolds } from "./index_building.ts";
 import { indexOn, isInSchema, Mismatch, storedIndexes } from "./index_list.ts";
 import { createRollup } from "./rollup_rows.ts";
 
-/** A table with more rows gets a new index after the start, in pieces. */
+/**
+ * A table with more rows than this gets a new index in the background after startup, instead of
+ * during it.
+ */
 const INDEXED_AT_ONCE = 10_000;
 
 /**
- * Makes the ingest tables what the configuration says, in one transaction: creates what is missing, and
- * drops the columns and indexes that it made for keys which are not configured any more. What somebody
- * else added to a table stays. Not STRICT, nothing NOT NULL or UNIQUE on a column of a payload: such a
- * row could be refused.
+ * Brings the ingest tables in line with the configuration, in one transaction. It creates what is
+ * missing, and drops the broker's own columns and indexes that are no longer configured. Columns
+ * and indexes that users added stay. The tables are not STRICT, and payload columns are never NOT
+ * NULL or UNIQUE, so that no payload can be refused.
  *
- * @throws Error with the end of a sentence that began with the path, naming the table that stands in the way
+ * @throws Error that names the conflicting table. The caller puts the database path before its
+ *   message.
  */
 export function createIngestTables(database: DatabaseSync, tables: readonly IngestTable[]): void {
   database.prepare("BEGIN IMMEDIATE").run();
@@ -54,19 +58,22 @@ function making(table: string, make: () => void): void {
   }
 }
 
-/** Statements that SQLite calls wrong, and what is found wrong here: the schema, not the file. */
+/**
+ * SQLite's generic error code. Here it means that a statement conflicts with the schema, not that
+ * the file is damaged.
+ */
 const SQLITE_ERROR = 1;
 
 function isMismatch(error: unknown): boolean {
   return error instanceof Mismatch || sqliteCode(error) === SQLITE_ERROR;
 }
 
-/** In `PRAGMA table_xinfo`: a generated column that is not stored. */
+/** The `hidden` value by which `PRAGMA table_xinfo` marks a virtual generated column. */
 const VIRTUAL = 2;
 
 class TableMaker {
   readonly #name: string;
-  /** Definition by column name. */
+  /** The SQL definition of each configured column, by name. */
   readonly #columns: Map<string, string>;
   readonly #indexes: readonly TableIndex[];
 
@@ -85,7 +92,8 @@ class TableMaker {
         "_topic TEXT NOT NULL, _received_at INTEGER NOT NULL, _message_id TEXT, " +
         "doc TEXT NOT NULL)",
     );
-    // Fails at the start where the table is another than ours, not at the first publish.
+    // If an existing table lacks the broker's columns, fail at startup and not at the first
+    // publish.
     database.prepare(`SELECT _id, _topic, _received_at, _message_id, doc FROM ${table} LIMIT 0`)
       .all();
     this.#index(topicIndex(name), `${quoted(topicIndex(name))} ON ${table}(_topic,_received_at)`);
@@ -128,8 +136,9 @@ class TableMaker {
   }
 
   /**
-   * A number column that an earlier version made lets text through, and is made again. That cannot be done
-   * under somebody's view or index, and such a column stays as it is.
+   * Keeps the old definition of a number column if a user's view or index depends on it. An earlier
+   * version's number columns accept text and are normally recreated, but SQLite cannot drop a
+   * column that is in use.
    */
   #keepWhatOthersUse(): void {
     for (const column of columnsOf(this.table)) {
@@ -148,7 +157,10 @@ class TableMaker {
     }
   }
 
-  /** Before the columns: one that an index needs cannot be dropped. */
+  /**
+   * Drops the broker's indexes that are outdated or no longer configured. It runs before columns
+   * are dropped, because an indexed column cannot be dropped.
+   */
   #dropIndexes(): void {
     const stale = this.#staleColumns();
     const isStale = ({ columns }: TableIndex) => columns.some((column) => stale.has(column));
@@ -172,7 +184,10 @@ class TableMaker {
     }
   }
 
-  /** Columns made here that are configured no more, or otherwise than they were made. */
+  /**
+   * Returns the broker's own columns that are no longer configured, or whose definition has
+   * changed.
+   */
   #staleColumns(): Set<string> {
     const sql = this.#tableSql();
     const stale = new Set<string>();
@@ -190,7 +205,7 @@ class TableMaker {
       .all() as { name: string; hidden: number }[];
   }
 
-  /** As the table was made, whatever the case of its name. */
+  /** Returns the table's CREATE statement. The name is compared without regard to case. */
   #tableSql(): string {
     return (this.database.prepare(
       "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ? COLLATE NOCASE",

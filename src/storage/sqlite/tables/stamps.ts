@@ -5,9 +5,15 @@ import { type ClockStep, epochOf } from "../../../platform/stepping_clock.ts";
 import type { IngestTable } from "../../ingest.ts";
 import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
 
-/** Moves `_received_at` with a step of the clock. Milliseconds carry no era, so the rows' ids tell it. */
+/**
+ * Corrects `_received_at` in ingest tables after the system clock has stepped. The column does not
+ * record the clock epoch, so row ids identify the rows to correct.
+ */
 export class IngestStamps {
-  /** The highest id of each table before this run, and before the first row of each era. */
+  /**
+   * The highest row id of each table at startup. `#beforeEpoch` has the same for the start of each
+   * clock epoch.
+   */
   readonly #beforeRun: readonly number[];
   readonly #beforeEpoch = new Map<bigint, readonly number[]>();
 
@@ -18,12 +24,15 @@ export class IngestStamps {
     this.#beforeRun = this.#highestIds();
   }
 
-  /** Called before a row with this stamp is written. */
+  /** Records where a clock epoch begins. Call it before writing a row with this timestamp. */
   note(stamp: Nanoseconds): void {
     this.#before(epochOf(stamp));
   }
 
-  /** @return the id after which the table goes on; undefined at its end */
+  /**
+   * Corrects the timestamps of one batch of rows after the id `lowest`.
+   * @return the id to continue after, or undefined when the table is finished
+   */
   restamp(table: number, { epoch, from, by }: ClockStep, lowest: number): number | undefined {
     const after = Math.max(lowest, this.#beforeRun[table]);
     const end = this.#before(epoch + 1n)[table];
@@ -35,7 +44,10 @@ export class IngestStamps {
     return last < end ? last : undefined;
   }
 
-  /** Deletes some of the rows that earlier runs stamped after `after`; how many. */
+  /**
+   * Deletes one batch of rows from earlier runs whose timestamps are later than `after`, and
+   * returns how many.
+   */
   trimFuture(table: number, after: number): number {
     const name = quoted(this.tables[table].name);
     const { changes } = this.database.prepare(

@@ -1,10 +1,10 @@
 import { quoted } from "../../../config/ingest_names.ts";
 import type { IngestCondition } from "../../ingest.ts";
 
-/** Bytes stand for the text that they spell. */
+/** A value to bind to a statement. A byte array is compared as the text that it encodes. */
 export type SqlValue = string | number | bigint | Uint8Array | null;
 
-/** What stands after WHERE, with its values in order. */
+/** Builds a WHERE clause and collects the values to bind, in order. */
 export class Where {
   readonly #texts: string[] = [];
   readonly values: SqlValue[] = [];

@@ -6,11 +6,12 @@ const ROWS_AT_ONCE = 16;
 
 const INTO = "INSERT INTO amqp_msg (queue_id, exchange, rkey, seq, props, body";
 
-// A queue that was deleted meanwhile takes nothing, and fails nobody else's row.
+// The INSERT statements select from `amqp_queue`, so a message for a deleted queue is skipped and
+// does not fail the transaction.
 const SQL = {
   any: `${INTO}, priority, ttl_ms, enqueued_at)
     SELECT id, ?, ?, ?, ?, ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
-  // Most messages have neither a priority nor a time, and binding those would slow every one.
+  // Most messages have no priority and no TTL, and binding those values would slow every insert.
   plain: `${INTO}) SELECT id, ?, ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
   run: `${INTO}) SELECT id, ?, ?, own.*
     FROM (VALUES ${
@@ -18,7 +19,10 @@ const SQL = {
   }) own CROSS JOIN amqp_queue WHERE id = ?`,
 };
 
-/** Inserts the messages of AMQP queues. Small ones that came the same way share a statement. */
+/**
+ * Inserts the messages of AMQP queues. Consecutive small messages with the same queue, exchange and
+ * routing key share one statement.
+ */
 export class AmqpInserts {
   readonly #sql: Statements<typeof SQL>;
   #run: AmqpCopy[] = [];
@@ -27,7 +31,7 @@ export class AmqpInserts {
     this.#sql = prepareAll(database, SQL);
   }
 
-  /** Writes a copy by the next `flush`. */
+  /** Inserts a message, or queues it until the next `flush`. */
   add(copy: AmqpCopy): void {
     const { queue, exchange, routingKey: key, priority, ttlMs = null, enqueuedAt } = copy;
     if (priority !== 0 || ttlMs !== null) {
@@ -47,7 +51,7 @@ export class AmqpInserts {
     if (this.#run.length > 0) { for (const copy of this.#run.splice(0)) this.#insertPlain(copy); }
   }
 
-  /** Forgets what was not inserted, after a failure. */
+  /** Discards the queued messages after a failure. */
   drop(): void {
     this.#run = [];
   }

@@ -8,7 +8,10 @@ import {
 } from "../../database/amqp_messages.ts";
 import { arraysOf } from "./connection.ts";
 
-/** Reads of the AMQP tables, prepared when the first one comes: a provider without them has none. */
+/**
+ * Reads the AMQP tables. It is created on first use, because a provider without AMQP does not have
+ * these tables.
+ */
 export class AmqpReads {
   readonly #index: StatementSync;
   readonly #messages: StatementSync;

@@ -42,15 +42,15 @@ const SQL = {
     (exchange, destination, rkey, args, bound_by) VALUES (?, ?, ?, ?, ?)`,
   unbindExchange: `DELETE FROM saguin_amqp_exchange_bind
     WHERE exchange = ? AND destination = ? AND rkey = ? AND args = ?`,
-  // No exchange that is stored has an empty name.
+  // The probe row has an empty name, which no stored exchange has.
   insertProbe: `INSERT INTO amqp_exchange (name, type, auto_delete, args)
     VALUES ('', '', 0, zeroblob(?))`,
 };
 
-/** Messages that follow each other in a queue, and that one statement removes. */
+/** The maximum number of consecutive messages of a queue that one DELETE removes. */
 const LONGEST_RUN = 64;
 
-/** Every write to the AMQP tables. The transaction is the caller's. */
+/** Performs all writes to the AMQP tables. The caller manages the transaction. */
 export class AmqpRows {
   readonly #sql: Statements<typeof SQL>;
   readonly inserts: AmqpInserts;
@@ -60,7 +60,7 @@ export class AmqpRows {
     this.inserts = new AmqpInserts(database);
   }
 
-  /** Writes a row of a publish entry. */
+  /** Writes one AMQP row of a publish batch, which inserts or deletes a queued message. */
   publish(row: Unpacker, kind: number): void {
     if (kind === RowKind.AmqpCopy) return this.inserts.add(amqpCopyOf(row));
     this.inserts.flush();

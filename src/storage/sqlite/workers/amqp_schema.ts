@@ -1,6 +1,6 @@
 import type { SchemaPart } from "./upgrade.ts";
 
-/** Version 1, which the steps build on. */
+/** The AMQP tables of version 1. The upgrade steps build on them. */
 const TABLES = [
   `CREATE TABLE IF NOT EXISTS amqp_exchange (
     name TEXT PRIMARY KEY,
@@ -31,11 +31,11 @@ const TABLES = [
     body BLOB NOT NULL,
     PRIMARY KEY (queue_id, seq)
 ) STRICT`,
-  // What the deletion of a queue looks for; without it each would walk every binding.
+  // Without this index, deleting a queue would scan all bindings.
   "CREATE INDEX IF NOT EXISTS amqp_bind_queue ON amqp_bind(queue_id)",
 ];
 
-/** The tables of the AMQP listener: they come with its configuration. */
+/** The schema of the AMQP tables. They are created only when AMQP is configured. */
 export const AMQP_TABLES: SchemaPart = {
   name: "amqp",
   knownBy: "amqp_queue",

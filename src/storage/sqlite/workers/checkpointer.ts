@@ -4,8 +4,8 @@ import type { WorkerReply } from "../../database/messages.ts";
 import type { CheckpointerRequest, Copied } from "../file_messages.ts";
 
 /**
- * Copies the log into the file beside the writer, so that no commit waits for it. PASSIVE: takes what
- * it can without holding anybody up.
+ * Runs PASSIVE checkpoints on its own thread, so that no commit waits for the write-ahead log to be
+ * copied into the database.
  */
 export class Checkpointer {
   #filePath = "";

@@ -5,27 +5,36 @@ import { isReadOnly, sqliteCode } from "../../lock.ts";
 import type { Failure } from "../../database/messages.ts";
 import { PAGE_SIZE } from "./schema.ts";
 
-/** How long a statement waits for an outside program that holds the write lock. */
+/** How long a statement waits when another program holds the write lock. */
 export const BUSY_TIMEOUT_MS = 5000;
 
 /**
- * The log file is cut to this many bytes after it started again from its beginning; below it, its
- * blocks are written over, which costs a flush half of what new blocks cost.
+ * The size to which the write-ahead log is truncated when it restarts. The blocks below it are
+ * overwritten, which takes half as long to flush as new blocks.
  */
 export const LOG_KEPT_BYTES = 64 * 1024 * 1024;
 
-/** A statement keeps a copy of what was last bound to it, so larger rows all go through the same one. */
+/**
+ * Rows larger than this are inserted one at a time by the same statement, because every statement
+ * keeps a copy of its last bound values.
+ */
 export const ALONE_BYTES = 4096;
 
 export const SQLITE_BUSY = 5;
 const SQLITE_FULL = 13;
-/** The extended code for an index of the log that cannot grow, which SQLite does not report as full. */
+/**
+ * The extended error code for a WAL index (`-shm` file) that cannot grow. SQLite does not report
+ * that as a full disk.
+ */
 const SQLITE_IOERR_SHMSIZE = 4874;
 
-/** Codes that say the transaction could not be written, whoever was in it. */
+/**
+ * The error codes that mean that the database cannot be written, regardless of the rows in the
+ * transaction.
+ */
 const CANNOT_WRITE = new Set([SQLITE_BUSY, 6, 7, 8, 10, 11, SQLITE_FULL, 14, 26]);
 
-/** Whether an error is the file's and not that of the row that met it. */
+/** Returns whether an error comes from the database as a whole, and not from one particular row. */
 export function cannotWrite(error: unknown): boolean {
   const code = sqliteCode(error);
   return code !== undefined && CANNOT_WRITE.has(code);
@@ -39,7 +48,7 @@ export function cannotGrowLogIndex(error: unknown): boolean {
   return (error as { errcode?: unknown } | undefined)?.errcode === SQLITE_IOERR_SHMSIZE;
 }
 
-/** A failed statement as the sentence a client or an operator reads. */
+/** Converts a SQLite error into a failure with a message for clients and operators. */
 export function failureOf(error: unknown, filePath: string): Failure {
   const full = isFull(error);
   const text = errorText(error);
@@ -49,7 +58,7 @@ export function failureOf(error: unknown, filePath: string): Failure {
   };
 }
 
-/** Opens the one connection that writes. The file exists; the log mode is set with the rest. */
+/** Opens the only write connection and enables WAL mode. The file must already exist. */
 export function openForWriting(filePath: string, pageSize = PAGE_SIZE): DatabaseSync {
   const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
   try {
@@ -58,7 +67,7 @@ export function openForWriting(filePath: string, pageSize = PAGE_SIZE): Database
     if (mode !== "wal") throw new Error(`this filesystem admits no write-ahead log (${mode})`);
     pragma(database, "synchronous=NORMAL");
     pragma(database, "foreign_keys=1");
-    // The keeper copies, the writer resets in a turn of its own: no commit waits for either.
+    // Checkpoints are scheduled separately, so that no commit has to run one.
     pragma(database, "wal_autocheckpoint=0");
     pragma(database, `journal_size_limit=${LOG_KEPT_BYTES}`);
     return database;
@@ -68,7 +77,7 @@ export function openForWriting(filePath: string, pageSize = PAGE_SIZE): Database
   }
 }
 
-/** Opens a connection that reads; one per read worker. */
+/** Opens a read-only connection. Each read worker has one. */
 export function openForReading(filePath: string): DatabaseSync {
   const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
   pragma(database, "query_only=1");
@@ -76,9 +85,10 @@ export function openForReading(filePath: string): DatabaseSync {
 }
 
 /**
- * Opens a file that somebody else may be using, or that has to stay as it is, to read it. Where a log lies
- * beside it the last one out would copy it in: there the connection may write nothing at all. Where none
- * does, SQLite takes away at the close what it put beside the file.
+ * Opens a database for reading without changing it, even if another process is using it. If a
+ * write-ahead log exists, the connection is strictly read-only, because closing it could otherwise
+ * checkpoint the log. If none exists, SQLite removes its temporary `-wal` and `-shm` files at
+ * close.
  */
 export function openToLook(path: string): DatabaseSync {
   const filePath = behindLinks(path);
@@ -88,7 +98,10 @@ export function openToLook(path: string): DatabaseSync {
   return openCopy(filePath, "its folder is read-only", openInPlace);
 }
 
-/** The first read opens the log. Damage that it meets is met again by the caller, who reports it. */
+/**
+ * Runs a first read, which opens the write-ahead log, and returns its error if any. The caller will
+ * hit any corruption again and report it.
+ */
 function firstReadFailure(database: DatabaseSync): unknown {
   try {
     pragma(database, "user_version");
@@ -99,8 +112,9 @@ function firstReadFailure(database: DatabaseSync): unknown {
 }
 
 /**
- * SQLite reads a file in WAL mode only where it may write beside it, and this runtime has no way to say
- * `immutable`. The copy loses its name once it is open, so that it goes with the process.
+ * Opens a temporary copy of a database. SQLite can read a WAL database only in a writable folder,
+ * and this runtime does not offer the `immutable` option. The copy is unlinked once it is open, so
+ * it disappears with the process.
  */
 export function openCopy(
   filePath: string,
@@ -138,7 +152,7 @@ function openInPlace(filePath: string): DatabaseSync {
   }
 }
 
-/** Bytes of a file; 0 when there is none. */
+/** Returns the size of a file in bytes, or 0 if it does not exist. */
 export function sizeOf(path: string): number {
   try {
     return Deno.statSync(path).size;
@@ -148,7 +162,7 @@ export function sizeOf(path: string): number {
   }
 }
 
-/** Opens the keeper's connection, which copies the log into the file and writes nothing else. */
+/** Opens the checkpointer's connection, which only copies the write-ahead log into the database. */
 export function openForKeeping(filePath: string): DatabaseSync {
   const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
   pragma(database, "synchronous=NORMAL");
@@ -156,20 +170,23 @@ export function openForKeeping(filePath: string): DatabaseSync {
   return database;
 }
 
-/** A statement whose rows are arrays: the cheapest form, for rows that are packed at once. */
+/** Prepares a statement that returns rows as arrays, which is faster than objects. */
 export function arraysOf(database: DatabaseSync, sql: string): StatementSync {
   const statement = database.prepare(sql);
-  // In this runtime, and not yet in its types.
+  // The runtime has this method, but its type declarations do not list it yet.
   (statement as StatementSync & { setReturnArrays(on: boolean): void }).setReturnArrays(true);
   return statement;
 }
 
-/** Runs a pragma; its row, or an empty one. Prepared, since only then do errors carry their code. */
+/**
+ * Runs a pragma and returns its first row, or an empty object. It uses a prepared statement,
+ * because only then do errors carry their code.
+ */
 export function pragma(database: DatabaseSync, text: string): Record<string, unknown> {
   return database.prepare(`PRAGMA ${text}`).get() ?? {};
 }
 
-/** Prepared statements under the names of their texts. */
+/** A set of prepared statements, with the same keys as the object that holds their SQL. */
 export type Statements<Texts> = { readonly [Name in keyof Texts]: StatementSync };
 
 export function prepareAll<Texts extends Readonly<Record<string, string>>>(

@@ -9,36 +9,39 @@ import type { SqliteTransactions } from "./transactions.ts";
 
 const KIB = 1024;
 
-/** The write-ahead log may take this share of what it and the free space come to. */
+/** The write-ahead log may grow to this fraction of the free space plus its own size. */
 const LOG_SHARE = 1 / 8;
 const SMALLEST_LOG_BYTES = 512 * KIB;
 
-/** The reserve is this share of the free space, within the two bounds below. */
+/** The size of the reserve file as a fraction of the free space, within the two limits below. */
 const RESERVE_SHARE = 1 / 16;
 const SMALLEST_RESERVE_BYTES = 256 * KIB;
 const LARGEST_RESERVE_BYTES = 16 * KIB * KIB;
 
-/** With less than this the disk counts as exhausted. */
+/** With less free space than this, the disk counts as full. */
 const EXHAUSTED_BYTES = 64 * KIB;
 
-/** What SQLite needs to open a file, which is the first part of the log's index. */
+/** The space that SQLite needs to open a database, which is the first block of the WAL index. */
 const OPENING_BYTES = 32 * KIB;
 
-/** A log below this size cannot be trusted to hold even a small publish. */
+/** A write-ahead log below this size may be too small for even a small publish. */
 const USABLE_LOG_BYTES = 128 * KIB;
 
-/** Transactions after which the disk is measured again, however small they were. */
+/** The free space is measured again after this many transactions, however small they were. */
 const TRANSACTIONS_PER_MEASURE = 16;
 
-/** How long a checkpoint waits for readers, and how long it then does without waiting if they stayed. */
+/**
+ * How long a checkpoint waits for readers. If they do not finish, checkpoints do not wait again for
+ * `NO_WAIT_MS`.
+ */
 const READER_WAIT_MS = 500;
 const NO_WAIT_MS = 5_000;
 
-/** How often a checkpoint asks again while another thread runs one. */
+/** The interval at which a checkpoint is retried while another thread is running one. */
 const CHECKPOINT_POLL_MS = 5;
 
 function measureSpace(filePath: string): FreeSpace {
-  // Imported, this module would cost each worker thread megabytes at every start.
+  // A static import of this module would cost each worker thread megabytes at every start.
   const { statfsSync } = globalThis.process.getBuiltinModule("node:fs");
   try {
     return freeSpaceOf(statfsSync(filePath));
@@ -79,23 +82,28 @@ export class DiskSpace {
   readonly #reserve: ReserveFile;
   readonly #pageSize: number;
   #low = false;
-  /** Bytes that the writer could use when it last measured. */
+  /** The free bytes that the writer could use at its last measurement. */
   #free = Infinity;
-  /** The part of root's blocks that this process is known not to get. */
+  /** The bytes of the file system's reserve for root that this process is known to be denied. */
   #denied: number | undefined;
-  /** It does not fall with the free space, so that what the reserve gave is returned to it. */
+  /**
+   * The target size of the reserve file. It does not shrink with the free space, so that a used
+   * reserve is refilled.
+   */
   #reserveWanted = SMALLEST_RESERVE_BYTES;
   #logLimit = Infinity;
   #logKept = LOG_KEPT_BYTES;
   #publishPages = Infinity;
-  /** Something was committed since the log last restarted here. */
+  /** True if a transaction has committed since this class last restarted the write-ahead log. */
   #logUsed = true;
   #transactionsLeft = 0;
   #bytesLeft = 0;
   #waitAgainAt = -Infinity;
   #saidNoReserve = false;
 
-  /** A checkpoint is overdue and needs the space that is left, so publishes must not take it. */
+  /**
+   * True if a checkpoint is overdue and needs the remaining space, so publishes must be refused.
+   */
   starved = false;
 
   constructor(
@@ -108,12 +116,15 @@ export class DiskSpace {
     this.#pageSize = this.#count("page_size");
   }
 
-  /** `low` is what the event loop measured. A reserve that an earlier run left may have to go. */
+  /**
+   * Sets the initial limits, and removes an earlier run's reserve file if it is no longer needed.
+   * @param low true if the event loop found the disk low on space
+   */
   start(low: boolean): void {
     if (low || this.#reserve.bytes > 0) this.adjust();
   }
 
-  /** Whether the disk has next to no space at this moment. */
+  /** Whether the disk has almost no free space right now. */
   get exhausted(): boolean {
     return this.#usable(measureSpace(this.filePath)) < EXHAUSTED_BYTES;
   }
@@ -135,8 +146,9 @@ export class DiskSpace {
   }
 
   /**
-   * Makes room after a transaction found none, and returns whether another attempt may succeed.
-   * @param noSpace the file system refused a write; otherwise only the limit on pages did
+   * Frees disk space after a transaction failed for lack of it, and returns whether a retry may
+   * succeed.
+   * @param noSpace true if the file system refused a write, and false if only the page limit did
    * @param share how much of the reserve the transaction may use
    */
   recover(noSpace: boolean, share: ReserveShare): boolean {
@@ -156,7 +168,8 @@ export class DiskSpace {
 
   #moveReserveToLog(share: ReserveShare): boolean {
     const [held, log] = [this.#reserve.bytes, sizeOf(this.filePath + "-wal")];
-    // Publishes can reuse free pages only through a log of some size, and a stop leaves none.
+    // Publishes can reuse free pages only if the write-ahead log has some space, and a stop deletes
+    // that log.
     const keptFromPublishes = log < SMALLEST_LOG_BYTES ? SMALLEST_RESERVE_BYTES : Infinity;
     const keptFrom = { none: keptFromPublishes, half: this.#reserveWanted / 2, all: 0 };
     const kept = log < USABLE_LOG_BYTES ? 0 : keptFrom[share];
@@ -166,8 +179,9 @@ export class DiskSpace {
   }
 
   /**
-   * Gives the log free space before another program takes it. SQLite ignores what follows the last valid
-   * frame, and holds no lock on this file that closing it could release.
+   * Extends the write-ahead log to claim free space before another program takes it. This is safe
+   * because SQLite ignores data after the last valid frame, and holds no lock on this file that
+   * closing it could release.
    */
   #extendLog(most: number): void {
     const path = this.filePath + "-wal";
@@ -181,7 +195,10 @@ export class DiskSpace {
     }
   }
 
-  /** Runs `close`. On a full disk the reserve then takes the space of the log, for the next start. */
+  /**
+   * Runs `close`. On a full disk it then moves the space of the deleted write-ahead log into the
+   * reserve, for the next start.
+   */
   closing<T>(close: () => T): T {
     const wasFull = this.#low && this.#free < SMALLEST_RESERVE_BYTES;
     const closed = close();
@@ -225,13 +242,16 @@ export class DiskSpace {
     return available + Math.max(0, forRoot - this.#denied);
   }
 
-  /** Root in a container does not get root's blocks, and nobody gets the last of them. */
+  /**
+   * Records how much of the space reserved for root is unusable, after a write failed. Root in a
+   * container gets none of it, and no process gets its last blocks.
+   */
   #learnDenied(): void {
     const { available, forRoot } = measureSpace(this.filePath);
     if (available === 0 && this.#denied !== Infinity) this.#denied = forRoot;
   }
 
-  /** Bytes by which the next checkpoint grows the file. */
+  /** Returns the number of bytes by which the next checkpoint will grow the database file. */
   #growth(): number {
     return Math.max(0, this.#count("page_count") * this.#pageSize - sizeOf(this.filePath));
   }
@@ -275,7 +295,10 @@ export class DiskSpace {
     this.#logKept = bytes;
   }
 
-  /** Grows the reserve towards its size with at most half of the free space. Returns what it holds. */
+  /**
+   * Grows the reserve file towards its target size, using at most half of the free space. Returns
+   * its new size.
+   */
   #fillReserve(): number {
     const held = this.#reserve.bytes;
     const share = (this.#free + held) * RESERVE_SHARE;
@@ -311,7 +334,9 @@ export class DiskSpace {
     return sizeOf(this.filePath + "-wal") > 2 * this.#logKept;
   }
 
-  /** Copies the log into the file and restarts it. Returns false if a reader kept it from restarting. */
+  /**
+   * Checkpoints and restarts the write-ahead log. Returns false if a reader prevented the restart.
+   */
   #checkpoint(): boolean {
     const began = performance.now();
     // A restarted log keeps its blocks, which no other program can then take.
@@ -324,7 +349,8 @@ export class DiskSpace {
           pragma(this.database, `wal_checkpoint(${mode})`)
         );
         if (busy === 0) break;
-        // SQLite does not wait for another connection's checkpoint, and answers with no size of the log.
+        // SQLite does not wait for another connection's checkpoint, and then reports a log size of
+        // -1.
         if (log !== -1 || !waits || performance.now() - began > BUSY_TIMEOUT_MS) {
           if (waits) this.#waitAgainAt = performance.now() + NO_WAIT_MS;
           return false;

@@ -5,12 +5,13 @@ import type { Offset } from "../../record.ts";
 import { type SizedRow, storedSize } from "./opening.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 
-/** Messages looked at for one removal. */
+/** The maximum number of messages that one eviction removes. */
 const MESSAGES_PER_REMOVAL = 1000;
 
 /**
- * What the broadcast log gives up when another write finds the file full: its oldest messages, sparing
- * those on a session's wire. Room is freed by the page, so more goes than was asked for.
+ * Chooses the messages to evict from the broadcast log when a write reaches `max_bytes`: the oldest
+ * ones that are not in flight to a session. Space is freed in whole pages, so more may have to be
+ * evicted than the write needs.
  */
 export class LogRoom {
   #oldest: StatementSync;
@@ -26,7 +27,10 @@ export class LogRoom {
     );
   }
 
-  /** The oldest messages that come to `bytes`, or all there are; empty when the log has none to give. */
+  /**
+   * Returns the offsets of the oldest evictable messages, up to a total of `bytes`. The list is
+   * empty if nothing can be evicted.
+   */
   candidates(bytes: number): Offset[] {
     const log = this.channels.named(BROADCAST_LOG);
     if (log === undefined || log.floor === log.next) return [];

@@ -4,9 +4,9 @@ import type { Offset } from "../../record.ts";
 import { arraysOf } from "./connection.ts";
 
 /**
- * Reads records or jobs in the order of their offsets. A row that is fetched by itself costs twice as much
- * as one of many, so rows are weighed first, and fetched together where they are small.
- * Both steps have to see one moment, and the transaction is the caller's.
+ * Reads records or jobs in offset order. Fetching rows one by one costs twice as much, so it
+ * measures their size first and fetches them together if they are small. The caller must hold a
+ * transaction, so that both queries see the same snapshot.
  */
 export class MessageRows<Row extends MessageRow = MessageRow> {
   readonly #rows: StatementSync;
@@ -23,7 +23,10 @@ export class MessageRows<Row extends MessageRow = MessageRow> {
     );
   }
 
-  /** Up to `max` rows below `end`. Past `maxBytes` of payloads, each is fetched only when it is asked for. */
+  /**
+   * Returns up to `max` rows from `from` up to, but excluding, `end`. If their payloads exceed
+   * `maxBytes`, the rows are fetched lazily.
+   */
   read(channel: string, from: Offset, end: Offset, max: number, maxBytes: number): Iterable<Row> {
     let together = true;
     if (end > from + 1) {

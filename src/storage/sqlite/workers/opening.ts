@@ -21,7 +21,7 @@ import { ENTRIES, type Unclaimed } from "../../database/unclaimed.ts";
 const SQLITE_NOTADB = 26;
 
 const SEGMENTS_A_TRANSACTION = 64;
-/** What the index leaves free of a bounded file, for the writes of the start. */
+/** The space below `max_bytes` that indexing leaves free for the other writes at startup. */
 const SPARED_BYTES = 1024 * 1024;
 const PROGRESS_EVERY_MS = 2_000;
 
@@ -32,11 +32,12 @@ interface OpenedStore {
 }
 
 /**
- * Opens or creates the file of a provider whose lock is held: private before SQLite sees it,
- * version before anything is written, schema and channel rows in a transaction each.
+ * Opens or creates a provider's database. The caller holds its lock. A new file gets private
+ * permissions before SQLite opens it, and the schema version is checked before anything is written.
+ * The schema and the channel rows each get their own transaction.
  *
- * @throws Error with the end of a sentence that began with the path. A file that was not there is then
- *   not there either, and one that was refused is as it was
+ * @throws Error whose message the caller prefixes with the path. A newly created file is then
+ *   removed, and a refused file is unchanged.
  */
 export function openStore(request: OpenWriter, say: Say): OpenedStore {
   const { filePath } = request;
@@ -71,7 +72,10 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
   }
 }
 
-/** One transaction, so that a file whose channels are refused stays of the version it was. */
+/**
+ * Upgrades the schema and loads the channels in one transaction, so that the file keeps its old
+ * version if a channel is refused.
+ */
 function upgradeAndLoad(
   database: DatabaseSync,
   { filePath, stores }: OpenWriter,
@@ -96,8 +100,8 @@ function upgradeAndLoad(
 }
 
 /**
- * Makes the segments that an upgraded or migrated file lacks. A kill costs one transaction of this work,
- * and the next start goes on from there.
+ * Builds the record index segments that an upgraded or migrated database lacks. A kill loses only
+ * one transaction of this work, and the next start continues it.
  */
 export function indexRecords(database: DatabaseSync, channels: StoredChannels, say: Say): void {
   let saidAt = -Infinity;
@@ -129,8 +133,8 @@ function freeBytes(database: DatabaseSync): number {
 }
 
 /**
- * Looks at a file before anything may write to it: true when it is empty, so that the schema goes in.
- * Where a log lies beside it the look is a read-only one, which copies nothing into the file.
+ * Checks a file's schema version before anything is written, and returns true if the file is empty.
+ * If a write-ahead log exists, it opens the file read-only so that no checkpoint runs.
  */
 function inspect(filePath: string): boolean {
   const readOnly = sizeOf(filePath + "-wal") > 0;
@@ -148,7 +152,10 @@ function inspect(filePath: string): boolean {
   }
 }
 
-/** Pages at which publishes stop, and all of `max_bytes`: the reserve is what lies between. */
+/**
+ * Converts `max_bytes` into two page counts: the limit for publishes and the total limit. The
+ * difference is the reserve.
+ */
 function ceilingOf(request: OpenWriter, pageSize: number): Opened["ceiling"] {
   if (request.maxBytes === undefined) return undefined;
   const total = Math.floor(request.maxBytes / pageSize);
@@ -162,7 +169,10 @@ function ceilingOf(request: OpenWriter, pageSize: number): Opened["ceiling"] {
   return { publish, total };
 }
 
-/** A queue's table is a working set: its sums are made at open and kept in memory. */
+/**
+ * Computes the size and job count of a queue at startup. They are kept only in memory, since the
+ * table holds only unfinished jobs.
+ */
 function sumJobs(database: DatabaseSync, channel: StoredChannel): void {
   const rows = database.prepare(
     "SELECT topic, message_id AS messageId, headers, length(payload) AS payloadBytes " +
@@ -176,14 +186,17 @@ function sumJobs(database: DatabaseSync, channel: StoredChannel): void {
   channel.committed.depth = channel.depth;
 }
 
-/** Counted once; afterwards every write that adds or removes a value says so. */
+/** Counts the values of a latest store at startup. After that, each write updates the count. */
 function countValues(database: DatabaseSync, channel: StoredChannel): void {
   const count = database.prepare("SELECT count(*) AS n FROM latest_values WHERE channel = ?");
   channel.depth = Number(count.get(channel.name)!.n);
   channel.committed.depth = channel.depth;
 }
 
-/** What a row's size is counted from, without its payload. */
+/**
+ * The columns that are needed to compute a row's size, with the length of the payload in place of
+ * the payload.
+ */
 export interface SizedRow {
   readonly topic: string;
   readonly messageId: string;
@@ -191,7 +204,7 @@ export interface SizedRow {
   readonly payloadBytes: number;
 }
 
-/** `recordSize` of a stored row, whose payload is not read for it. */
+/** Returns the `recordSize` of a stored row without reading its payload. */
 export function storedSize(row: SizedRow): number {
   return recordSize(
     {
@@ -210,8 +223,9 @@ function positionsOf(database: DatabaseSync, channel: StoredChannel): [string, n
 }
 
 /**
- * What was renamed or taken out of the configuration, or is kept by another provider now: rows that are
- * left alone. The names of the broker's own stores are nobody's to rename.
+ * Returns the stored channels that have data but are not configured for this provider, because they
+ * were renamed, removed or moved. Their rows are left untouched. The broker's internal stores are
+ * not listed.
  */
 function unclaimedIn(database: DatabaseSync, stores: readonly StoreSpec[]): Unclaimed[] {
   const claimed = new Set(stores.map(({ channel }) => channel));

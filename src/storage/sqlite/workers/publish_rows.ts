@@ -8,7 +8,9 @@ import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 
 type RowValue = string | number | bigint | null | Uint8Array;
 
-/** Writes the rows of publish entries, taking offsets as it goes. The transaction is the caller's. */
+/**
+ * Writes the rows of a publish batch and assigns their offsets. The caller manages the transaction.
+ */
 export class PublishRows {
   readonly #records: RecordInserts;
   #updateValue: StatementSync;
@@ -18,9 +20,9 @@ export class PublishRows {
   #insertJob: StatementSync;
   #insertHold: StatementSync;
   #deleteHold: StatementSync;
-  /** Set where the AMQP tables are kept in this file. */
+  /** The writer of AMQP rows, if this file has the AMQP tables. */
   amqp: AmqpRows | undefined;
-  /** Set where this file has ingest tables. */
+  /** The writer of ingest rows, if this file has ingest tables. */
   ingest: IngestRows | undefined;
 
   constructor(database: DatabaseSync, private readonly channels: StoredChannels) {
@@ -52,7 +54,7 @@ export class PublishRows {
     );
   }
 
-  /** Writes the current row of `row`; the offset it took, 0 for none. */
+  /** Writes the row that `row` points to. Returns its assigned offset, or 0 if it gets none. */
   write(row: Unpacker, kind: number): number {
     if (kind === RowKind.AmqpCopy || kind === RowKind.AmqpDrop) {
       this.amqp!.publish(row, kind);
@@ -96,12 +98,15 @@ export class PublishRows {
     }
   }
 
-  /** False when there was none. */
+  /** Deletes a held QoS 2 publish. Returns false if it did not exist. */
   dropHold(channel: string, clientId: string, packetId: number): boolean {
     return Number(this.#deleteHold.run(channel, clientId, packetId).changes) === 1;
   }
 
-  /** Queues a record for insertion; `flush` comes before the commit. */
+  /**
+   * Queues a record for insertion and returns its offset. The caller must call `flush` before it
+   * commits.
+   */
   append(channel: StoredChannel, row: Unpacker): number {
     this.channels.touch(channel);
     const offset = channel.next++;
@@ -111,7 +116,10 @@ export class PublishRows {
     return offset;
   }
 
-  /** A value replaces its topic's; a deletion is stored where there was a value. */
+  /**
+   * Stores a topic's value, and returns its offset or 0. An empty payload deletes a retained value.
+   * In a latest channel it is stored as a deletion, if the topic had a value.
+   */
   set(channel: StoredChannel, row: Unpacker, retained: boolean): number {
     const empty = row.payload.byteLength === 0;
     if (empty && retained) {
@@ -167,14 +175,14 @@ export class PublishRows {
     return offset;
   }
 
-  /** Inserts what was queued. */
+  /** Inserts all queued rows. */
   flush(): void {
     this.amqp?.inserts.flush();
     this.ingest?.flush();
     this.#records.flush();
   }
 
-  /** Forgets what was not inserted, after a failure. */
+  /** Discards the queued rows after a failure. */
   drop(): void {
     this.amqp?.inserts.drop();
     this.ingest?.drop();

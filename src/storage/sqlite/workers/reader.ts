@@ -4,7 +4,7 @@ import type { WorkerReply } from "../../database/messages.ts";
 import type { ReaderRequest } from "../file_messages.ts";
 import { SqliteReads } from "./reads.ts";
 
-/** One read worker: a connection that can only read, and every statement it runs. */
+/** Handles the requests of one read worker thread, on a read-only connection. */
 export class SqliteReader {
   #filePath = "";
   #database: DatabaseSync | undefined;

@@ -34,18 +34,24 @@ import { ValueReads } from "./value_reads.ts";
 import { readRanges } from "../../acknowledged_ranges.ts";
 import { MessageRows } from "./message_rows.ts";
 
-/** Rows of one pass over values, matching or not: what one read may take of a read worker's time. */
+/**
+ * The maximum number of values that one read examines, whether they match or not. This limits how
+ * long it occupies a read worker.
+ */
 const VALUES_PER_SCAN = 4096;
-/** Rows of one page of positions or holds. */
+/** The number of positions or held publishes that one read returns. */
 const ROWS_PER_PAGE = 1024;
-/** Records that are fetched together though fewer are wanted, since some may not match. */
+/**
+ * The minimum number of records to fetch at once, even if fewer are wanted, since some may not
+ * match.
+ */
 const FEWEST_WALKED = 16;
 
 type JobRow = [...MessageRow, attempts: number, first: string, last: string];
 
 /**
- * Every read a provider makes on a connection, prepared when it opens. Each is one read
- * transaction, so what it answers is one moment.
+ * Runs all of a provider's reads on one connection, with statements that are prepared at open. Each
+ * read is one transaction, so it sees a consistent snapshot.
  */
 export class SqliteReads {
   #begin: StatementSync;
@@ -222,7 +228,7 @@ export class SqliteReads {
   }
 
   #inTransaction<T>(run: () => T): T {
-    // On the writer a read stands between transactions, never in one.
+    // On the writer's connection, reads run between write transactions and never inside one.
     this.#begin.run();
     try {
       return run();
@@ -242,7 +248,9 @@ export class SqliteReads {
     return { floor, records: packRows(rows) };
   }
 
-  /** Rows until their payloads pass `maxBytes`; always one if there is one. */
+  /**
+   * Returns rows until their payloads would exceed `maxBytes`. The first row is always included.
+   */
   #take<Row extends MessageRow>(rows: Iterable<Row>, maxBytes: number): Row[] {
     const taken: Row[] = [];
     let bytes = 0;
@@ -290,7 +298,10 @@ export class SqliteReads {
     };
   }
 
-  /** As many topics as fit a page are one value here: a row each costs five times as much. */
+  /**
+   * Reads one page of topics. SQLite returns them as a single JSON array, because one row per topic
+   * costs five times as much.
+   */
   #readTopics({ store, outside, after, max }: Extract<Read, { op: "topics" }>): TopicsAnswer {
     const limit = Math.min(max, VALUES_PER_SCAN);
     const found = this.#topics.get(this.channels[store], after, limit) as { topics: string };
@@ -324,7 +335,10 @@ function packOne(row: unknown): RecordPack {
   return packRows(row === undefined ? [] : [row as MessageRow]);
 }
 
-/** A stored offset as a Number; one past 2^53-1 is refused, never rounded. */
+/**
+ * Converts a stored offset to a Number. It throws for an offset above 2^53-1 instead of rounding
+ * it.
+ */
 export function exact(value: unknown): Offset {
   const offset = Number(value);
   if (!Number.isSafeInteger(offset)) throw new Error(`stored offset ${value} is out of range`);

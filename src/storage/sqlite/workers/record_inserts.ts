@@ -3,7 +3,7 @@ import type { Unpacker } from "../../database/packing.ts";
 import type { Offset } from "../../record.ts";
 import { ALONE_BYTES } from "./connection.ts";
 
-/** Those that records which follow each other are most likely to have in common come first. */
+/** The columns of `records`. Those that consecutive records most often share come first. */
 const COLUMNS = [
   ...["channel", "headers", "props", "retain", "bridge", "qos", "group_copy", "only_for"],
   ...["timestamp", "client", "topic", "offset", "message_id", "payload"],
@@ -15,11 +15,14 @@ const AT_MOST_COMMON = COLUMNS.indexOf("offset");
 const ROWS_AT_ONCE = 32;
 
 /**
- * Inserts records several to a statement. Calls into SQLite and bound values are much of what a record
- * costs, so what all rows of a statement have in common is bound once.
+ * Inserts several records with one statement. Calls into SQLite and bound values are much of the
+ * cost, so values that all rows share are bound only once.
  */
 export class RecordInserts {
-  /** By number of common columns and of rows, each prepared when it is first needed. */
+  /**
+   * The INSERT statements, indexed by the number of shared columns and then of rows. Each is
+   * prepared on first use.
+   */
   readonly #statements = COLUMNS.map((): StatementSync[] => []);
   #values: SQLInputValue[] = [];
 
@@ -34,7 +37,7 @@ export class RecordInserts {
     if (alone || this.#values.length === ROWS_AT_ONCE * WIDTH) this.flush();
   }
 
-  /** Inserts what was added. */
+  /** Inserts the records that `add` has queued. */
   flush(): void {
     const values = this.#values;
     const rows = values.length / WIDTH;
@@ -51,7 +54,10 @@ export class RecordInserts {
   }
 }
 
-/** How many of the first columns are bound once. Short statements have two shapes only, to keep them few. */
+/**
+ * Returns how many leading columns are equal in all rows and are bound once. A partial batch gets
+ * one of only two results, to limit the number of prepared statements.
+ */
 function commonColumns(values: readonly SQLInputValue[], rows: number): number {
   let common = rows === ROWS_AT_ONCE ? AT_MOST_COMMON : USUALLY_COMMON;
   for (let row = WIDTH; row < values.length; row += WIDTH) {
@@ -60,7 +66,7 @@ function commonColumns(values: readonly SQLInputValue[], rows: number): number {
   return rows === ROWS_AT_ONCE || common === USUALLY_COMMON ? common : 0;
 }
 
-/** Leaves the common values in the first row only. */
+/** Removes the shared values from every row but the first, in place. */
 function dropRepeats(values: SQLInputValue[], common: number): void {
   let end = WIDTH;
   for (let row = WIDTH; row < values.length; row += WIDTH) {
@@ -69,7 +75,10 @@ function dropRepeats(values: SQLInputValue[], common: number): void {
   values.length = end;
 }
 
-/** Numbered parameters would be simpler, and cost more in this runtime than they save. */
+/**
+ * Builds the INSERT for `rows` rows that share `common` columns. Numbered parameters would be
+ * simpler, but are slower in this runtime.
+ */
 function insertOf(rows: number, common: number): string {
   const times = (count: number, text: string) => new Array(count).fill(text).join(", ");
   const values = `VALUES ${times(rows, `(${times(WIDTH - common, "?")})`)}`;

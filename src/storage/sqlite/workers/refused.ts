@@ -1,8 +1,8 @@
 import type { FailureKind } from "../../contract.ts";
 
 /**
- * A write turned away by what it read, before anything of it was written: its own answer, while the
- * other writes of the transaction go on.
+ * Thrown when a write fails its checks before it has changed anything. Only that write fails, and
+ * the others in the transaction continue.
  */
 export class WriteRefused extends Error {
   constructor(message: string, readonly kind: FailureKind = "failed") {

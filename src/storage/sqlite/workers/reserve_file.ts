@@ -1,7 +1,7 @@
 import { removeIfThere } from "../../../platform/files.ts";
 import { sizeOf } from "./connection.ts";
 
-/** The most that `getRandomValues` fills at once. */
+/** The most bytes that `getRandomValues` fills in one call. */
 const PIECE_BYTES = 64 * 1024;
 
 /** File systems free whole blocks, usually of this size. */
@@ -22,7 +22,10 @@ export class ReserveFile {
     return sizeOf(this.#path);
   }
 
-  /** @throws what the file system refuses; the part that was written stays */
+  /**
+   * Appends `bytes` to the reserve file.
+   * @throws the file system's error. The part that was already written stays.
+   */
   grow(bytes: number): void {
     using file = Deno.openSync(this.#path, { create: true, append: true, mode: 0o600 });
     const piece = new Uint8Array(PIECE_BYTES);

@@ -4,16 +4,16 @@ import { groupStartMark } from "../../readers.ts";
 import { SCHEMA_STEPS } from "./schema_steps.ts";
 import { atomically, runSteps, type Upgrading, versionAfter } from "./upgrade.ts";
 
-/** The first version that was released, and the oldest that this broker reads. */
+/** The schema version of the first release, which is the oldest that this broker reads. */
 export const OLDEST_SCHEMA = 20;
 
-/** The version that this broker writes. */
+/** The schema version that this broker writes. */
 export const SCHEMA_VERSION = versionAfter(OLDEST_SCHEMA, SCHEMA_STEPS);
 
-/** Bytes of a page in a file created here; a file made elsewhere keeps its own. */
+/** The default page size in bytes for a new database. An existing database keeps its own. */
 export const PAGE_SIZE = 4096;
 
-/** Columns of a message less its topic, in the order every statement of this module uses. */
+/** The columns of a message except its topic, in the order that all statements use. */
 export const MESSAGE_COLUMNS =
   "message_id, timestamp, headers, props, payload, retain, bridge, client, qos";
 
@@ -28,12 +28,13 @@ const MESSAGE_DDL = `message_id TEXT NOT NULL,
     qos INTEGER NOT NULL`;
 
 /**
- * The tables of the oldest version, which the steps build on.
+ * The tables of the oldest schema version. The upgrade steps build on them.
  *
- * What carries a payload is a plain rowid table: rows of several channels
- * then go to the same last page, where a WITHOUT ROWID table dirties one page a channel (twice the
- * rate at 32 channels and groups of 64, and half the bytes written), and a record up to a page stays
- * on one. What is small and often rewritten is WITHOUT ROWID: one tree, so one page, a change.
+ * Tables with payloads are ordinary rowid tables. Rows of several channels then go to the same last
+ * page, whereas a WITHOUT ROWID table dirties one page per channel. With 32 channels and batches of
+ * 64, this doubles the rate and halves the bytes written. A record of up to a page also stays on
+ * one page. Small rows that change often are in WITHOUT ROWID tables, where a change touches one
+ * B-tree and so one page.
  */
 const TABLES = `
 CREATE TABLE meta (
@@ -119,7 +120,10 @@ CREATE TABLE share_returned (
 ) STRICT, WITHOUT ROWID;
 `;
 
-/** The broker's tables in a file of this version; other tables of the file are somebody else's. */
+/**
+ * Returns the names of the broker's tables in a given schema version. Any other table in the file
+ * belongs to the user.
+ */
 export function tableNames(version: number): string[] {
   const later = SCHEMA_STEPS.filter(({ to }) => to <= version)
     .flatMap(({ changes }) => changes.flatMap(({ statements }) => statements));
@@ -136,12 +140,15 @@ export function tableNames(version: number): string[] {
 export const TABLE_NAMES: readonly string[] = tableNames(SCHEMA_VERSION);
 
 /**
- * Pages of the oldest version's tables when they are empty: what `max_bytes` must exceed beside twice
- * the reserve. It does not grow with later versions, so that a bound which was accepted stays so.
+ * The page count of an empty database of the oldest version. `max_bytes` must exceed this plus
+ * twice the reserve. The number is fixed, so that a limit which was once accepted stays valid.
  */
 export const EMPTY_FILE_PAGES = 17;
 
-/** Tables, `meta` and version in one transaction: a file has all of them or none. */
+/**
+ * Creates the tables, the `meta` row and the version number in one transaction, so a file has all
+ * of them or none.
+ */
 export function createSchema(database: DatabaseSync, revision: string, now: bigint): void {
   atomically(database, () => {
     for (const statement of TABLES.split(";\n")) {
@@ -152,7 +159,7 @@ export function createSchema(database: DatabaseSync, revision: string, now: bigi
   });
 }
 
-/** Brings a file of version `from` to this broker's, in the caller's transaction. */
+/** Upgrades a database from version `from` to the current version, in the caller's transaction. */
 export function upgradeSchema(
   database: DatabaseSync,
   from: number,
@@ -163,7 +170,10 @@ export function upgradeSchema(
   database.prepare(`PRAGMA user_version=${SCHEMA_VERSION}`).run();
 }
 
-/** This is not a step: a file that an earlier release has upgraded must not get the marks. */
+/**
+ * Records each append channel's end as the earliest start for new groups. This is not an upgrade
+ * step, because a file that an earlier release has already upgraded must not get these marks.
+ */
 function markGroupStarts(database: DatabaseSync): void {
   const channels = database.prepare("SELECT name, kind, next, floor FROM channels")
     .all() as { name: string; kind: StoreKind; next: number; floor: number }[];
@@ -182,8 +192,8 @@ export function schemaVersion(database: DatabaseSync): number {
 }
 
 /**
- * What stands against using this file, as the end of a sentence that began with its path; undefined
- * when this broker reads its version, `"new"` when it states no version and holds no table.
+ * Checks the schema version. Returns undefined if this broker can read it, and `"new"` for an empty
+ * file. Otherwise returns an error text, which the caller prefixes with the path.
  */
 export function schemaFault(database: DatabaseSync): "new" | string | undefined {
   const version = schemaVersion(database);
@@ -208,7 +218,7 @@ function creator(database: DatabaseSync): string {
     const revision = String(meta.revision).slice(0, 12);
     return `created by saguin ${revision} at ${rfc3339(Number(meta.ms))}`;
   } catch {
-    // Another program's version number: it has no such table, or one of another shape.
+    // The version number is another program's, since the `meta` table is missing or different.
     return "not created by saguin";
   }
 }
@@ -217,7 +227,10 @@ function rfc3339(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d{3}Z$/, "Z");
 }
 
-/** `positions.beyond`, for those who read a file without upgrading it. */
+/**
+ * Returns the SQL that selects `positions.beyond`, or NULL in a file that is not upgraded and lacks
+ * that column.
+ */
 export function rangesColumn(database: DatabaseSync): string {
   return schemaVersion(database) >= 21 ? "beyond" : "NULL AS beyond";
 }

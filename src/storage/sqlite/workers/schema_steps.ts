@@ -1,8 +1,8 @@
 import type { Step } from "./upgrade.ts";
 
 /**
- * Every version of the schema since the first that was released. The names of new tables and indexes
- * begin with `saguin_`: any other may be that of somebody's ingest table.
+ * The upgrade steps for every schema version since the first release. New tables and indexes must
+ * have names that begin with `saguin_`, because any other name may belong to a user's ingest table.
  */
 export const SCHEMA_STEPS: readonly Step[] = [{
   to: 21,
@@ -23,7 +23,7 @@ export const SCHEMA_STEPS: readonly Step[] = [{
         "json_remove(value, '$.filter') FROM sessions, json_each(subscriptions)",
         "CREATE INDEX saguin_group_members ON saguin_subscriptions (filter) " +
         "WHERE substr(filter, 1, 7) = '$share/'",
-        // DROP COLUMN would fail in a file where somebody has left a view of a table that is gone.
+        // DROP COLUMN would fail if the file has a user's view that refers to a missing table.
         "CREATE TABLE saguin_moved AS SELECT client, expiry, away_since, window, will, will_due FROM sessions",
         "DROP TABLE sessions",
         `CREATE TABLE sessions (
@@ -53,7 +53,7 @@ export const SCHEMA_STEPS: readonly Step[] = [{
     },
     {
       what: "index of records",
-      // Its rows are made after the step, in transactions of their own.
+      // The index rows are built after this step, in separate transactions.
       writes:
         "SELECT 8 * total(next - floor) FROM channels WHERE kind = 'append' AND name <> '$saguin/broadcast'",
       statements: [

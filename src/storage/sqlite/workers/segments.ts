@@ -5,13 +5,16 @@ import type { Offset } from "../../record.ts";
 import type { TimeAnswer } from "../../database/messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 
-/** What a connection keeps of the segments it has read: those of some four million records. */
+/**
+ * The size limit of each connection's cache of index segments. It covers about four million
+ * records.
+ */
 const CACHED_BYTES = 16 * 1024 * 1024;
 
 const STRETCH = "FROM records WHERE channel = ? AND offset >= ? AND offset < ?";
 
 const SQL = {
-  // One row for all of them: a row each costs five times as much.
+  // The result is a single row of JSON arrays, because one row per record costs five times as much.
   topics: "SELECT json_group_array(offset) AS offsets, json_group_array(topic) AS topics, " +
     "CAST(coalesce(max(timestamp), 0) AS TEXT) AS newest " +
     `FROM (SELECT offset, topic, timestamp ${STRETCH} ORDER BY offset)`,
@@ -26,8 +29,9 @@ const SQL = {
 };
 
 /**
- * The segments of a channel as the writer adds their records, which spares reading those back. One whose
- * beginning was not seen, or that a rollback has touched, is not here.
+ * Builds a channel's newest index segments in memory as records are written, so that the records
+ * need not be read back. A segment is missing here if it began before startup or was affected by a
+ * rollback.
  */
 export class FormingSegments {
   #forming: { readonly segment: Segment; newest: Nanoseconds }[] = [];
@@ -55,13 +59,16 @@ export class FormingSegments {
 }
 
 /**
- * The index of the append channels of a file, by topic and by time. A segment is written once, when its
- * last record is: an index of SQLite's would write a page for each topic of each commit. Those of a channel
- * are stored without gaps from its floor on, and what lies above them is read from the records.
+ * Indexes append channels by topic and time, in segments that each cover a fixed range of offsets.
+ * A segment is written once, with its last record, whereas a SQLite index would write one page per
+ * topic in every commit. A channel's segments are stored without gaps from its floor upwards, and
+ * newer records are read directly.
  */
 export class SqliteSegments {
   readonly #sql: Statements<typeof SQL>;
-  /** By number and channel, in the order in which they were read. */
+  /**
+   * The cached segments, keyed by segment number and channel, in the order in which they were read.
+   */
   readonly #cache = new Map<string, Segment>();
   #cachedBytes = 0;
 
@@ -69,7 +76,10 @@ export class SqliteSegments {
     this.#sql = prepareAll(database, SQL);
   }
 
-  /** Stores up to `most` segments that are complete, in the caller's transaction. @return how many are left */
+  /**
+   * Stores up to `most` complete segments, in the caller's transaction.
+   * @return the number of complete segments that are still not stored
+   */
   seal(
     channel: string,
     floor: Offset,
@@ -92,7 +102,10 @@ export class SqliteSegments {
     this.#sql.drop.run(channel, segmentOf(floor));
   }
 
-  /** `IndexedLog.segment`, in the caller's read transaction. */
+  /**
+   * Returns an index segment that covers the records below `end`, and the number of records read to
+   * fill it. The caller holds a read transaction.
+   */
   get(channel: string, number: number, end: Offset): { segment: Segment; read: number } {
     const key = `${number} ${channel}`;
     const known = this.#cache.get(key);
@@ -111,7 +124,10 @@ export class SqliteSegments {
     return { segment, read };
   }
 
-  /** Looks into the first segment from `from` on that may have a record at or after `time`. */
+  /**
+   * Searches for the first record at or after `time`, starting at `from`. It examines only one
+   * segment, and returns the offset to continue from if it finds none.
+   */
   firstAtOrAfter(channel: string, time: Nanoseconds, from: Offset): TimeAnswer {
     const reaching = this.#sql.reaching.get(channel, segmentOf(from), time)?.segment;
     const start = Math.max(from, Number(reaching ?? this.#unsealed(channel)) * SEGMENT_RECORDS);
@@ -124,7 +140,10 @@ export class SqliteSegments {
     return this.#sql.unsealed.get(channel)!.segment as number;
   }
 
-  /** Adds the records below `end` that a segment lacks. @return the newest time among them */
+  /**
+   * Adds the missing records below `end` to a segment.
+   * @return the newest timestamp among the added records
+   */
   #fill(channel: string, segment: Segment, end: Offset): Nanoseconds {
     const row = this.#sql.topics.get(channel, segment.end, end) as Record<string, string>;
     const offsets: Offset[] = JSON.parse(row.offsets);

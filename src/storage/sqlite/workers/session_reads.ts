@@ -1,4 +1,4 @@
-/** Reads the stored sessions and shared groups, for a start and for an export. */
+/** Reads the stored sessions and shared groups, at startup and for an export. */
 import { readOrigin } from "../../in_flight.ts";
 import type { DatabaseSync } from "node:sqlite";
 import { readRanges } from "../../acknowledged_ranges.ts";

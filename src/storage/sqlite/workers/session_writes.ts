@@ -19,7 +19,10 @@ import { IN_BROADCAST_LOG, originText } from "../../in_flight.ts";
 import { WriteRefused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 
-/** What a session's log cursor is kept with: positions are another part's statements. */
+/**
+ * Saves and deletes a session's cursor in the broadcast log. `Writes` provides these methods,
+ * because it owns the `positions` table.
+ */
 interface Positions {
   savePosition(channel: string, position: Position): void;
   dropPosition(channel: string, reader: string): boolean;
@@ -40,8 +43,8 @@ type SessionWrite = Extract<
 
 const SQL = {
   select: "SELECT 1 FROM sessions WHERE client = ?",
-  // A client that came back with a smaller window still has on its wire what the larger one let out;
-  // a table past its window would refuse the next start.
+  // A client that reconnects with a smaller window may still have more messages in flight. The
+  // stored window never falls below their number, or the next startup would refuse the database.
   update: "UPDATE sessions SET expiry = ?, away_since = ?, window = max(?, " +
     "(SELECT count(*) FROM session_inflight WHERE client = sessions.client)), will = ?, " +
     "will_due = ?, login = ? WHERE client = ?",
@@ -63,7 +66,7 @@ const SQL = {
   cursorExpiry: "SELECT expiry FROM sessions WHERE client = ?",
   groupIsThere: "SELECT 1 FROM share_groups WHERE name = ?",
   insertGroup: "INSERT INTO share_groups (name, cursor) VALUES (?, ?)",
-  // Members' writes come in any order; a cursor that was further stays there.
+  // Members' writes can arrive in any order, so the cursor only moves forward.
   updateGroup: "UPDATE share_groups SET cursor = max(cursor, ?) WHERE name = ?",
   deleteGroup: "DELETE FROM share_groups WHERE name = ?",
   insertReturned: "INSERT INTO share_returned (share_group, offset) VALUES (?, ?)",
@@ -72,7 +75,7 @@ const SQL = {
   deleteAllReturned: "DELETE FROM share_returned WHERE share_group = ?",
 };
 
-/** The statements over sessions, their in-flight tables and the shared groups. */
+/** Writes sessions, their in-flight messages and shared groups. */
 export class SessionWrites {
   readonly #sql: Statements<typeof SQL>;
   readonly #subscriptions: SubscriptionRows;
@@ -115,7 +118,7 @@ export class SessionWrites {
     }
   }
 
-  /** The old session's ending and the new one's record, one write. */
+  /** Stores a new session, and in the same write removes any old session with that client id. */
   #begin({ record, cursor, groups, now }: Extract<SessionWrite, { op: "beginSession" }>): void {
     const { clientId } = record;
     const old = this.#sql.select.get(clientId);
@@ -165,7 +168,7 @@ export class SessionWrites {
     for (const name of end) this.#endGroup(name);
   }
 
-  /** A group that is there keeps its cursor. */
+  /** Creates a shared group. If it already exists, it keeps its cursor. */
   #found({ name, cursor, returned }: GroupImage): void {
     if (this.#sql.groupIsThere.get(name) !== undefined) return;
     this.#sql.insertGroup.run(name, cursor);
@@ -212,7 +215,10 @@ export class SessionWrites {
     for (const { group, offset } of taken) this.#sql.deleteReturned.run(group, offset);
   }
 
-  /** Everything that can refuse a change, read before anything is written. */
+  /**
+   * Validates a change of the in-flight window before anything is written.
+   * @throws WriteRefused if the change is not valid
+   */
   #admit({ clientId, put, drop, groups, taken }: WindowChange): void {
     const held = this.#sql.selectWindow.get(clientId) as unknown as
       | { window: number; used: number }
@@ -245,14 +251,15 @@ export class SessionWrites {
   // -------------------------------------------------------------------------------- at the start
 
   /**
-   * What is kept of sessions, after what a crash or another provider left half is put right.
+   * Loads the stored sessions at startup. It first deletes inconsistent rows that a crash or a
+   * change of provider left behind.
    */
   #load(now: bigint): LoadedSessions {
     const log = this.channels.named(BROADCAST_LOG);
     const run = (sql: string, ...values: (string | bigint | number)[]) =>
       this.database.prepare(sql).run(...values);
     const cursors = "SELECT reader FROM positions WHERE channel = ?";
-    // A session without a cursor ended before that log was written.
+    // A session without a cursor had ended before this broadcast log was written.
     run(`DELETE FROM sessions WHERE 'mqtt:' || client NOT IN (${cursors})`, BROADCAST_LOG);
     run(
       "DELETE FROM positions WHERE channel = ? AND reader LIKE 'mqtt:%' " +

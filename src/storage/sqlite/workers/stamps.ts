@@ -10,20 +10,26 @@ import {
 } from "../../database/stamp_columns.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 
-/** Moves stored stamps with a step of the clock, a piece at a time. The transaction is the caller's. */
+/**
+ * Corrects stored timestamps after the system clock has stepped, one batch at a time. The caller
+ * manages the transaction.
+ */
 export class Stamps {
   constructor(private readonly database: DatabaseSync, private readonly channels: StoredChannels) {}
 
-  /** @return the row after which the table goes on; undefined at its end */
+  /**
+   * Corrects the timestamps of one batch of rows in a table.
+   * @return the rowid to continue after, or undefined when the table is finished
+   */
   ofTable(table: StampedTable, step: ClockStep, after: number): number | undefined {
     const { database } = this;
-    // The tables of AMQP are missing or of an earlier version where it is not configured.
+    // If AMQP is not configured, its tables may be missing or of an older version.
     const has = database.prepare("SELECT 1 FROM pragma_table_info(?) WHERE name = ?");
     const updates = STAMP_COLUMNS[table].flatMap((column) =>
       has.get(table, column) === undefined ? [] : restampSql(table, column, step)
     );
     if (updates.length === 0) return undefined;
-    // It has no rowid, and its rows are tiny.
+    // This table has no rowid and its rows are tiny, so it is updated all at once.
     if (table === "positions") {
       for (const each of updates) database.prepare(each).run();
       return undefined;
@@ -43,7 +49,10 @@ export class Stamps {
     return last;
   }
 
-  /** @return the offset at which the channel goes on; undefined at its end */
+  /**
+   * Corrects the timestamps of one segment of a channel's records.
+   * @return the offset to continue from, or undefined when the channel is finished
+   */
   ofRecords(store: number, step: ClockStep, lowest: Offset): Offset | undefined {
     const { name, floor, next, forming } = this.channels.at(store);
     forming.forget();

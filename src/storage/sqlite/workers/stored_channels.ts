@@ -6,20 +6,20 @@ import { FormingSegments, SqliteSegments } from "./segments.ts";
 import { SUMMARY_SQL, ValueRanges } from "./value_ranges.ts";
 
 /**
- * The writer's counters of one store: what the running transaction has made of them, and what was
- * committed before it.
+ * The writer's counters for one store. The fields include the running transaction, and `committed`
+ * has their values from before it.
  */
 export class StoredChannel {
   next: Offset;
   floor: Offset;
-  /** Sum of record sizes; of a latest store always 0. */
+  /** The total size of the records. It is always 0 for a latest store. */
   bytes: number;
-  /** Jobs of a queue; topics of a latest store. */
+  /** The number of jobs in a queue, or of topics in a latest store. */
   depth = 0;
   committed: { next: Offset; floor: Offset; bytes: number; depth: number };
   changed = false;
   readonly forming = new FormingSegments();
-  /** Of a latest store. */
+  /** The in-memory index of topics, which only a latest store has. */
   ranges: ValueRanges | undefined;
 
   constructor(
@@ -34,21 +34,24 @@ export class StoredChannel {
     this.committed = { ...row, depth: 0 };
   }
 
-  /** Whether it has segments. The broadcast log is read by offsets alone. */
+  /**
+   * Whether the store has index segments. The broadcast log has none, because it is read only by
+   * offset.
+   */
   get segmented(): boolean {
     return this.kind === "append" && this.name !== BROADCAST_LOG;
   }
 }
 
 /**
- * The counter rows of the stores a provider was opened with. Offsets are assigned here and nowhere
- * else, and whatever changes a counter does it inside its own transaction.
+ * Maintains the counters of a provider's stores and their rows in the `channels` table. Only these
+ * counters assign offsets, and each change is written in the transaction that causes it.
  */
 export class StoredChannels {
   #channels: StoredChannel[] = [];
   #changed: StoredChannel[] = [];
   #update: StatementSync;
-  /** Latest stores that changed since `settleRanges`. */
+  /** The latest stores whose number of topics has changed since the last `settleRanges`. */
   #unsettled = new Set<StoredChannel>();
   readonly segments: SqliteSegments;
 
@@ -60,8 +63,8 @@ export class StoredChannels {
   }
 
   /**
-   * Reads, or inside the caller's transaction creates, the row of each store.
-   * @throws Error when a stored channel is of another type
+   * Loads each store's row from `channels`, or creates it in the caller's transaction.
+   * @throws Error if a stored channel has a different type than the configured one
    */
   load(database: DatabaseSync, stores: readonly StoreSpec[]): void {
     const select = database.prepare("SELECT kind, next, floor, bytes FROM channels WHERE name = ?");
@@ -97,14 +100,14 @@ export class StoredChannels {
     return this.#channels.find((channel) => channel.name === name);
   }
 
-  /** Says that the running transaction changes this store's counters. */
+  /** Marks a store's counters as changed by the running transaction. */
   touch(channel: StoredChannel): void {
     if (channel.changed) return;
     channel.changed = true;
     this.#changed.push(channel);
   }
 
-  /** Writes each changed row once: the last statements before a commit. */
+  /** Writes the changed counters to the `channels` table. Call it just before the commit. */
   write(): void {
     for (const channel of this.#changed) {
       const { next, floor, bytes, committed } = channel;
@@ -119,18 +122,25 @@ export class StoredChannels {
   #writeSegments({ name, next, floor, committed, forming }: StoredChannel): void {
     if (segmentOf(floor) > segmentOf(committed.floor)) this.segments.dropBelow(name, floor);
     const completed = segmentOf(next) - segmentOf(committed.next);
-    // One more catches up with what a full file had no room for at the start.
+    // Store one extra segment, to catch up on those that a full database had no space for at
+    // startup.
     if (completed > 0) this.segments.seal(name, floor, next, completed + 1, forming);
   }
 
-  /** Called between transactions: a summary must not miss a row that a rollback brings back. */
+  /**
+   * Updates the topic indexes of the latest stores that changed. Call it between transactions, so
+   * that an index cannot miss a row that a rollback restores.
+   */
   settleRanges(): void {
     if (this.#unsettled.size === 0) return;
     for (const { ranges, depth } of this.#unsettled) ranges?.settle(depth);
     this.#unsettled.clear();
   }
 
-  /** After a commit: what was changed is now what was committed. Adds the stores to `touched`. */
+  /**
+   * Marks the changed counters as committed, and adds their stores to `touched`. Call it after a
+   * commit.
+   */
   keep(touched: Set<StoredChannel>): void {
     for (const channel of this.#changed) {
       const { committed } = channel;
@@ -147,7 +157,9 @@ export class StoredChannels {
     this.#changed.length = 0;
   }
 
-  /** After a rollback: every offset taken is given back. */
+  /**
+   * Restores the committed counters after a rollback, so that the assigned offsets are used again.
+   */
   revert(): void {
     for (const channel of this.#changed) {
       const { committed } = channel;
@@ -162,7 +174,7 @@ export class StoredChannels {
   }
 }
 
-/** Counters as an answer carries them. */
+/** Returns the committed counters as a flat array for a reply, with five numbers per store. */
 export function countersOf(channels: Iterable<StoredChannel>): number[] {
   const counters: number[] = [];
   for (const { index, committed } of channels) {

@@ -3,7 +3,10 @@ import type { DatabaseSync } from "node:sqlite";
 import type { StoredSubscription } from "../../contract.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 
-/** As in the index of group members: SQLite uses that only for the same words. */
+/**
+ * The condition for shared subscriptions. It must match the partial index `saguin_group_members`
+ * exactly, or SQLite does not use that index.
+ */
 const SHARED = "substr(filter, 1, 7) = '$share/'";
 
 const SQL = {
@@ -21,7 +24,10 @@ const SQL = {
 
 type SubscriptionRow = { filter: string; options: string };
 
-/** The filters of sessions, a row each, in the order in which they were first subscribed to. */
+/**
+ * Stores the subscriptions of sessions, one row per filter, in the order in which they were first
+ * subscribed.
+ */
 export class SubscriptionRows {
   readonly #sql: Statements<typeof SQL>;
   #place: number;
@@ -43,7 +49,7 @@ export class SubscriptionRows {
     }
   }
 
-  /** A session that comes and goes with the filters it had writes none of them. */
+  /** Replaces all of a session's subscriptions. It writes nothing if they are unchanged. */
   replace(clientId: string, all: readonly StoredSubscription[]): void {
     const rows = this.#sql.select.all(clientId) as SubscriptionRow[];
     const same = rows.length === all.length &&
@@ -59,7 +65,7 @@ export class SubscriptionRows {
     this.#sql.dropAll.run(clientId);
   }
 
-  /** The shared groups of a session that no other session holds which outlives its connection. */
+  /** Returns the shared groups of a session that have no other durable member. */
   groupsHeldAlone(clientId: string): string[] {
     return this.#sql.groups.all(clientId).map(({ filter }) => filter as string)
       .filter((group) => this.#sql.otherMember.get(group, clientId) === undefined);

@@ -3,10 +3,13 @@ import type { ReserveShare } from "../../database/reserve.ts";
 import { sqliteCode } from "../../lock.ts";
 import { BUSY_TIMEOUT_MS, SQLITE_BUSY } from "./connection.ts";
 
-/** SQLite's own limit on the pages of a file. */
+/** SQLite's own limit on the number of pages in a database. */
 const MOST_PAGES = 0xffff_fffe;
 
-/** The pages at which publishes stop, and the pages in all. The reserve lies between them. */
+/**
+ * The page count at which publishes are refused, and the total page limit. The difference is the
+ * reserve.
+ */
 export interface Ceiling {
   readonly publish: number;
   readonly total: number;
@@ -14,14 +17,18 @@ export interface Ceiling {
 
 const NO_CEILING: Ceiling = { publish: MOST_PAGES, total: MOST_PAGES };
 
-/** The most pages that the disk allows, by the share of its reserve that a write may use. */
+/**
+ * The page limit that the free disk space allows, for each share of the disk reserve that a write
+ * may use.
+ */
 type DiskLimits = Readonly<Record<ReserveShare, number>>;
 
 const NO_DISK_LIMITS: DiskLimits = { none: MOST_PAGES, half: MOST_PAGES, all: MOST_PAGES };
 
 /**
- * Transactions of the write connection, and the limit on pages that moves inside them. The limit is the
- * lower of what `max_bytes` and the disk allow. It outlives a rollback, so both ends of a transaction put it back.
+ * Runs the write connection's transactions and sets `max_page_count` for each write. That limit is
+ * the lower of what `max_bytes` and the free disk space allow. A rollback does not restore it, so
+ * both commit and rollback reset it.
  */
 export class SqliteTransactions {
   readonly #begin: StatementSync;
@@ -29,7 +36,7 @@ export class SqliteTransactions {
   readonly #rollback: StatementSync;
   readonly #bound: Ceiling;
   #disk = NO_DISK_LIMITS;
-  /** The statements that set each limit in use. */
+  /** The prepared `max_page_count` pragmas, keyed by the limit that each one sets. */
   readonly #setters = new Map<number, StatementSync>();
   #limit = MOST_PAGES;
   #boundInForce: number | undefined;
@@ -39,7 +46,7 @@ export class SqliteTransactions {
   /** True from the start of a commit until it succeeds or is rolled back. A commit meets no limit on pages. */
   committing = false;
 
-  /** @param bound what `max_bytes` comes to; undefined without one */
+  /** @param bound the page limits that result from `max_bytes`, or undefined if it is not set */
   constructor(
     private readonly database: DatabaseSync,
     bound: Ceiling | undefined,
@@ -53,7 +60,7 @@ export class SqliteTransactions {
     this.useReserve(false);
   }
 
-  /** The limit on pages that is in force, if it comes from `max_bytes`. */
+  /** The current page limit if it comes from `max_bytes`, or else undefined. */
   get boundInForce(): number | undefined {
     return this.#boundInForce;
   }
@@ -80,16 +87,22 @@ export class SqliteTransactions {
     this.committing = false;
   }
 
-  /** Ends a failed transaction, where SQLite has not done so already. */
+  /**
+   * Rolls back a failed transaction, unless SQLite has already done so, and resets the page limit.
+   */
   rollback(): void {
     this.committing = false;
     if (this.database.isTransaction) this.#rollback.run();
     this.useReserve(false);
-    // SQLite sets no limit below the pages of the moment, and those may have been rolled back.
+    // SQLite never sets the limit below the current page count, which the rollback may have
+    // lowered.
     if (this.#limit < MOST_PAGES) this.#set(this.#limit);
   }
 
-  /** Sets whether what runs next may grow the file into the reserve of `max_bytes`, and that of the disk. */
+  /**
+   * Sets whether the next write may use the reserve of `max_bytes`, and how much of the disk
+   * reserve it may use.
+   */
   useReserve(ofBound: boolean, ofDisk: ReserveShare = ofBound ? "all" : "none"): void {
     const bound = ofBound ? this.#bound.total : this.#bound.publish;
     const disk = this.#disk[ofDisk];
@@ -98,7 +111,10 @@ export class SqliteTransactions {
     if (limit !== this.#limit) this.#set(limit);
   }
 
-  /** Sets what the free space allows, between transactions. Undefined lifts the limit. */
+  /**
+   * Sets the page limits that the free disk space allows, or lifts them if `limits` is undefined.
+   * Call it between transactions.
+   */
   limitByDisk(limits = NO_DISK_LIMITS): void {
     const { none, half, all } = this.#disk;
     if (limits.none === none && limits.half === half && limits.all === all) return;

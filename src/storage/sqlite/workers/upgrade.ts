@@ -1,38 +1,43 @@
 /**
- * How tables come from one version to the next. A new file goes through the same steps as an old one, so
- * that the two never differ.
+ * Runs schema upgrades. A new database goes through the same steps as an old one, so the two never
+ * differ.
  */
 import type { DatabaseSync } from "node:sqlite";
 import type { Say } from "../file_messages.ts";
 
-/** What makes a version out of the one before it. A step that was released is never changed. */
+/** The changes that upgrade the schema by one version. Never edit a step that has been released. */
 export interface Step {
   readonly to: number;
   readonly changes: readonly SchemaChange[];
 }
 
 export interface SchemaChange {
-  /** What the log calls it. */
+  /** The description of the change that appears in the log. */
   readonly what: string;
   readonly statements: readonly string[];
-  /** A query on the tables as they are before the step: about how many bytes the change writes. */
+  /**
+   * A query that estimates how many bytes the change writes. It runs on the tables before the step.
+   */
   readonly writes?: string;
 }
 
-/** The file whose tables are upgraded, and who hears of the progress. */
+/** The path of the database that is being upgraded, and the function that logs the progress. */
 export interface Upgrading {
   readonly filePath: string;
   readonly say: Say;
 }
 
-/** Room for the pages of the schema itself and the roots of new tables. */
+/**
+ * The disk space that every upgrade needs, for the schema's own pages and the root pages of new
+ * tables.
+ */
 const LEAST_ROOM = 256 * 1024;
 
 export function versionAfter(first: number, steps: readonly Step[]): number {
   return steps.at(-1)?.to ?? first;
 }
 
-/** Runs `work` in one transaction: a kill leaves all of it or none. */
+/** Runs `work` in one transaction, so that a crash keeps all of its changes or none. */
 export function atomically<T>(database: DatabaseSync, work: () => T): T {
   database.prepare("BEGIN IMMEDIATE").run();
   try {
@@ -48,8 +53,8 @@ export function atomically<T>(database: DatabaseSync, work: () => T): T {
 /**
  * Runs the steps above version `from` in the caller's transaction.
  *
- * @param upgrading undefined for tables that were just created, of which there is nothing to tell
- * @throws Error when the disk has no room for a step
+ * @param upgrading undefined for newly created tables, which need no logging and no space check
+ * @throws Error if the disk has no space for a step
  */
 export function runSteps(
   database: DatabaseSync,
@@ -73,12 +78,12 @@ function checkRoom(
 ): void {
   let needed = LEAST_ROOM;
   for (const { writes } of changes) {
-    // Every page is written to the log first, and then to the file.
+    // Every page is written twice: to the write-ahead log and then to the database.
     if (writes !== undefined) {
       needed += 2 * Number(Object.values(database.prepare(writes).get()!)[0]);
     }
   }
-  // Imported, this module would cost each worker thread megabytes at every start.
+  // A static import of this module would cost each worker thread megabytes at every start.
   const { statfsSync } = globalThis.process.getBuiltinModule("node:fs");
   const { bavail, bsize } = statfsSync(filePath);
   const free = bavail * bsize;
@@ -89,17 +94,23 @@ function checkRoom(
   );
 }
 
-/** Tables that come with a part of the configuration, and have a version of their own. */
+/**
+ * An optional set of tables, such as AMQP's, that is created when configured and has its own
+ * version number.
+ */
 export interface SchemaPart {
   readonly name: string;
-  /** A table by which version 1 is known in a file that states no version of the part. */
+  /**
+   * The table whose presence indicates version 1 in a file that records no version for these
+   * tables.
+   */
   readonly knownBy: string;
-  /** The statements of version 1. */
+  /** The statements that create version 1 of the tables. */
   readonly tables: readonly string[];
   readonly steps: readonly Step[];
 }
 
-/** The version of a part in a file; 0 when the file has none of its tables. */
+/** Returns the version of an optional set of tables, or 0 if the file does not have them. */
 export function partVersion(database: DatabaseSync, { name, knownBy }: SchemaPart): number {
   if (!hasTable(database, knownBy)) return 0;
   if (!hasTable(database, "saguin_parts")) return 1;
@@ -107,7 +118,9 @@ export function partVersion(database: DatabaseSync, { name, knownBy }: SchemaPar
   return Number(stated?.version ?? 1);
 }
 
-/** What stands against using a part of this file, as the end of a sentence about the file. */
+/**
+ * Returns an error text if an optional set of tables is too new for this broker, or else undefined.
+ */
 export function partFault(database: DatabaseSync, part: SchemaPart): string | undefined {
   const [found, newest] = [partVersion(database, part), versionAfter(1, part.steps)];
   if (found <= newest) return undefined;
@@ -115,7 +128,7 @@ export function partFault(database: DatabaseSync, part: SchemaPart): string | un
     `this broker reads them up to version ${newest}`;
 }
 
-/** Creates or upgrades the tables of a part, in one transaction. */
+/** Creates or upgrades an optional set of tables, in one transaction. */
 export function openPart(database: DatabaseSync, part: SchemaPart, upgrading?: Upgrading): void {
   atomically(database, () => {
     const fault = partFault(database, part);

@@ -8,7 +8,9 @@ import type { RangesAnswer, Sought } from "../../database/messages.ts";
 import type { Unpacker } from "../../database/packing.ts";
 import { boundOf, EXPIRY_SQL, IN_RANGE } from "./value_reads.ts";
 
-/** Ranges that one answer names, and summaries that are made for it: a publish waits meanwhile. */
+/**
+ * The maximum number of ranges that one reply lists or summarizes. Publishes wait during this work.
+ */
 const RANGES_AN_ANSWER = 32;
 
 const earliest = (time: string, where: string) =>
@@ -22,35 +24,35 @@ export const SUMMARY_SQL = "SELECT json_group_array(topic) AS topics, max(offset
   `FROM (SELECT topic, offset, timestamp, props, length(payload) AS bytes ${IN_RANGE} ` +
   `ORDER BY topic LIMIT ${SUMMARY_VALUES})`;
 
-/** The topics from `start` on, up to the start of the next range. */
+/** A range of topics, from `start` up to the start of the next range. */
 interface SummarizedRange {
   readonly start: string;
-  /** Undefined until the range is read. */
+  /** The summary of the values in this range, or undefined until they have been read. */
   summary: ValueSummary | undefined;
   topics: number;
 }
 
 /**
- * The index of a latest store, by levels, offset and age: its topics in ranges, with a summary of each.
- * It is kept in the memory of the writer, some eight bytes a value. Values are overwritten all the time,
- * and a stored index of their offsets would double the pages that a publish writes.
+ * Indexes a latest store by topic level, offset and age. It divides the topics into ranges and
+ * keeps a summary of each. The index is kept in the writer's memory, at about eight bytes per
+ * value, because a stored index of offsets would double the pages that each publish writes.
  */
 export class ValueRanges {
   #ranges: SummarizedRange[] = [];
   readonly #crowded = new Set<SummarizedRange>();
 
-  /** @param summary a statement of `SUMMARY_SQL` */
+  /** @param summary the prepared statement for `SUMMARY_SQL` */
   constructor(private readonly channel: string, private readonly summary: StatementSync) {
     this.forget();
   }
 
-  /** Everything is read again when it is asked for. */
+  /** Clears the index. It is rebuilt from the database on demand. */
   forget(): void {
     this.#ranges = [{ start: "", summary: undefined, topics: 0 }];
     this.#crowded.clear();
   }
 
-  /** A value was written, in a transaction that may yet fail. */
+  /** Adds a written value to the summary of its range. The transaction may still roll back. */
   set(row: Unpacker, offset: Offset, isNew: boolean): void {
     const { topic, props } = row;
     const range = this.#ranges[this.#find(topic)];
@@ -63,9 +65,12 @@ export class ValueRanges {
     if (++range.topics >= 2 * SUMMARY_VALUES - 1) this.#crowded.add(range);
   }
 
-  /** Divides the ranges that have grown. Called between transactions, with the size of the store. */
+  /**
+   * Splits the ranges that have grown too large. Call it between transactions.
+   * @param values the number of values in the store
+   */
   settle(values: number): void {
-    // Topics that come and go leave empty ranges behind.
+    // Deleted topics leave empty ranges behind, so start over when there are too many ranges.
     if (this.#ranges.length > 16 + values / 16) this.forget();
     for (const range of this.#crowded) {
       this.#crowded.delete(range);
@@ -74,7 +79,10 @@ export class ValueRanges {
     }
   }
 
-  /** The parts of a range that may have what is sought, and the rest of it that was not looked at. */
+  /**
+   * Returns the parts of a topic range that may contain the values sought, and the remainder that
+   * was not examined yet.
+   */
   narrow([start, end]: TopicRange, sought: Sought): RangesAnswer {
     const literals = "filter" in sought ? literalsOf(sought.filter) : [];
     const mayHave = (summary: ValueSummary) =>
@@ -86,7 +94,8 @@ export class ValueRanges {
         return { ranges, rest: [start, end] };
       }
       const range = this.#ranges[at];
-      // The oldest value of a summary has mostly been replaced by the time it is due.
+      // Refresh a summary that looks due, because its oldest value has usually been replaced by
+      // now.
       if (range.summary === undefined || !("filter" in sought) && mayHave(range.summary)) {
         this.#summarize(at);
         summarized++;
@@ -104,7 +113,10 @@ export class ValueRanges {
     }
   }
 
-  /** Reads the first values of a range. True: the others are a new range, which was not read. */
+  /**
+   * Summarizes the first values of a range. Returns true if the remaining topics were split off as
+   * a new range without a summary.
+   */
   #summarize(at: number): boolean {
     const range = this.#ranges[at];
     const end: string | undefined = this.#ranges[at + 1]?.start;
@@ -125,7 +137,7 @@ export class ValueRanges {
     return true;
   }
 
-  /** The place of the range that holds `topic`. */
+  /** Returns the index of the range that contains `topic`. */
   #find(topic: string): number {
     const before = orderFor(topic);
     let low = 0;

@@ -12,26 +12,32 @@ import {
 } from "../../database/packing.ts";
 import { arraysOf } from "./connection.ts";
 
-/** Bytes of matching values that one pass answers with. */
+/** The maximum payload bytes that one step of a scan returns. */
 const SCAN_BYTES = 1024 * 1024;
 
-/** SQLite refuses very long patterns; the topics of such a filter are all looked at here. */
+/**
+ * SQLite refuses very long GLOB patterns, so a filter longer than this is matched only in
+ * JavaScript.
+ */
 const LONGEST_PATTERN = 1024;
 
 export const IN_RANGE = "FROM latest_values WHERE channel = ? AND topic >= ? AND topic < ?";
 
-/** When the Message Expiry Interval of a row runs out; NULL for one without. */
+/**
+ * The SQL expression for the time at which a row's Message Expiry Interval ends. It is NULL if the
+ * row has none.
+ */
 export const EXPIRY_SQL =
   "timestamp + 1000000000 * CASE WHEN json_valid(props) THEN props ->> 'messageExpiry' END";
 
-/** In SQLite's order every text comes before every blob. */
+/** An upper limit for all topics, since SQLite sorts every blob after every text. */
 const PAST_EVERY_TOPIC = new Uint8Array(1);
 
 export function boundOf(end: string | undefined): string | Uint8Array {
   return end ?? PAST_EVERY_TOPIC;
 }
 
-/** Passes over ranges of the values of a latest store. The transaction is the caller's. */
+/** Scans topic ranges of a latest store. The caller manages the transaction. */
 export class ValueReads {
   readonly #nth: StatementSync;
   readonly #matching: StatementSync;
@@ -39,7 +45,8 @@ export class ValueReads {
 
   constructor(database: DatabaseSync) {
     this.#nth = database.prepare(`SELECT topic ${IN_RANGE} ORDER BY topic LIMIT 1 OFFSET ?`);
-    // The pattern is an expression, or SQLite would prepare the statement anew for each one.
+    // The pattern is bound inside an expression, because SQLite would otherwise prepare the
+    // statement again for each pattern.
     this.#matching = arraysOf(
       database,
       `SELECT offset, ${messageColumns(FLAGS_SQL)} ${IN_RANGE} AND topic GLOB (? || '') ` +
@@ -80,7 +87,11 @@ export class ValueReads {
     return { values, left };
   }
 
-  /** @param look answers where to go on when it has had enough @return the ranges that are left */
+  /**
+   * Runs one step of a scan over topic ranges.
+   * @param look reads one range, and returns the topic to continue from if it stops early
+   * @return the ranges that remain to be read
+   */
   #step(
     channel: string,
     { ranges, rows }: ValueScanStep,
@@ -95,7 +106,10 @@ export class ValueReads {
   }
 }
 
-/** A GLOB pattern for at least the topics of `filter`, so that SQLite steps over most others in its index. */
+/**
+ * Returns a GLOB pattern that matches all topics of `filter` and possibly more, so that SQLite
+ * skips most other topics in its index.
+ */
 function patternOf(filter: string): string {
   if (filter.length > LONGEST_PATTERN) return "*";
   return filter.replace(/[*?[]/g, "[$&]").replace(/\+|\/?#/g, "*");

@@ -7,7 +7,9 @@ import { roleOf } from "../worker_name.ts";
 import { SqliteWriter } from "./writer.ts";
 import type { PublishAnswer } from "../../database/messages.ts";
 
-/** How long the writer waits at its mailbox before it goes back to its event loop. */
+/**
+ * How long the writer waits for another batch in shared memory before it returns to its event loop.
+ */
 const LINGER_MS = 250;
 const GROUPS_A_TURN = 256;
 
@@ -18,10 +20,11 @@ interface WorkerScope extends Port {
 }
 
 /**
- * The whole of a storage worker: takes its role from the Worker's name (`workerName`) and answers its
- * requests in order. Called by the program's entry module when that module runs as such a worker. An
- * exception out of a role's handler ends the worker, and with it the broker.
- * @param early requests that came before this was called, oldest first; they are answered at once
+ * Runs a storage worker thread. It takes its role from the worker's name (see `workerName`) and
+ * answers requests in order. The program's entry module calls this when it runs as a worker. An
+ * exception from a handler ends the worker, and then the broker.
+ * @param early the requests that arrived before this call, oldest first. They are answered
+ *   immediately.
  */
 export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   const scope = globalThis as unknown as WorkerScope;
@@ -43,7 +46,8 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
       mailbox = new Mailbox();
       scope.postMessage({ mailbox: mailbox.memory });
     }
-    // The runtime frees memory in turns of the event loop, so the writer returns to it now and then.
+    // The runtime frees memory only between event-loop turns, so the writer returns to its event
+    // loop regularly.
     for (let left = GROUPS_A_TURN; left > 0; left--) {
       mailbox.open();
       const awaited = mailbox.reply(answer as PublishAnswer);
@@ -58,7 +62,9 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   for (const event of early) answerTo(event);
 }
 
-/** The buffers of records that may be handed over to the loop instead of being copied. */
+/**
+ * Returns the buffers of a reply that can be transferred to the event loop instead of being copied.
+ */
 function buffersOf(answer: unknown): Transferable[] {
   const value = (answer as { value?: { records?: { buffer?: ArrayBuffer } } }).value;
   const buffer = value?.records?.buffer;

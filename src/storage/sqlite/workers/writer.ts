@@ -40,48 +40,75 @@ import { diskReserveShare, mayUseReserve, type ReserveShare } from "../../databa
 import { Writes } from "./writes.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./stored_channels.ts";
 
-/** A session transaction commits what it has after this long, though nobody else waits. */
+/** A transaction of session writes commits after this long, even if no publish is waiting. */
 const LONGEST_SESSION_TURN_MS = 5;
 
 /**
- * A publish that waits lets a session transaction run this long. Giving way after every single write made
- * a transaction of each of them where publishes never pause, and the publishes wait behind all of those.
+ * A transaction of session writes may run this long although a publish is waiting. Under constant
+ * publishing, yielding sooner would give each write its own transaction, and publishes would wait
+ * for all of those.
  */
 const SHORTEST_SESSION_TURN_MS = 1;
 
-/** What the log is asked to give for writes other than publishes, which are small. */
+/**
+ * The bytes to evict from the broadcast log when a write other than a publish reaches `max_bytes`.
+ * Such writes are small.
+ */
 const ROOM_FOR_WRITES = 64 * 1024;
 
-/** How long the log's start waits for an outside program that reads it, while nobody writes. */
+/**
+ * How long a restart of the write-ahead log waits for another program's reader. Nothing is written
+ * meanwhile.
+ */
 const RESET_TIMEOUT_MS = 50;
 
-/** Transactions between two looks at the sizes of file and log. */
+/**
+ * The number of transactions between two measurements of the sizes of the database and its
+ * write-ahead log.
+ */
 const TRANSACTIONS_PER_LOOK = 16;
 
-/** Publishes of fewer bytes stay in SQLite's cache until their commit, so only the commit meets the disk. */
+/**
+ * A publish batch below this size stays in SQLite's cache until it commits, so only its commit can
+ * hit a full disk.
+ */
 const CACHED_BYTES = 256 * 1024;
 
-/** The most that a transaction is taken to add to the file beyond a multiple of its messages. */
+/**
+ * The most that a transaction is assumed to add to the file, beyond a multiple of the size of its
+ * messages.
+ */
 const NEAR_BOUND_BYTES = 16 * 1024 * 1024;
 
-/** How often a transaction is tried again after room was made on the disk. Each time frees more. */
+/**
+ * The maximum number of retries of a transaction on a full disk. More space is freed before each
+ * one.
+ */
 const ATTEMPTS_ON_FULL_DISK = 16;
 
-/** Ends a publish transaction before it takes the space that an overdue checkpoint needs. */
+/**
+ * Thrown to refuse a publish batch that would take the disk space that an overdue checkpoint needs.
+ */
 const STARVED = new Error("the disk has no room for a checkpoint");
 
-/** Why a transaction failed. */
+/** Describes why a transaction failed. */
 interface WriteFault {
   readonly failure: Failure;
-  /** It met `max_bytes`, where the broadcast log gives up its oldest messages. */
+  /**
+   * True if the transaction reached `max_bytes`, which permits evicting the oldest messages of the
+   * broadcast log.
+   */
   readonly atBound: boolean;
-  /** The file system may have refused a write. Otherwise only a limit on pages was met. */
+  /**
+   * True if the file system may have refused a write, and false if only SQLite's page limit was
+   * reached.
+   */
   readonly noSpace: boolean;
 }
 
 /**
- * The one thread that writes a sqlite provider's file. Does one request after another, each
- * to its end; what comes next is decided on the event loop.
+ * Handles the requests of the only thread that writes to a provider's SQLite file. It runs one
+ * request at a time to completion, and the event loop decides their order.
  */
 export class SqliteWriter {
   #filePath = "";
@@ -95,17 +122,20 @@ export class SqliteWriter {
   #logRoom!: LogRoom;
   #disk!: DiskSpace;
   #pageSize = 0;
-  /** What the running request has removed from the broadcast log for room. */
+  /** The offsets that the current request has evicted from the broadcast log to make space. */
   #evicted: number[] = [];
   #untilLook = 0;
 
-  /** `now`: milliseconds of a clock that never goes back. */
+  /** @param now returns a monotonic time in milliseconds */
   constructor(
     private readonly now: () => number = () => performance.now(),
     private readonly say: Say = () => {},
   ) {}
 
-  /** @throws whatever a broken request or a transaction that cannot be ended throws: fatal */
+  /**
+   * Runs one request and returns its reply.
+   * @throws if the request is malformed or a transaction cannot be ended, which is fatal
+   */
   handle(request: WriterRequest): PublishAnswer | WriteAnswer | WorkerReply {
     switch (request.ask) {
       case "publish":
@@ -162,7 +192,8 @@ export class SqliteWriter {
       createIngestTables(database, request.ingest);
       this.#rows.ingest = new IngestRows(database, request.ingest);
     }
-    // The ceiling holds from here on: a file at its bound has to get through its upgrade.
+    // The page limit applies only from here on, because a file at `max_bytes` must still be able to
+    // upgrade.
     this.#transactions = new SqliteTransactions(
       database,
       opened.ceiling,
@@ -210,8 +241,8 @@ export class SqliteWriter {
   }
 
   /**
-   * One row that SQLite does not take must not fail its neighbours: it is looked for by halves. In a full
-   * file only the releases are tried again, with the reserve.
+   * Retries a failed batch in halves, so that one bad row does not fail the other publishes. If the
+   * database is full, it retries only the QoS 2 releases, which may use the reserve.
    */
   #publishApart(pack: Pack, failure: Failure, touched: Set<StoredChannel>): PublishAnswer {
     const rows = new Unpacker(pack);
@@ -265,7 +296,10 @@ export class SqliteWriter {
     return { offsets, failures, counters: countersOf(touched) };
   }
 
-  /** Takes room from the broadcast log, at `max_bytes` only. False when it has none to give. */
+  /**
+   * Evicts the oldest messages of the broadcast log to make space at `max_bytes`. Returns false if
+   * nothing could be evicted.
+   */
   #makeRoom(bytes: number, touched: Set<StoredChannel>, attempts = 0): boolean {
     const log = this.#channels.named(BROADCAST_LOG);
     const offsets = this.#logRoom.candidates(bytes);
@@ -277,7 +311,7 @@ export class SqliteWriter {
       this.#evicted = this.#evicted.concat(offsets);
       return true;
     } catch (error) {
-      // Where this fails for good, the write that needed the room answers with its own error.
+      // If the eviction keeps failing, the write that needed the space reports its own error.
       return this.#recovers(this.#fail(error), "all", attempts) &&
         this.#makeRoom(bytes, touched, attempts + 1);
     }
@@ -291,9 +325,9 @@ export class SqliteWriter {
   }
 
   /**
-   * Rolls back and says why. SQLite has one error for a full disk and for the limit on pages, and a doubtful
-   * case counts as the disk, for which nothing is dropped.
-   * @param bytes of the publishes; other writes may be of any size
+   * Rolls back and classifies the error. SQLite uses the same error for a full disk and for its
+   * page limit. An unclear case counts as a full disk, because that never drops messages.
+   * @param bytes the size of the publish batch. Other writes may have any size.
    */
   #fail(error: unknown, bytes = Infinity): WriteFault {
     const { committing, boundInForce } = this.#transactions;
@@ -310,14 +344,17 @@ export class SqliteWriter {
     return { failure: { kind: "full", text, diskFull: true }, atBound: false, noSpace };
   }
 
-  /** Far from its bound, a transaction has met something else, such as a full folder of temporary files. */
+  /**
+   * Returns whether a transaction of `bytes` could have reached the page limit `bound`. If not,
+   * something else was full, such as the folder for temporary files.
+   */
   #couldReach(bound: number | undefined, bytes: number): boolean {
     if (bound === undefined) return false;
     const left = (bound - Number(pragma(this.#database, "page_count").page_count)) * this.#pageSize;
     return left <= NEAR_BOUND_BYTES + (bytes < Infinity ? 4 * bytes : 0);
   }
 
-  /** Whether the disk was full and has room for another attempt now. */
+  /** Tries to free space after a full-disk error, and returns whether to retry the transaction. */
   #recovers({ failure, noSpace }: WriteFault, share: ReserveShare, attempts: number): boolean {
     return failure.diskFull === true && attempts < ATTEMPTS_ON_FULL_DISK &&
       this.#disk.recover(noSpace, share);
@@ -338,8 +375,10 @@ export class SqliteWriter {
   }
 
   /**
-   * One shared transaction. Where the file refuses it, each half has one of its own, down to the write that
-   * it refuses. `first`: room may be taken from the log, once. Fewer outcomes than writes: it gave way.
+   * Runs writes in one transaction. If it fails, each half is retried separately, down to the
+   * single write that fails. Returns fewer outcomes than writes if it committed early to let other
+   * work run.
+   * @param first true if it may evict from the broadcast log, which is tried only once
    */
   #together(
     writes: readonly Write[],
@@ -352,7 +391,7 @@ export class SqliteWriter {
     try {
       this.#transactions.begin();
     } catch (error) {
-      // Nobody's write: an outside program holds the file, or it cannot be written at all.
+      // No single write is at fault: another program holds the lock, or the file cannot be written.
       return all(this.#fail(error));
     }
     const outcomes: OperationOutcome[] = [];
@@ -369,7 +408,7 @@ export class SqliteWriter {
       if (first && fault.atBound && this.#makeRoom(ROOM_FOR_WRITES, touched)) {
         return this.#together(writes, false, false, touched);
       }
-      // Halves need less room, so the reserve is touched only for a write that fails alone.
+      // Halves need less space, so the reserve is used only for a write that fails alone.
       const share = writes.length === 1 ? diskReserveShare(writes[0]) : "none";
       if (this.#recovers(fault, share, attempts)) {
         return this.#together(writes, false, first, touched, attempts + 1);
@@ -381,7 +420,7 @@ export class SqliteWriter {
     }
   }
 
-  /** Runs a write. A refusal is decided by reads, before anything of it is written. */
+  /** Runs one write and returns its value or its refusal. A refused write has changed nothing. */
   #decide(write: Write): OperationOutcome {
     this.#transactions.useReserve(mayUseReserve(write), diskReserveShare(write));
     try {
@@ -414,7 +453,9 @@ export class SqliteWriter {
     };
   }
 
-  /** What the keeper left is copied, and the next commit writes the log from its beginning. */
+  /**
+   * Checkpoints the rest of the write-ahead log, so that the next commit starts at its beginning.
+   */
   #resetLog(): Sizes & { readonly reset: boolean } {
     pragma(this.#database, `busy_timeout=${RESET_TIMEOUT_MS}`);
     try {
@@ -430,7 +471,10 @@ export class SqliteWriter {
       0;
   }
 
-  /** True when the main file alone is the whole database now. */
+  /**
+   * Checkpoints and closes the database. Returns true if the write-ahead log was fully copied into
+   * it.
+   */
   #close(): boolean {
     try {
       return this.#checkpoint("TRUNCATE");

@@ -12,10 +12,13 @@ import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 import { rangesText } from "../../acknowledged_ranges.ts";
 import type { Position } from "../../contract.ts";
 
-/** Rows one trim takes in one transaction: a long removal is many, so publishes go between. */
+/**
+ * The maximum number of rows that retention deletes in one transaction, so that publishes can run
+ * in between.
+ */
 export const TRIM_ROWS = 1000;
 
-/** The statements of every write that is not a publish. The transaction is the caller's. */
+/** Performs all writes other than publishes. The caller manages the transaction. */
 export class Writes {
   #updatePosition: StatementSync;
   #insertPosition: StatementSync;
@@ -92,7 +95,10 @@ export class Writes {
     });
   }
 
-  /** @throws Refused when what it reads forbids it, with nothing written */
+  /**
+   * Runs one write and returns its result.
+   * @throws WriteRefused if the write fails its checks, in which case nothing is written
+   */
   run(write: Write): unknown {
     switch (write.op) {
       case "savePosition": {
@@ -168,7 +174,10 @@ export class Writes {
     return true;
   }
 
-  /** Out of the queue and into the dead-letter channel, both or neither. */
+  /**
+   * Moves a job from its queue to the dead-letter channel atomically. Returns the new offset, or
+   * undefined if the job is gone.
+   */
   #deadLetter(write: Extract<Write, { op: "deadLetter" }>): Offset | undefined {
     if (!this.#removeJob(this.channels.at(write.store), write.offset)) return undefined;
     const row = new Unpacker(write.deadLetter);
@@ -181,8 +190,9 @@ export class Writes {
   // ---------------------------------------------------------------------------------- removal
 
   /**
-   * Walks from the oldest and stops at the first that must stay: cost follows what goes. `more`
-   * says that the bound on one transaction ended the walk.
+   * Deletes the oldest records that are past the retention limits. It stops at the first record to
+   * keep, so the cost depends only on the number deleted. `more` is true if it stopped at
+   * `TRIM_ROWS`.
    */
   #trimRecords(
     write: Extract<Write, { op: "trimRecords" }>,
@@ -240,7 +250,10 @@ export class Writes {
     }
   }
 
-  /** The floor is the lowest offset still held, or `next` when nothing is. */
+  /**
+   * Updates a channel's floor and size after a deletion. The floor is the lowest stored offset, or
+   * `next` if the channel is empty.
+   */
   #raiseFloor(channel: StoredChannel, freed: number): void {
     const lowest = this.#lowestRecord.get(channel.name)?.offset as Offset | undefined;
     this.channels.touch(channel);
