@@ -69,17 +69,17 @@ const KINDS: { readonly [Of in Kind["of"]]: Treatment<KindOf<Of>> } = {
     read: (_, written, key) => readFlag(written, key),
     json: ({ value }) => value,
   },
-  count: { wanted: range, takes: range, read: readCount, json: ({ value }) => value },
-  size: { wanted: range, takes: range, read: readBytes },
+  count: { wanted: range, takes: rangeForManual, read: readCount, json: ({ value }) => value },
+  size: { wanted: range, takes: rangeForManual, read: readBytes },
   duration: {
     wanted: range,
-    takes: (kind) => range(kind) + (kind.subsecond ? "; `ms` allowed" : ""),
+    takes: (kind) => rangeForManual(kind) + (kind.subsecond ? "; `ms` allowed" : ""),
     read: readMs,
   },
   path: {
     wanted: pathWanted,
     takes(kind) {
-      if (kind.none !== undefined) return `path, or none for: ${kind.none}`;
+      if (kind.none !== undefined) return `path${noneForManual(kind.none)}`;
       return kind.abstract ? "path, or `@name`" : "path";
     },
     read: readPath,
@@ -103,7 +103,7 @@ const KINDS: { readonly [Of in Kind["of"]]: Treatment<KindOf<Of>> } = {
   },
   texts: {
     wanted: () => "a list of texts",
-    takes: () => "list of texts",
+    takes: () => "list of strings",
     readItems: readTexts,
     yaml: (name, setting) => [`${name}: [${items(setting).map(yamlText).join(", ")}]`],
     json: items,
@@ -130,18 +130,26 @@ const KINDS: { readonly [Of in Kind["of"]]: Treatment<KindOf<Of>> } = {
     yaml: (name, setting) => [`${name}: [${items(setting).join(", ")}]`],
     json: (setting) => items(setting).map(itemOf),
   },
-  block: { wanted: () => "a mapping of keys", takes: () => "keys below" },
+  block: { wanted: () => "a mapping of keys", takes: () => "block of keys" },
   listeners: {
     wanted: () => "a mapping of keys, or a list of them",
-    takes: () => "one mapping, or a list of named ones",
+    takes: () => "one block, or a list of blocks with a `name` each",
   },
   named: {
     wanted: (kind) => `a mapping of ${kind.noun} names`,
     takes: (kind) =>
       `mapping of ${kind.noun} names${kind.include ? ", or a list with `!include`" : ""}`,
   },
-  rows: { wanted: () => "a list of mappings", takes: () => "list of mappings" },
+  rows: { wanted: () => "a list of mappings", takes: () => "list of blocks" },
 };
+
+function rangeForManual(kind: KindOf<"count" | "size" | "duration">): string {
+  return range({ ...kind, none: undefined }) + noneForManual(kind.none);
+}
+
+function noneForManual(meaning: string | undefined): string {
+  return meaning === undefined ? "" : `, or \`none\` (${meaning})`;
+}
 
 function notEmpty(kind: Kind, { text }: Written): ParsedValue {
   return text === "" ? { fault: `is empty; write ${wanted(kind)}` } : { value: text };

@@ -9,10 +9,10 @@ const SECTIONS: readonly (readonly [heading: string, prefix: string])[] = [
   ["Listeners", "broker.mqtt.listen"],
   ["Operations", "broker.operations"],
   ["Storage", "broker.storage"],
-  ["Stores", "broker.retained"],
-  ["Stores", "broker.qos2"],
-  ["Stores", "broker.share"],
-  ["Stores", "broker.session"],
+  ["Retained messages, QoS 2 and sessions", "broker.retained"],
+  ["Retained messages, QoS 2 and sessions", "broker.qos2"],
+  ["Retained messages, QoS 2 and sessions", "broker.share"],
+  ["Retained messages, QoS 2 and sessions", "broker.session"],
   ["Limits", "broker.limits"],
   ["AMQP", "broker.amqp"],
   ["Channels", "channels"],
@@ -20,14 +20,50 @@ const SECTIONS: readonly (readonly [heading: string, prefix: string])[] = [
   ["Ingest", "ingest"],
 ];
 
-const INTRODUCTION = `# Configuration keys
+const INTRODUCTION = `# Configuration
 
-Made from the schema table by \`deno run --allow-write=rfcs src/config/reference_main.ts\`; a test fails when
-this page is not what the table says. \`*\` stands for a name you choose. All of them in one file, with
-comments: fixtures/annotated.yaml.
+saguin reads its settings from one YAML file. This page shows how to write that file, and then lists every key.
 
-A duration is a whole number and one unit of \`ms\`, \`s\`, \`m\`, \`h\`, \`d\`; \`ms\` only where the table
-says so. A size is a number of bytes, or one with \`KiB\`, \`MiB\`, \`GiB\`. A path begins with \`/\`.
+Save this as \`saguin.yaml\`. It accepts MQTT clients on port 1883 without a password, and stores every message
+below \`sensors/\` for 30 days, up to 1 GiB:
+
+\`\`\`yaml
+broker:
+  id: gateway-1
+  storage:
+    default: disk
+    default_retention_period: 30d
+    default_retention_bytes: 1GiB
+    providers:
+      disk:
+        type: sqlite
+        file_path: /var/tmp/saguin.db # for a trial; use /var/lib/saguin for a service
+channels:
+  readings:
+    type: append
+    filter: sensors/#
+\`\`\`
+
+Check the file, and then start the broker:
+
+\`\`\`sh
+saguin --check-config saguin.yaml
+saguin --config saguin.yaml
+\`\`\`
+
+The check lists all errors with their line and column. To see the configuration with its defaults filled in, add
+\`--output\`. [annotated.yaml](../../fixtures/annotated.yaml) is an example that uses every key.
+
+Most changes need a restart. A reload (SIGHUP) applies only \`log_level\`, \`same_origin\` and \`allowed_origins\`, and
+reads password files, the ACL file and certificates again.
+
+## How to write values
+
+- A duration is a whole number with one of the units \`s\`, \`m\`, \`h\` or \`d\`, such as \`90m\`. Some keys also allow \`ms\`.
+- A size is a number of bytes, or a whole number with \`KiB\`, \`MiB\` or \`GiB\`, such as \`64MiB\`.
+- A path must be absolute, so it begins with \`/\`.
+- In the tables below, dots separate nested keys, and \`*\` stands for a name that you choose. For example,
+  \`channels.*.filter\` is the last line of the file above.
 `;
 
 export function writeReference(): string {
@@ -40,7 +76,7 @@ export function writeReference(): string {
   }
   let page = INTRODUCTION;
   for (const [heading, keys] of sections) {
-    page += `\n## ${heading}\n\n| Key | Takes | Default | Meaning |\n|---|---|---|---|\n`;
+    page += `\n## ${heading}\n\n| Key | Values | Default | Meaning |\n|---|---|---|---|\n`;
     for (const key of keys) page += row(key);
   }
   return page;
@@ -61,16 +97,16 @@ function headingOf(path: string): string {
 
 function row(key: Key): string {
   const meaning = [key.doc];
-  if (key.only !== undefined) meaning.push(`Only with type ${list(key.only)}.`);
+  if (key.only !== undefined) meaning.push(`Only for type ${list(key.only)}.`);
   const takes = treatmentOf(key.kind).takes(key.kind);
   const cells = [`\`${key.path}\``, takes, defaultOf(key), meaning.join(" ")];
   return `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |\n`;
 }
 
 function defaultOf(key: Key): string {
-  if (key.required === true) return "must be written";
-  if (key.required !== undefined) return `must be written with type ${list(key.required)}`;
+  if (key.required === true) return "required";
+  if (key.required !== undefined) return `required with type ${list(key.required)}`;
   if (typeof key.default === "string") return `\`${key.default}\``;
   if (key.default !== undefined) return key.default.says;
-  return key.kind.of === "block" || key.kind.of === "listeners" ? "" : "absent";
+  return key.kind.of === "block" || key.kind.of === "listeners" ? "" : "not set";
 }

@@ -7,151 +7,169 @@ import { count, file, filter, milliseconds, seconds, size, text, word } from "./
 const keep = size("1KiB", undefined, "broadcasts do not wait for the link");
 
 export const BRIDGE_KEYS = [
-  { path: "bridges", kind: { of: "named", noun: "bridge" }, doc: "Links to other brokers." },
+  {
+    path: "bridges",
+    kind: { of: "named", noun: "bridge" },
+    doc: "The bridges, by name. A bridge connects to another broker, called the peer, and " +
+      "forwards messages.",
+  },
   {
     path: "bridges.*.peer",
     field: false,
     kind: { of: "text", fault: peerFault },
     required: true,
-    doc:
-      "The other broker, as scheme://host:port with the scheme tcp, tls, ws or wss; the last two take a path.",
+    doc: "The peer's address as `scheme://host:port`. The scheme is `tcp`, `tls`, `ws` or `wss`. " +
+      "With `ws` and `wss`, a path may follow.",
   },
   {
     path: "bridges.*.client_id",
     kind: text,
     required: true,
-    doc: "Client id at the other broker; it owns a session there.",
+    doc:
+      "The client id that the bridge uses at the peer. It identifies the bridge's session there.",
   },
   {
     path: "bridges.*.user",
     kind: text,
-    doc: "User name at the other broker.",
+    doc: "The user name that the bridge uses at the peer.",
   },
   {
     path: "bridges.*.password_file",
     kind: file,
-    doc: "A file that holds the password of user and nothing else.",
+    doc: "A file that contains only the password of `user`.",
   },
   {
     path: "bridges.*.local_user",
     kind: text,
-    default: { says: "the rules alone decide" },
-    doc: "The user as whom acl_file judges what comes in.",
+    default: { says: "no ACL check" },
+    doc:
+      "Messages from the peer are checked against `acl_file` as if this user had published them.",
   },
   {
     path: "bridges.*.ca_file",
     kind: file,
-    default: { says: "the system's authorities" },
-    doc: "Authorities that sign the other broker's certificate.",
+    default: { says: "the system's CA certificates" },
+    doc: "The CA certificates that are used to verify the peer's certificate.",
   },
-  { path: "bridges.*.cert_file", kind: file, doc: "Certificate shown to the other broker." },
-  { path: "bridges.*.key_file", kind: file, doc: "Private key of cert_file." },
+  {
+    path: "bridges.*.cert_file",
+    kind: file,
+    doc: "The client certificate that the bridge presents to the peer.",
+  },
+  { path: "bridges.*.key_file", kind: file, doc: "The private key of `cert_file`." },
   {
     path: "bridges.*.protocol_version",
     field: false,
     kind: word("a protocol version", "auto", "5", "3.1.1"),
     default: "auto",
-    doc: "auto speaks MQTT 5, and 3.1.1 with a broker that says it has nothing newer.",
+    doc: "The MQTT version. `auto` tries MQTT 5, and falls back to 3.1.1 if the peer does not " +
+      "support it.",
   },
   {
     path: "bridges.*.max_qos",
     field: false,
     kind: count(1, 2),
     default: "2",
-    doc: "The highest QoS on the link; 1 for a broker that hangs up on QoS 2.",
+    doc: "The highest QoS that the bridge uses. Set 1 for a peer that disconnects on QoS 2.",
   },
   {
     path: "bridges.*.keep_alive",
     kind: seconds("1s", "65535s"),
     default: "60s",
-    doc: "Silence after which the link is tested, and how long the answer may take.",
+    doc:
+      "The bridge sends a ping after this much idle time, and waits the same time for the reply.",
   },
   {
     path: "bridges.*.connect_timeout",
     kind: seconds("1s", "10m"),
     default: "20s",
-    doc: "How long one attempt to connect may take.",
+    doc: "The timeout for one connection attempt.",
   },
   {
     path: "bridges.*.retry_min",
     kind: milliseconds("10ms", "1d"),
     default: "1s",
-    doc: "The wait after a first failure; it doubles with each further one.",
+    doc: "The delay after the first failed connection attempt. It doubles after each further " +
+      "failure.",
   },
   {
     path: "bridges.*.retry_max",
     kind: milliseconds("10ms", "1d"),
     default: "30s",
-    doc: "The longest wait between two attempts, whatever retry_min says.",
+    doc: "The maximum delay between connection attempts. It applies even if `retry_min` is longer.",
   },
   {
     path: "bridges.*.status_topic",
     kind: { of: "text", fault: statusTopicFault },
-    doc: "A retained topic at the other broker that says online or offline.",
+    doc: "A topic at the peer where the bridge keeps the retained message `online` or `offline`.",
   },
   {
     path: "bridges.*.keep",
     field: false,
     kind: keep,
     default: "none",
-    doc: "The keep of every outbound rule that states none.",
+    doc: "The default `keep` for the bridge's outbound rules.",
   },
   {
     path: "bridges.*.session_expiry",
     kind: seconds("1s", "4294967294s"),
     default: "30d",
     why: "the other broker must be able to forget the session",
-    doc: "How long the other broker keeps the bridge's session while the link is down.",
+    doc: "How long the peer keeps the bridge's session while the connection is down.",
   },
   {
     path: "bridges.*.receive_maximum",
     kind: count(1, 65_535),
     default: "256",
     why: "nothing would cross, or MQTT could not count it",
-    doc: "Records in flight in either direction, and the most that a crash repeats.",
+    doc: "The maximum number of messages in flight in each direction. After a crash, at most " +
+      "this many are sent again.",
   },
   {
     path: "bridges.*.inflight_per_topic",
     kind: count(1, 65_535),
     default: "1",
-    doc:
-      "Records of one topic that are being stored at once; above 1, one that is refused can be overtaken.",
+    doc: "How many messages of one topic may be in flight at once. Above 1, later messages can " +
+      "overtake one that is refused and retried.",
   },
   {
     path: "bridges.*.ack_interval",
     kind: milliseconds("1ms", "1s"),
     default: "5ms",
     why: "a longer wait would stall the other broker, and no timer is shorter",
-    doc: "How long a stored record waits at most to be acknowledged together with others.",
+    doc: "The maximum time that the bridge delays an acknowledgement to send it together with " +
+      "others.",
   },
   {
     path: "bridges.*.topics",
     kind: { of: "rows" },
     required: true,
-    doc: "What crosses; the first rule that matches a record decides.",
+    doc: "The rules that select which messages are forwarded. The first matching rule applies.",
   },
   {
     path: "bridges.*.topics.filter",
     kind: filter,
     required: true,
-    doc: "Topics that cross, as they are called where they come from.",
+    doc: "The topics to forward, as they are named at the source broker.",
   },
   {
     path: "bridges.*.topics.topic",
     kind: text,
-    doc: "The topic on arrival, with $1 and $# for what the filter's wildcards matched.",
+    doc: "The topic at the destination. `$1`, `$2` and so on stand for the levels that `+` " +
+      "matched, and `$#` for the levels that `#` matched.",
   },
   {
     path: "bridges.*.topics.direction",
     kind: word("a direction", "in", "out", "both"),
     required: true,
-    doc: "in is towards this broker, out is away from it.",
+    doc: "`in` forwards from the peer to this broker, and `out` from this broker to the peer.",
   },
   {
     path: "bridges.*.topics.keep",
     kind: keep,
-    default: { says: "the keep of the bridge" },
-    doc: "Broadcasts of this rule wait on the disk up to this size; then the oldest go.",
+    default: { says: "the bridge's keep" },
+    doc: "The size of the disk buffer for outbound messages on topics that belong to no channel. " +
+      "When it is full, the oldest messages are dropped.",
   },
 ] as const satisfies readonly Key[];
 

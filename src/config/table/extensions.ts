@@ -8,56 +8,70 @@ import { seconds, size, text, word } from "./kinds.ts";
 import { DEFAULT_PROVIDER } from "./storage.ts";
 
 export const EXTENSION_KEYS = [
-  { path: "broker.amqp", kind: optionalBlock, doc: "AMQP 0-9-1; absent, nothing listens." },
+  {
+    path: "broker.amqp",
+    kind: optionalBlock,
+    doc: "Enables AMQP 0-9-1. Without this block, the broker does not listen for AMQP.",
+  },
   { path: "broker.amqp.listen", kind: block, doc: "The AMQP listeners." },
-  { path: "broker.amqp.listen.tcp", kind: listeners, doc: "AMQP over TCP, AMQPS with tls." },
+  {
+    path: "broker.amqp.listen.tcp",
+    kind: listeners,
+    doc: "The listeners for AMQP over TCP. Add `tls` for AMQPS.",
+  },
   ...amqpListenerKeys("broker.amqp.listen.tcp"),
   {
     path: "broker.amqp.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "Provider of AMQP queues; only sqlite can keep a durable one.",
+    doc: "The provider that stores durable AMQP queues. Its type must be sqlite or postgresql.",
   },
-  { path: "broker.amqp.vhost", kind: text, default: "/", doc: "The one virtual host." },
+  {
+    path: "broker.amqp.vhost",
+    kind: text,
+    default: "/",
+    doc: "The name of the only virtual host.",
+  },
   {
     path: "broker.amqp.channel_max",
     kind: count(1, 65_535),
     default: "2047",
-    doc: "Most AMQP channels of one connection.",
+    doc: "The maximum number of AMQP channels per connection.",
   },
   {
     path: "broker.amqp.frame_max",
     kind: size("4KiB", "16MiB"),
     default: "128KiB",
-    doc: "Largest AMQP frame.",
+    doc: "The maximum size of an AMQP frame.",
   },
   {
     path: "broker.amqp.heartbeat",
     kind: seconds("1s", "65535s", "no heartbeat"),
     default: "60s",
-    doc: "Heartbeat offered to clients.",
+    doc: "The heartbeat timeout that the broker proposes to clients.",
   },
   {
     path: "broker.amqp.handshake_timeout",
     kind: seconds(),
     default: "10s",
-    doc: "Time from accept to an open connection.",
+    doc: "The time that a new connection has to complete the AMQP handshake.",
   },
   {
     path: "broker.amqp.max_message_size",
     kind: size("1", "512MiB"),
     default: {
-      says: "64MiB, or limits.max_message_size where that is written",
+      says: "limits.max_message_size if you set it, otherwise 64MiB",
       of: (_near, _root, _name, written) => written("broker.limits.max_message_size") ?? "64MiB",
     },
-    doc: "Largest body of an AMQP message; never more than max_bytes of its provider.",
+    doc: "The maximum size of an AMQP message body. The provider's `max_bytes` applies if it is " +
+      "smaller.",
   },
   {
     path: "broker.amqp.max_ready",
     kind: count(1),
     default: "2000000",
-    doc:
-      "Most messages ready in one AMQP queue; further publishes are refused, nothing is dropped.",
+    doc: "The maximum number of ready messages in one AMQP queue. Further publishes are refused, " +
+      "and no queued message is dropped.",
   },
   {
     path: "broker.amqp.max_ready_bytes",
@@ -67,149 +81,169 @@ export const EXTENSION_KEYS = [
       "no bound on what is stored",
     ),
     default: "none",
-    doc: "Most bytes ready in one AMQP queue; with none, 256MiB of those that are not stored.",
+    doc: "The maximum total size of the ready messages in one AMQP queue. With `none`, messages " +
+      "that are held only in memory are still limited to 256MiB.",
   },
   {
     path: "broker.amqp.max_unacked",
     kind: count(1),
     default: "65535",
-    doc: "Most unacknowledged deliveries of one AMQP channel, prefetch 0 included.",
+    doc: "The maximum number of unacknowledged deliveries per AMQP channel. It also applies with " +
+      "prefetch 0.",
   },
   {
     path: "broker.amqp.max_objects",
     kind: count(1),
     default: "50000",
-    doc: "Most queues, exchanges and bindings together.",
+    doc: "The maximum number of queues, exchanges and bindings together.",
   },
   {
     path: "broker.amqp.publish_batch",
     kind: count(1),
     default: "256",
-    doc: "Most publishes of one connection in one transaction.",
+    doc: "The maximum number of messages from one connection that are stored in one transaction.",
   },
   {
     path: "broker.amqp.outbound_high_water",
     kind: size("1"),
     default: "1MiB",
-    doc: "Bytes waiting on one socket at which its deliveries pause.",
+    doc: "Deliveries to a connection pause while this many bytes wait to be sent to it.",
   },
   {
     path: "broker.amqp.crossing",
     kind: flag,
     default: "true",
-    doc: "Whether amq.topic and MQTT topics see each other's publishes.",
+    doc: "Whether messages are routed between MQTT topics and the `amq.topic` exchange.",
   },
   {
     path: "broker.amqp.when_full",
     kind: word("a way to treat a full queue", "refuse", "skip"),
     default: "refuse",
-    doc: "Whether a full durable queue refuses an MQTT publish, or alone misses its copy.",
+    doc: "What happens to an MQTT message that is routed to a full durable queue. `refuse` " +
+      "refuses the publish. `skip` accepts it, and only that queue misses the message.",
   },
   {
     path: "broker.amqp.requeue_counts_attempt",
     kind: flag,
     default: "true",
-    doc: "Whether a nack or reject with requeue uses one attempt of a queue channel's job.",
+    doc: "Whether a nack or reject with requeue counts as a failed attempt for a job of a queue " +
+      "channel.",
   },
 
-  { path: "ingest", kind: optionalBlock, doc: "Publishes as rows of SQL tables; absent, none." },
+  {
+    path: "ingest",
+    kind: optionalBlock,
+    doc: "Copies published messages into SQL tables. Without this block, nothing is copied.",
+  },
   {
     path: "ingest.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "Provider whose database holds the tables; sqlite.",
+    doc: "The provider whose database holds the tables. Its type must be sqlite or postgresql.",
   },
   {
     path: "ingest.include_amqp",
     kind: flag,
     default: "false",
-    doc: "Whether AMQP publishes that cross to MQTT are copied too.",
+    doc: "Whether AMQP messages that are routed to MQTT topics are also copied.",
   },
   {
     path: "ingest.routes",
     kind: { of: "rows", short: routeInShort },
     required: true,
-    doc: "Which topics go to which table; filter:table is the short form of a route.",
+    doc: "The routes. Each one copies the messages of some topics into a table. The short form " +
+      "of a route is `filter:table`.",
   },
-  { path: "ingest.routes.filter", kind: filter, required: true, doc: "Topics of the route." },
-  { path: "ingest.routes.table", kind: text, required: true, doc: "Table of the route." },
+  {
+    path: "ingest.routes.filter",
+    kind: filter,
+    required: true,
+    doc: "The topics whose messages are copied.",
+  },
+  {
+    path: "ingest.routes.table",
+    kind: text,
+    required: true,
+    doc: "The name of the table that the messages are copied into.",
+  },
   {
     path: "ingest.routes.retention_period",
     kind: seconds("1s", undefined, "keep everything"),
     default: DEFAULT_PERIOD,
-    doc: "Age at which rows of the table are deleted.",
+    doc: "The age at which rows are deleted.",
   },
   {
     path: "ingest.routes.payload",
     kind: word("a kind of payload", "json", "text", "binary", "cbor", "sparkplug"),
     default: "json",
-    doc: "How the route's payloads become documents.",
+    doc: "The format of the payloads. Each payload is stored as a JSON document.",
   },
   {
     path: "ingest.routes.columns",
     kind: { of: "columns" },
-    doc: "Payload keys that become columns, dots for nesting, with their types.",
+    doc: "The payload keys that become columns, with their types. Use dots for nested keys.",
   },
   {
     path: "ingest.routes.levels",
     kind: { of: "levels" },
-    doc: "Levels of the topic that become TEXT columns; the first level is 1.",
+    doc: "The topic levels that become TEXT columns. The first level is 1.",
   },
   {
     path: "ingest.routes.index",
     kind: { of: "indexes" },
-    doc: "The indexes of the table, each of one column or of several.",
+    doc: "The indexes of the table. Each one is a column or a list of columns.",
   },
   {
     path: "ingest.routes.unique",
     kind: { of: "texts" },
-    doc: "Columns in which a publish must differ from every stored row to become one.",
+    doc: "A message is not copied if a stored row has the same values in all of these columns.",
   },
   {
     path: "ingest.routes.rollups",
     kind: { of: "rows" },
-    doc: "Tables of figures that the broker keeps of the route's table.",
+    doc: "The rollups of the table. A rollup is a table of aggregates for each time bucket, " +
+      "which the broker keeps up to date.",
   },
   {
     path: "ingest.routes.rollups.table",
     kind: text,
     required: true,
-    doc: "Table of the figures.",
+    doc: "The name of the rollup table.",
   },
   {
     path: "ingest.routes.rollups.every",
     kind: { of: "text", fault: widthFault },
     default: "1h",
-    doc: "Width of a bucket: 15m, 1h, 1d, 1w, 1mo or the like.",
+    doc: "The length of a time bucket, such as `15m`, `1h`, `1d`, `1w` or `1mo`.",
   },
   {
     path: "ingest.routes.rollups.time_zone",
     kind: { of: "text", fault: zoneFault },
     default: "UTC",
-    doc: "Whose clocks say where a bucket begins.",
+    doc: "The time zone that decides where buckets begin.",
   },
   {
     path: "ingest.routes.rollups.time",
     kind: text,
     default: { says: "the first TIMESTAMP column, or _received_at" },
-    doc: "Column that puts a row into its bucket.",
+    doc: "The time column that assigns a row to its bucket.",
   },
   {
     path: "ingest.routes.rollups.by",
     kind: { of: "texts" },
-    doc: "Columns whose values have figures of their own.",
+    doc: "The columns to group by.",
   },
   {
     path: "ingest.routes.rollups.values",
     kind: { of: "texts" },
     required: true,
-    doc: "Number columns that figures are kept of.",
+    doc: "The numeric columns to aggregate.",
   },
   {
     path: "ingest.routes.rollups.retention_period",
     kind: seconds("1s", undefined, "keep everything"),
     default: "none",
-    doc: "Age at which a bucket is deleted, from its end.",
+    doc: "How long a bucket is kept, counted from the bucket's end.",
   },
 ] as const satisfies readonly Key[];
 

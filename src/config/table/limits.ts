@@ -28,86 +28,90 @@ function against(
 }
 
 export const LIMIT_KEYS = [
-  { path: "broker.limits", kind: block, doc: "Bounds on what clients may ask for." },
+  { path: "broker.limits", kind: block, doc: "Limits on the resources that clients can use." },
   {
     path: "broker.limits.max_message_size",
     kind: size("1", LARGEST_PACKET),
     default: "1MiB",
-    doc: "Largest MQTT packet that is read, announced as Maximum Packet Size.",
+    doc: "The maximum size of an incoming MQTT packet. MQTT 5 clients receive it as Maximum " +
+      "Packet Size.",
   },
   {
     path: "broker.limits.max_topic_length",
     kind: count(1, LONGEST_STRING),
     default: "1024",
-    doc: "Longest topic of a publish or a Will, in bytes.",
+    doc: "The maximum length of the topic of a message or a Will, in bytes.",
   },
   {
     path: "broker.limits.max_topic_levels",
     kind: count(1, LONGEST_STRING),
     default: "200",
-    doc: "Most levels of a topic or a filter.",
+    doc: "The maximum number of levels in a topic or a filter.",
   },
   {
     path: "broker.limits.max_client_id_length",
     kind: count(23, LONGEST_STRING),
     default: "256",
     why: "every server must take client ids of 23 bytes",
-    doc: "Longest client id, in bytes.",
+    doc: "The maximum length of a client id, in bytes.",
   },
   {
     path: "broker.limits.max_header_count",
     kind: count(1),
     default: "32",
-    doc: "Most User Properties of one publish.",
+    doc: "The maximum number of User Properties in one message.",
   },
   {
     path: "broker.limits.max_header_bytes",
     kind: size("1", LARGEST_PACKET),
     default: "8KiB",
-    doc: "Most bytes of the names and values of a publish's User Properties together.",
+    doc: "The maximum total size of the names and values of one message's User Properties.",
   },
   {
     path: "broker.limits.max_connections",
     kind: count(1),
     default: "10000",
-    doc: "Most connections over all MQTT listeners together.",
+    doc: "The maximum number of connections on all MQTT listeners together.",
   },
   {
     path: "broker.limits.max_subscriptions",
     kind: count(1),
     default: "10000",
-    doc: "Most filters of one client.",
+    doc: "The maximum number of subscriptions per client.",
   },
   {
     path: "broker.limits.max_session_expiry",
     kind: seconds("1s", "4294967294s"),
     default: "30d",
     why: "a session whose client never returns has to end",
-    doc: "Longest that a session outlives its connection; a longer request is shortened.",
+    doc: "The longest time that a session is kept after its client disconnects. A client that " +
+      "asks for more gets this value.",
   },
   {
     path: "broker.limits.max_keepalive",
     kind: seconds("1s", "65535s", "no ceiling"),
     default: "none",
     why: "MQTT's keep alive ends at 65535 seconds",
-    doc: "Longest Keep Alive; a client that asks for more is told this one.",
+    doc: "The maximum Keep Alive. A client that asks for more gets this value.",
   },
   {
     path: "broker.limits.publish_rate",
     kind: count(1),
-    doc: "Publishes a second of one client, above which it is read more slowly; absent, unbounded.",
+    doc: "The maximum number of messages per second from one client. The broker slows a faster " +
+      "client down. By default there is no limit.",
   },
   {
     path: "broker.limits.publish_bytes",
     kind: size("1"),
-    doc:
-      "Published bytes a second of one client, above which it is read more slowly; absent, unbounded.",
+    doc: "The maximum number of published bytes per second from one client. The broker slows a " +
+      "faster client down. By default there is no limit.",
   },
   {
     path: "broker.limits.write_timeout",
     kind: milliseconds("1ms", undefined, "no deadline"),
     default: "5s",
-    doc: "A client that takes no bytes and acknowledges nothing for this long is disconnected.",
+    doc: "The broker disconnects a client that reads nothing and acknowledges nothing for this " +
+      "long while data waits for it.",
   },
   {
     path: "broker.limits.slowest_reader",
@@ -119,16 +123,17 @@ export const LIMIT_KEYS = [
         return typeof timeoutMs === "number" && timeoutMs < 5_000 ? "none" : "4KiB";
       },
     },
-    doc:
-      "Bytes a second at which a client may empty the system's socket buffers, where the broker " +
-      "sees no progress, before write_timeout begins.",
+    doc: "The slowest read speed to allow for, in bytes per second. The broker cannot see a " +
+      "client read from the system's socket buffers. It waits as long as that takes at this " +
+      "speed before `write_timeout` starts.",
   },
   {
     path: "broker.limits.connect_timeout",
     kind: seconds(),
     default: "10s",
     why: "a socket that never connects must not hold a place",
-    doc: "Time from accept to a whole CONNECT, TLS and the HTTP request included.",
+    doc: "The time that a new connection has to send a complete CONNECT packet. It includes the " +
+      "TLS and WebSocket handshakes.",
   },
   {
     path: "broker.limits.max_connect_size",
@@ -137,13 +142,14 @@ export const LIMIT_KEYS = [
       says: "100KiB, or max_message_size if that is smaller",
       of: against(Math.min, "100KiB"),
     },
-    doc: "Largest CONNECT packet.",
+    doc: "The maximum size of a CONNECT packet.",
   },
   {
     path: "broker.limits.max_connect_rate",
     kind: count(1, undefined, "no bound"),
     default: "500",
-    doc: "Connections a second at one MQTT listener; more wait to be accepted.",
+    doc: "The maximum number of new connections per second on each MQTT listener. Further " +
+      "connections wait.",
   },
   {
     path: "broker.limits.session_queue_bytes",
@@ -153,8 +159,8 @@ export const LIMIT_KEYS = [
       of: against(Math.max, "1MiB"),
     },
     why: "what a session is owed has to end somewhere",
-    doc:
-      "Most that waits for a session or shared group that is away or does not read; the oldest message is dropped first.",
+    doc: "The maximum size of the messages queued for a session or shared group that is offline " +
+      "or not reading. The oldest message is dropped first.",
   },
   {
     path: "broker.limits.burst_bytes",
@@ -164,6 +170,7 @@ export const LIMIT_KEYS = [
       of: against(Math.max, "64MiB"),
     },
     why: "a reader that is slower than its publishers would fill the memory",
-    doc: "Most that waits above session_queue_bytes for all subscribers that read, together.",
+    doc: "Extra queue space, above `session_queue_bytes`, for subscribers that are reading but " +
+      "fall behind. All of them share it.",
   },
 ] as const satisfies readonly Key[];

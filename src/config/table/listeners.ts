@@ -14,44 +14,53 @@ function tcpKeys(listener: string): readonly Key[] {
       path: `${listener}.address`,
       kind: address,
       required: true,
-      doc: "Host and port to listen on; an empty host is every interface, port 0 any free port.",
+      doc: "The host and port to listen on. An empty host means all interfaces, and port 0 means " +
+        "any free port.",
     },
     {
       path: `${listener}.tls`,
       kind: optionalBlock,
-      doc: "Encrypts this listener; absent is plaintext.",
+      doc: "Enables TLS. Without this block, the listener is not encrypted.",
     },
     {
       path: `${listener}.tls.cert_file`,
       kind: file,
       required: true,
-      doc: "Certificate chain in PEM, the listener's own certificate first, without the root.",
+      doc: "The certificate chain in PEM format. Put the listener's certificate first, and leave " +
+        "out the root certificate.",
     },
-    { path: `${listener}.tls.key_file`, kind: file, required: true, doc: "Private key in PEM." },
+    {
+      path: `${listener}.tls.key_file`,
+      kind: file,
+      required: true,
+      doc: "The private key in PEM format.",
+    },
     {
       path: `${listener}.tls.min_version`,
       kind: word("a TLS version this broker speaks", "1.2", "1.3"),
       default: "1.2",
-      doc: "The oldest TLS version accepted.",
+      doc: "The oldest TLS version that clients may use.",
     },
     {
       path: `${listener}.tls.client_ca_file`,
       kind: file,
-      doc: "Authorities that sign client certificates; absent, none are asked for.",
+      doc: "The CA certificates that are used to verify client certificates. Without this key, " +
+        "clients are not asked for one.",
     },
     {
       path: `${listener}.tls.crl_file`,
       kind: file,
-      doc: "Revocation lists in PEM; a reload ends the connections of the certificates they name.",
+      doc: "Certificate revocation lists in PEM format. A reload disconnects the clients whose " +
+        "certificates are revoked.",
     },
     {
       path: `${listener}.tls.require_certificate`,
       kind: flag,
       default: {
-        says: "true with client_ca_file",
+        says: "true if client_ca_file is set",
         of: (near) => near("client_ca_file") === undefined ? undefined : "true",
       },
-      doc: "Whether a client without a certificate fails the handshake.",
+      doc: "Whether the TLS handshake fails for a client that has no certificate.",
     },
   ];
 }
@@ -62,13 +71,13 @@ function unixKeys(listener: string): readonly Key[] {
       path: `${listener}.path`,
       kind: { of: "path", abstract: true },
       required: true,
-      doc: "Socket to listen on: an absolute path, or @name for a socket without a file.",
+      doc: "The absolute path of the socket, or `@name` for an abstract socket, which has no file.",
     },
     {
       path: `${listener}.mode`,
       kind: { of: "mode" },
       default: "0660",
-      doc: "Permissions of the socket, octal and in quotes.",
+      doc: "The permissions of the socket file.",
     },
     {
       path: `${listener}.proxy_protocol`,
@@ -83,8 +92,9 @@ function nameKey(listener: string): Key {
   return {
     path: `${listener}.name`,
     kind: { of: "text", fault: nameFault },
-    default: { says: "the kind of listener" },
-    doc: "Listener id in logs and routes; needed as soon as there are two listeners of a kind.",
+    default: { says: "the kind of listener, such as tcp" },
+    doc: "The listener's name in logs and HTTP routes. It is required if there are several " +
+      "listeners of one kind.",
   };
 }
 
@@ -94,24 +104,27 @@ function passwordKey(listener: string, doc: string): Key {
 
 function mqttKeys(listener: string): readonly Key[] {
   return [
-    passwordKey(listener, "This listener's own users, in place of broker.mqtt.password_file."),
+    passwordKey(listener, "The listener's password file. It replaces `broker.mqtt.password_file`."),
     {
       path: `${listener}.user_from_certificate`,
       kind: flag,
       default: { says: "true" },
-      doc:
-        "Whether a client certificate names the user; with false, name and password are asked too.",
+      doc: "Whether the name in a client certificate is used as the user name. If false, the " +
+        "client logs in with a user name and password as well.",
     },
     {
       path: `${listener}.allow_anonymous`,
       kind: flag,
-      default: { says: "false with a password file of its own, otherwise broker.mqtt's" },
-      doc: "Whether this listener admits clients that offer no user name.",
+      default: {
+        says: "false if the listener has its own password file, otherwise as in broker.mqtt",
+      },
+      doc: "Whether clients may connect to this listener without a user name.",
     },
   ];
 }
 
-const OPERATOR_FILE = "Operators of this listener, in place of broker.operations.password_file.";
+const OPERATOR_FILE =
+  "The listener's password file. It replaces `broker.operations.password_file`.";
 
 /**
  * Returns an error message if a listener name is invalid. The name appears in log lines, and in
@@ -130,13 +143,13 @@ export const LISTENER_KEYS = [
   {
     path: "broker.mqtt.listen",
     kind: block,
-    default: { says: `tcp on ${DEFAULT_MQTT_ADDRESS} when no listener is written` },
-    doc: "Every MQTT listener, by kind.",
+    default: { says: `tcp on ${DEFAULT_MQTT_ADDRESS} if no listener is configured` },
+    doc: "The MQTT listeners, grouped by kind: `tcp`, `ws` or `unix`.",
   },
   {
     path: "broker.mqtt.listen.tcp",
     kind: listeners,
-    doc: "MQTT over TCP: one mapping, or a list with a name each.",
+    doc: "The listeners for MQTT over TCP.",
   },
   nameKey("broker.mqtt.listen.tcp"),
   ...tcpKeys("broker.mqtt.listen.tcp"),
@@ -144,7 +157,7 @@ export const LISTENER_KEYS = [
   {
     path: "broker.mqtt.listen.ws",
     kind: listeners,
-    doc: "MQTT over WebSocket: one mapping, or a list with a name each.",
+    doc: "The listeners for MQTT over WebSocket.",
   },
   nameKey("broker.mqtt.listen.ws"),
   ...tcpKeys("broker.mqtt.listen.ws"),
@@ -153,19 +166,20 @@ export const LISTENER_KEYS = [
     path: "broker.mqtt.listen.ws.same_origin",
     kind: flag,
     default: { says: "true, unless allowed_origins names a page on the listener's own port" },
-    doc:
-      "Whether pages of the request's own host and port may connect; false without allowed_origins lets every page in.",
+    doc: "Whether web pages from the listener's own host and port may connect. If this is false " +
+      "and `allowed_origins` is empty, every page may connect.",
   },
   {
     path: "broker.mqtt.listen.ws.allowed_origins",
     kind: { of: "texts", fault: originFault },
     default: { says: "empty" },
-    doc: "Pages that may connect, as scheme://host or scheme://host:port.",
+    doc: "The origins of other web pages that may connect, as `scheme://host` or " +
+      "`scheme://host:port`.",
   },
   {
     path: "broker.mqtt.listen.unix",
     kind: listeners,
-    doc: "MQTT over a Unix socket: one mapping, or a list with a name each.",
+    doc: "The listeners for MQTT over a Unix socket.",
   },
   nameKey("broker.mqtt.listen.unix"),
   ...unixKeys("broker.mqtt.listen.unix"),
@@ -173,13 +187,19 @@ export const LISTENER_KEYS = [
   {
     path: "broker.operations",
     kind: optionalBlock,
-    doc: "HTTP for health, metrics and routes; absent, nothing listens.",
+    doc: "Enables the HTTP server for the web page, health checks, metrics and the API. Without " +
+      "this block, there is no HTTP server.",
   },
-  { path: "broker.operations.listen", kind: block, doc: "Every operations listener, by kind." },
+  {
+    path: "broker.operations.listen",
+    kind: block,
+    doc: "The HTTP listeners, grouped by kind: `tcp` or `unix`.",
+  },
   {
     path: "broker.operations.listen.tcp",
     kind: listeners,
-    doc: "Operations over TCP; loopback unless the listener authenticates.",
+    doc: "The listeners for HTTP over TCP. A listener without authentication must use a loopback " +
+      "address.",
   },
   nameKey("broker.operations.listen.tcp"),
   ...tcpKeys("broker.operations.listen.tcp"),
@@ -187,7 +207,7 @@ export const LISTENER_KEYS = [
   {
     path: "broker.operations.listen.unix",
     kind: listeners,
-    doc: "Operations over a Unix socket.",
+    doc: "The listeners for HTTP over a Unix socket.",
   },
   nameKey("broker.operations.listen.unix"),
   ...unixKeys("broker.operations.listen.unix"),
@@ -196,20 +216,22 @@ export const LISTENER_KEYS = [
     path: "broker.operations.password_file",
     field: false,
     kind: file,
-    doc: "Operators of every operations listener that names no file of its own.",
+    doc: "The operators' password file for all HTTP listeners that do not have their own.",
   },
   {
     path: "broker.operations.actions",
     kind: flag,
     default: "false",
-    doc: "Whether operators may change things through the listener; needs a password_file.",
+    doc: "Whether operators may make changes over HTTP, such as disconnecting a client. This " +
+      "requires a `password_file`.",
   },
   {
     path: "broker.operations.min_scrape_interval",
     kind: seconds("60s"),
     default: "60s",
     why: "the metrics are gathered at most once a minute",
-    doc: "A scrape sooner than this after the last one is answered with the last result.",
+    doc: "The minimum time between two collections of the metrics. An earlier request gets the " +
+      "previous result.",
   },
 ] as const satisfies readonly Key[];
 

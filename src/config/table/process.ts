@@ -3,62 +3,71 @@ import type { Key } from "./key.ts";
 import { block, file, flag, path, seconds, text, word } from "./kinds.ts";
 
 export const PROCESS_KEYS = [
-  { path: "broker", kind: block, doc: "The process, its listeners, its stores and its limits." },
+  {
+    path: "broker",
+    kind: block,
+    doc: "Settings of the broker process, its listeners, its storage and its limits.",
+  },
   {
     path: "broker.id",
     field: "brokerId",
     kind: text,
     required: true,
-    doc: "Name of this broker in every log line and in the metrics; it is never generated.",
+    doc: "The name of this broker. It appears in every log line and in the metrics.",
   },
   {
     path: "broker.log_level",
     kind: word("a log level", "debug", "info", "warn", "error"),
     default: "info",
-    doc: "The least important level that is still logged.",
+    doc: "The lowest level that is logged.",
   },
   {
     path: "broker.pid_file",
     kind: path,
-    doc: "File that holds the process id while the broker runs.",
+    doc: "The broker writes its process id to this file while it runs.",
   },
   {
     path: "broker.standby",
     kind: flag,
     default: "false",
-    doc:
-      "Whether the broker waits while another one holds its storage, and takes over when that one is gone.",
+    doc: "If true, the broker waits while another broker uses its storage, and takes over when " +
+      "that broker stops.",
   },
-  { path: "broker.mqtt", kind: block, doc: "MQTT listeners and what holds for all of them." },
+  {
+    path: "broker.mqtt",
+    kind: block,
+    doc: "The MQTT listeners, and the settings that apply to all of them.",
+  },
   {
     path: "broker.mqtt.password_file",
     field: false,
     kind: file,
-    doc: "Users of every listener that names no password file of its own.",
+    doc: "The password file for all listeners that do not have their own.",
   },
   {
     path: "broker.mqtt.allow_anonymous",
     field: false,
     kind: flag,
-    default: { says: "true without a password file in force, false with one" },
-    doc: "Whether a client that offers no user name is admitted.",
+    default: { says: "true if there is no password file, otherwise false" },
+    doc: "Whether clients may connect without a user name.",
   },
   {
     path: "broker.mqtt.acl_file",
     kind: file,
-    doc: "Roles and users; without it every admitted client may do everything.",
+    doc: "The file that defines roles and assigns them to users. Without it, every connected " +
+      "client may do everything.",
   },
   {
     path: "broker.mqtt.sys_interval",
     kind: seconds("1s", undefined, "no $SYS topics"),
     default: "none",
-    doc: "How often the topics under $SYS/broker that dashboards know from mosquitto are renewed.",
+    doc: "How often the broker updates the mosquitto-compatible `$SYS/broker` topics.",
   },
   {
     path: "broker.mqtt.min_protocol_version",
     field: false,
     kind: word("a protocol version this broker speaks", "3.1", "3.1.1", "5"),
     default: "3.1",
-    doc: "The oldest MQTT version that may connect.",
+    doc: "The oldest MQTT version that clients may use.",
   },
 ] as const satisfies readonly Key[];

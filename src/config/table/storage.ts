@@ -32,39 +32,40 @@ export const DEFAULT_PROVIDER: Required<Derived> = {
 const KEEP = "keep everything";
 
 export const STORAGE_KEYS = [
-  { path: "broker.storage", kind: block, doc: "Where things are kept, and for how long." },
+  { path: "broker.storage", kind: block, doc: "Where the broker stores data, and for how long." },
   {
     path: "broker.storage.default",
     kind: provider,
     required: true,
-    doc: "Provider of every store and channel that names none.",
+    doc: "The provider that is used wherever no `storage` key names another.",
   },
   {
     path: "broker.storage.default_retention_period",
     field: false,
     kind: seconds("1s", undefined, KEEP),
     required: true,
-    doc: "How long append records and latest values are kept where a channel says nothing.",
+    doc: "How long append channels, latest channels and ingest tables keep data, unless they set " +
+      "their own `retention_period`.",
   },
   {
     path: "broker.storage.default_retention_bytes",
     field: false,
     kind: size("1", undefined, KEEP),
     required: true,
-    doc: "How many bytes of records an append channel keeps where it says nothing.",
+    doc: "How many bytes an append channel keeps, unless it sets its own `retention_bytes`.",
   },
   {
     path: "broker.storage.providers",
     kind: { of: "named", noun: "provider", include: true },
     required: true,
-    doc: "Named places where things are kept: a mapping, or a list with !include.",
+    doc: "The storage providers, by name. A provider is a database or an area of memory.",
   },
   {
     path: "broker.storage.providers.*.type",
     kind: word("a provider type", "memory", "sqlite", "postgresql"),
     required: true,
-    doc:
-      "memory keeps in the process, sqlite in one database file, postgresql in one schema of a server.",
+    doc: "Where the provider stores data: in the broker's memory, in one SQLite file, or in one " +
+      "schema of a PostgreSQL server.",
   },
   {
     path: "broker.storage.providers.*.file_path",
@@ -72,26 +73,28 @@ export const STORAGE_KEYS = [
     kind: path,
     required: SQLITE,
     only: SQLITE,
-    doc: "The database file.",
+    doc: "The path of the database file.",
   },
   {
     path: "broker.storage.providers.*.file_mode",
     kind: { of: "mode" },
     only: SQLITE,
-    doc: "Permissions given to the database at each start; absent, a new file has 0600.",
+    doc: "The permissions that the broker sets on the database at each start. Without this key, " +
+      "a new file gets 0600.",
   },
   {
     path: "broker.storage.providers.*.file_group",
     kind: { of: "text" },
     only: SQLITE,
-    doc: "Name or number of the group given to the database at each start.",
+    doc: "The group, by name or number, that the broker sets on the database at each start.",
   },
   {
     path: "broker.storage.providers.*.lock_timeout",
     kind: seconds("5s", "1h"),
     default: "60s",
     only: SQLITE,
-    doc: "How long publishes wait for another program's write lock before they are refused.",
+    doc: "How long publishes wait while another program holds the database's write lock. After " +
+      "that they are refused.",
   },
   {
     path: "broker.storage.providers.*.snapshot_dir",
@@ -99,12 +102,13 @@ export const STORAGE_KEYS = [
     kind: { of: "path", none: "a stop or a crash loses everything" },
     required: ["memory"],
     only: ["memory"],
-    doc: "Directory that a graceful stop writes snapshots to; none keeps nothing past the process.",
+    doc: "The directory where the broker saves the provider's data at a clean shutdown.",
   },
   {
     path: "broker.storage.providers.*.max_bytes",
     kind: size("1"),
-    doc: "Most that the provider holds; publishes stop short of it by a reserve for relief.",
+    doc: "The maximum size of the provider's data. Publishes are refused a little below it, so " +
+      "that the broker still has space for the writes that free data.",
   },
   {
     path: "broker.storage.providers.*.acknowledge",
@@ -114,29 +118,32 @@ export const STORAGE_KEYS = [
       of: (near) => near("type") === "postgresql" ? "synced" : "committed",
     },
     only: [...SQLITE, ...POSTGRESQL],
-    doc:
-      "What an acknowledgement means: committed to the log, also forced to the disk, or with postgresql also on a standby server's disk.",
+    doc: "When the broker acknowledges a message. `committed`: after the database commit. " +
+      "`synced`: after the commit is flushed to disk. `replicated` (PostgreSQL only): after " +
+      "it is also on a standby server's disk.",
   },
   {
     path: "broker.storage.providers.*.publish_commit_interval",
     field: false,
     kind: milliseconds("1ms", "1s", "one transaction for each publish"),
     only: SQLITE,
-    doc: "How long a transaction waits for more publishes; absent, only while the last commits.",
+    doc: "How long a transaction waits for more messages before it commits. By default it " +
+      "commits at once, and messages that arrive during a commit form the next transaction.",
   },
   {
     path: "broker.storage.providers.*.publish_commit_max_records",
     field: false,
     kind: count(2),
     only: SQLITE,
-    doc: "Records that close a transaction before its interval has passed.",
+    doc: "A transaction commits early when it has this many records. Set this key together with " +
+      "`publish_commit_interval`.",
   },
   {
     path: "broker.storage.providers.*.read_connections",
     kind: count(0, 8),
     default: "2",
     only: SQLITE,
-    doc: "Connections that read beside the writer; 0 reads on the writer's.",
+    doc: "The number of database connections for reading. With 0, reads use the write connection.",
   },
   {
     path: "broker.storage.providers.*.page_size",
@@ -144,8 +151,8 @@ export const STORAGE_KEYS = [
     kind: word("a page size", "512", "1024", "2048", "4096"),
     default: { says: "4096" },
     only: SQLITE,
-    doc:
-      "Bytes of a page in a new file. Small pages spare a card, large ones are faster under load.",
+    doc: "The page size in bytes for a new database file. Small pages cause less wear on an SD " +
+      "card. Large pages are faster under load.",
   },
   {
     path: "broker.storage.providers.*.flush_interval",
@@ -153,7 +160,8 @@ export const STORAGE_KEYS = [
     default: "150ms",
     only: SQLITE,
     why: "it is what a power cut may lose and cannot be turned off",
-    doc: "How often committed records are forced to the disk.",
+    doc: "How often committed records are flushed to disk. A power cut can lose the records that " +
+      "are not yet flushed.",
   },
   {
     path: "broker.storage.providers.*.url",
@@ -162,36 +170,38 @@ export const STORAGE_KEYS = [
     required: POSTGRESQL,
     only: POSTGRESQL,
     shown: withoutPassword,
-    doc:
-      "postgresql://user@host:5432,other:5432/database?sslmode=verify-full; the host that takes writes is used.",
+    doc: "The connection URL, such as " +
+      "`postgresql://user@host:5432,other:5432/database?sslmode=verify-full`. The broker uses " +
+      "the host that accepts writes.",
   },
   {
     path: "broker.storage.providers.*.password_file",
     kind: file,
     only: POSTGRESQL,
-    doc: "File that holds the password of the user in url; it is read for each new connection.",
+    doc: "A file that holds the password of the user in `url`. The broker reads it for each new " +
+      "connection.",
   },
   {
     path: "broker.storage.providers.*.schema",
     kind: { of: "text", fault: schemaNameFault },
     default: DEFAULT_SCHEMA,
     only: POSTGRESQL,
-    doc: "Schema of the provider's tables; it is created if it is missing.",
+    doc: "The schema for the provider's tables. The broker creates it if it does not exist.",
   },
   {
     path: "broker.storage.providers.*.pool_size",
     kind: count(1, 32),
     default: "4",
     only: POSTGRESQL,
-    doc:
-      "Most connections that read for clients, beside the one that writes and the one that holds the lease.",
+    doc: "The maximum number of connections for reading. The broker also uses one connection for " +
+      "writing and one for its lease.",
   },
   {
     path: "broker.storage.providers.*.lease",
     kind: seconds("1s", "1h"),
     default: "5s",
     only: POSTGRESQL,
-    doc: "How long this broker may give no sign of life before a standby takes over.",
+    doc: "A standby broker takes over if this broker does not renew its lease for this long.",
   },
   {
     path: "broker.storage.providers.*.wait_for_database",
@@ -199,90 +209,91 @@ export const STORAGE_KEYS = [
     kind: seconds("1s", "1h"),
     default: "15s",
     only: POSTGRESQL,
-    doc: "How long publishes wait for a server that is gone before they are refused.",
+    doc: "How long publishes wait while the server is unreachable. After that they are refused.",
   },
   {
     path: "broker.storage.providers.*.statement_timeout",
     kind: seconds("1s", "1h"),
     default: "30s",
     only: POSTGRESQL,
-    doc: "Longest that the server works on one statement of the broker.",
+    doc: "The maximum time that the server may spend on one SQL statement of the broker.",
   },
 
   {
     path: "broker.retained",
     kind: block,
     why: "retained messages are always kept; deny them to a client in the ACL file",
-    doc: "Retained values of topics that no channel claims; the store always exists.",
+    doc: "Retained messages on topics that belong to no channel.",
   },
   {
     path: "broker.retained.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "Provider of the retained values.",
+    doc: "The provider that stores retained messages.",
   },
   {
     path: "broker.retained.retention_period",
     kind: seconds("1s", undefined, KEEP),
     default: "none",
-    doc: "Age at which a retained value is deleted.",
+    doc: "The age at which a retained message is deleted.",
   },
   {
     path: "broker.qos2",
     kind: block,
     why: "QoS 2 is always offered; deny it to a client in the ACL file",
-    doc: "QoS 2 publishes between PUBREC and PUBREL.",
+    doc: "Incoming QoS 2 messages for which the broker has sent PUBREC and waits for PUBREL.",
   },
   {
     path: "broker.qos2.max_inflight_per_client",
     kind: count(1, 65_535),
     default: "1024",
-    doc:
-      "Unfinished publishes of one client, announced as Receive Maximum; MQTT 3.1.1 is read so many at a time.",
+    doc: "The maximum number of unfinished publishes per client. MQTT 5 clients receive it as " +
+      "Receive Maximum. From MQTT 3.1.1 clients, the broker reads this many at a time.",
   },
   {
     path: "broker.qos2.expires_after",
     kind: seconds(),
     default: "5m",
-    doc: "Age at which an unreleased publish is dropped.",
+    doc: "How long the broker waits for PUBREL before it drops the message.",
   },
-  { path: "broker.share", kind: block, doc: "Shared subscription groups." },
+  { path: "broker.share", kind: block, doc: "Shared subscriptions (`$share/group/filter`)." },
   {
     path: "broker.share.expires_after",
     kind: seconds(),
-    default: { says: "as long as a member session that could collect it" },
-    doc: "Age at which what a group is owed is dropped. Records stay in their channel.",
+    default: { says: "kept as long as the group has a member session" },
+    doc: "The age at which a message that waits for a group is dropped. A record of a channel is " +
+      "only skipped and stays in the channel.",
   },
   {
     path: "broker.share.deliver_expired",
     kind: flag,
     default: "false",
-    doc:
-      "Whether groups get records of append channels that are past their Message Expiry Interval or expires_after.",
+    doc: "Whether groups receive records of append channels that are older than their Message " +
+      "Expiry Interval or `expires_after`.",
   },
   {
     path: "broker.session",
     kind: block,
     why: "persistent sessions are always offered; deny them to a client in the ACL file",
-    doc: "Sessions that outlive their connection.",
+    doc: "Persistent sessions, which are kept after the client disconnects.",
   },
   {
     path: "broker.session.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "Provider of sessions and of the messages they are owed.",
+    doc: "The provider that stores sessions and their queued messages.",
   },
   {
     path: "broker.session.will_grace",
     kind: seconds(),
     default: { says: "1.5 times the client's Keep Alive, from 5s to 60s" },
-    doc:
-      "The longest time that a restarted broker waits for a client before it publishes a Will that has no delay.",
+    doc: "After a restart, the broker waits at most this long for a client to reconnect before " +
+      "it publishes a Will that has no Will Delay.",
   },
   {
     path: "broker.session.ack_commit_interval",
     kind: milliseconds("10ms", "1s"),
     default: "200ms",
-    doc: "Longest that an acknowledgement from a client waits to be written down.",
+    doc: "The maximum time before a client's acknowledgement is written to storage.",
   },
 ] as const satisfies readonly Key[];
