@@ -1,12 +1,15 @@
 import { type FilterFault, levelEnd } from "./filter.ts";
 
-/** Filters one written filter may stand for. A typing mistake, not a plant, needs more. */
+/**
+ * The maximum number of filters that one filter with braces may expand to. More is almost certainly
+ * a typing mistake.
+ */
 export const MAX_EXPANSIONS = 1024;
 
 /**
- * The plain filters that a filter with `{a,b}` levels stands for, every combination once,
- * in the order written; a filter without braces stands for itself. Braces take a whole level and
- * do not nest. Whether the outcome is a Topic Filter is for `filterFault` to say.
+ * Expands a filter with `{a,b}` levels into every combination, in the order written. A filter
+ * without braces expands to itself. Braces must enclose a whole level and cannot be nested. The
+ * results are not validated; use `filterFault` for that.
  */
 export function expandBraces(filter: string): string[] | FilterFault {
   if (!filter.includes("{") && !filter.includes("}")) return [filter];
@@ -36,7 +39,7 @@ export function expandBraces(filter: string): string[] | FilterFault {
   return expanded;
 }
 
-/** What one level may read as. */
+/** Returns the alternatives that one level lists, or an error if its braces are invalid. */
 function alternatives(level: string): readonly string[] | FilterFault {
   const opens = level.startsWith("{");
   const closes = level.endsWith("}");

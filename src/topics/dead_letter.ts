@@ -1,14 +1,14 @@
 import { levelEnd } from "./filter.ts";
 
-/** The level that tells dead letters from work. No operator's filter may have it. */
+/** The topic level that marks a dead letter. Configured filters must not contain it. */
 export const DEAD_LETTER_LEVEL = "__dlq";
 
-/** The name of a queue's dead-letter channel is the queue's and this. */
+/** The suffix that is added to a queue's name to name its dead-letter channel. */
 export const DEAD_LETTER_SUFFIX = "__dlq";
 
 /**
- * The filter of a queue's dead-letter channel: one level more, where the queue's filter has
- * its `#`, else at the end. `queueFilter` is the resolved one, never absent.
+ * Returns the filter of a queue's dead-letter channel. The `__dlq` level is inserted before a final
+ * `#`, or else appended. `queueFilter` is the queue's filter after defaults are applied.
  */
 export function deadLetterFilter(queueFilter: string): string {
   return queueFilter.endsWith("#")
@@ -17,8 +17,8 @@ export function deadLetterFilter(queueFilter: string): string {
 }
 
 /**
- * The topic under which a record of the queue is dead-lettered. `topic` matches
- * `queueFilter`. It may come out one level past `limits.max_topic_levels`, and is stored so.
+ * Returns the dead-letter topic for a job's `topic`, which must match `queueFilter`. The result may
+ * exceed `limits.max_topic_levels` by one level and is stored anyway.
  */
 export function deadLetterTopic(queueFilter: string, topic: string): string {
   if (!queueFilter.endsWith("#")) return `${topic}/${DEAD_LETTER_LEVEL}`;
@@ -27,12 +27,14 @@ export function deadLetterTopic(queueFilter: string, topic: string): string {
     at = levelEnd(topic, at) + 1;
     mark = levelEnd(queueFilter, mark + 1);
   }
-  // The topic ends where "#" begins: it is the parent that "#" matches too.
+  // The topic ends just before the "#", which also matches its parent level.
   if (at > topic.length) return `${topic}/${DEAD_LETTER_LEVEL}`;
   return `${topic.slice(0, at)}${DEAD_LETTER_LEVEL}/${topic.slice(at)}`;
 }
 
-/** The topic that the job of a dead letter had, also when the queue's filter has changed since. */
+/**
+ * Returns the original topic of a dead letter's job, even if the queue's filter has changed since.
+ */
 export function jobTopic(queueFilter: string, movedTopic: string): string {
   const levels = movedTopic.split("/");
   const expected = queueFilter.split("/").indexOf("#");
@@ -42,7 +44,10 @@ export function jobTopic(queueFilter: string, movedTopic: string): string {
   return levels.filter((_, i) => i !== at).join("/");
 }
 
-/** Whether any level of an operator's filter is the reserved one; such a filter is refused. */
+/**
+ * Returns true if a filter contains the reserved `__dlq` level. The configuration refuses such a
+ * filter.
+ */
 export function hasDeadLetterLevel(filter: string): boolean {
   for (let at = 0; at <= filter.length;) {
     const end = levelEnd(filter, at);

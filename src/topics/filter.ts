@@ -1,9 +1,9 @@
 /**
- * Topic Names and Topic Filters (MQTT 5 4.7): validity, matching, and how two filters relate.
+ * Validates, matches and compares Topic Names and Topic Filters (MQTT 5, section 4.7).
  *
- * Every function but the two `…Fault` ones trusts its arguments to be valid. None of them splits a
- * string or recurses per level: a topic may have thousands of levels, and `matches` is called per
- * message.
+ * All functions except `topicFault` and `filterFault` assume valid arguments. None of them splits a
+ * string or recurses per level, because a topic may have thousands of levels and `matches` runs for
+ * every message.
  */
 
 const SLASH = 0x2f;
@@ -11,19 +11,19 @@ const PLUS = 0x2b;
 const HASH = 0x23;
 const DOLLAR = 0x24;
 
-/** What is wrong with a text, as a sentence for its author. */
+/** A validation error, with a message for the person who wrote the invalid text. */
 export interface FilterFault {
   readonly fault: string;
 }
 
-/** Tells a fault from what the same function returns when all is well. */
+/** Returns true if a function's result is a `FilterFault` and not its normal value. */
 export function isFault(outcome: unknown): outcome is FilterFault {
   return typeof outcome === "object" && outcome !== null && "fault" in outcome;
 }
 
 /**
- * Why `topic` is no Topic Name (MQTT 5 4.7.1, 4.7.3), or undefined. The bound on its length is one
- * of UTF-8 bytes and is checked where the bytes are.
+ * Returns the reason why `topic` is not a valid Topic Name (MQTT 5, sections 4.7.1 and 4.7.3), or
+ * undefined if it is valid. The length limit is in UTF-8 bytes and is checked elsewhere.
  */
 export function topicFault(topic: string): string | undefined {
   if (topic.length === 0) return "a topic name has at least one character";
@@ -38,8 +38,8 @@ export function topicFault(topic: string): string | undefined {
 }
 
 /**
- * Why `filter` is no Topic Filter (MQTT 5 4.7.1), or undefined. The rules that only a channel's
- * filter has to keep are not asked here.
+ * Returns the reason why `filter` is not a valid Topic Filter (MQTT 5, section 4.7.1), or undefined
+ * if it is valid. The extra rules for a channel's filter are not checked here.
  */
 export function filterFault(filter: string): string | undefined {
   if (filter.length === 0) return "a topic filter has at least one character";
@@ -56,7 +56,7 @@ export function filterFault(filter: string): string | undefined {
   return undefined;
 }
 
-/** How many levels a topic or filter has; empty levels count. */
+/** Returns the number of levels in a topic or filter, including empty levels. */
 export function levels(topicOrFilter: string): number {
   let count = 1;
   for (let at = topicOrFilter.indexOf("/"); at >= 0; at = topicOrFilter.indexOf("/", at + 1)) {
@@ -66,8 +66,8 @@ export function levels(topicOrFilter: string): number {
 }
 
 /**
- * Whether `filter` matches `topic`: `#` matches its parent level too, and a wildcard at the first
- * level matches no topic that begins with `$` (MQTT 5 4.7.2).
+ * Returns true if `filter` matches `topic`. A `#` also matches its parent level, and a wildcard in
+ * the first level does not match a topic that begins with `$` (MQTT 5, section 4.7.2).
  */
 export function matches(filter: string, topic: string): boolean {
   const filterEnd = filter.length;
@@ -95,11 +95,15 @@ export function matches(filter: string, topic: string): boolean {
     if (t === topicEnd) return f === filterEnd - 1 && filter.charCodeAt(f) === HASH;
     t++;
   }
-  // The filter ends in "/": its last level is empty, and so has to be the topic's.
+  // The filter ends in "/", so its last level is empty, and the topic's last level must be empty
+  // too.
   return t === topicEnd;
 }
 
-/** Where the level that begins at `at` ends. */
+/**
+ * Returns the index at which the level that starts at `at` ends: the next slash, or the end of the
+ * text.
+ */
 export function levelEnd(text: string, at: number): number {
   const end = text.indexOf("/", at);
   return end < 0 ? text.length : end;
@@ -124,7 +128,10 @@ function sameLevel(
   return true;
 }
 
-/** Whether the first level of one filter is a wildcard and that of the other begins with `$`. */
+/**
+ * Returns true if one filter begins with a wildcard and the other with `$`, so that no topic
+ * matches both.
+ */
 function dollarApart(a: string, b: string): boolean {
   const first = a.charCodeAt(0);
   const other = b.charCodeAt(0);
@@ -132,7 +139,7 @@ function dollarApart(a: string, b: string): boolean {
     (other === DOLLAR && (first === PLUS || first === HASH));
 }
 
-/** Whether some topic matches both filters: the one touches the other. */
+/** Returns true if at least one topic matches both filters. */
 export function intersects(a: string, b: string): boolean {
   if (dollarApart(a, b)) return false;
   let aAt = 0;
@@ -148,7 +155,7 @@ export function intersects(a: string, b: string): boolean {
     const aStops = aEnd === a.length;
     const bStops = bEnd === b.length;
     if (aStops && bStops) return true;
-    // "/#" would match the parent of "/", a topic without a character, which does not exist.
+    // The parent level of "/#" would be the empty topic, which does not exist.
     if (aStops) return isWildcard(b, bEnd + 1, b.length, HASH) && bEnd > 0;
     if (bStops) return isWildcard(a, aEnd + 1, a.length, HASH) && aEnd > 0;
     aAt = aEnd + 1;
@@ -156,7 +163,7 @@ export function intersects(a: string, b: string): boolean {
   }
 }
 
-/** Whether `a` matches every topic that `b` matches: `b` lies inside `a`. */
+/** Returns true if filter `a` matches every topic that filter `b` matches. */
 export function covers(a: string, b: string): boolean {
   if (dollarApart(a, b)) return false;
   let aAt = 0;
@@ -167,8 +174,8 @@ export function covers(a: string, b: string): boolean {
     if (isWildcard(a, aAt, aEnd, HASH)) return true;
     const aPlus = isWildcard(a, aAt, aEnd, PLUS);
     if (isWildcard(b, bAt, bEnd, HASH)) {
-      // "+/#" says the same as "#" where the parent that "#" also matches is no topic: at the first
-      // level, and below an empty first level.
+      // "+/#" is equivalent to "#" where the parent level is not a valid topic: at the first level,
+      // and below an empty first level.
       return bAt <= 1 && aPlus && isWildcard(a, aEnd + 1, a.length, HASH);
     }
     if (
@@ -194,10 +201,10 @@ function rank(filter: string, at: number, end: number): number {
 }
 
 /**
- * Negative when `a` is the more exact: the first level at which the two differ decides,
- * a literal beats `+`, `+` beats `#`, and ending beats going on with `#`. Zero only for equal
- * filters. The order is total, so a sort has one outcome; between filters that share no topic it
- * means nothing beyond that.
+ * Compares two filters and returns a negative number if `a` is more specific. The first level that
+ * differs decides: a literal beats `+`, `+` beats `#`, and the end of a filter beats `#`. The
+ * result is zero only for equal filters, so sorting is deterministic. For filters that share no
+ * topic, the order has no further meaning.
  */
 export function compareExactness(a: string, b: string): number {
   let aAt = 0;
@@ -225,16 +232,16 @@ export interface SharedFilter {
 
 const SHARE = "$share";
 
-/** Whether the first level is `$share` in any mixture of letter cases. */
+/** Returns true if the first level is `$share`, ignoring case. */
 function beginsShare(filter: string): boolean {
   return levelEnd(filter, 0) === SHARE.length &&
     filter.slice(0, SHARE.length).toLowerCase() === SHARE;
 }
 
 /**
- * Takes a shared subscription apart (MQTT 5 4.8.2). Undefined for a filter that is none; a
- * fault for one that is misshapen, nested, or spelled in other letter cases. Whether the inner
- * filter is valid is not asked: it is refused as it would be alone.
+ * Splits a shared subscription into its share name and filter (MQTT 5, section 4.8.2). Returns
+ * undefined for an ordinary filter, and an error if the subscription is malformed, nested, or has
+ * `$share` in another case. The caller must validate the inner filter.
  */
 export function splitShared(filter: string): SharedFilter | FilterFault | undefined {
   if (!beginsShare(filter)) return undefined;
@@ -260,7 +267,9 @@ export function splitShared(filter: string): SharedFilter | FilterFault | undefi
   return { share, filter: inner };
 }
 
-/** Whether a topic or a filter lies under `$SYS`, where other brokers tell of themselves. */
+/**
+ * Returns true if a topic or filter is under `$SYS`, where other brokers publish their statistics.
+ */
 export function isSystem(topicOrFilter: string): boolean {
   return topicOrFilter === "$SYS" || topicOrFilter.startsWith("$SYS/");
 }

@@ -1,21 +1,27 @@
 import { compareExactness, covers, intersects, levelEnd, levels } from "./filter.ts";
 import { intersection } from "./intersection.ts";
 
-/** One plain filter, braces expanded, and what holds the topics it matches. */
+/**
+ * A topic filter with its braces expanded, and the value (such as a channel) that owns the topics
+ * it matches.
+ */
 export interface FilterClaim<T> {
   readonly filter: string;
   readonly value: T;
 }
 
-/** Topics remembered in each of the two generations of the cache. */
+/** The number of topics in each of the two generations of the lookup cache. */
 const CACHED_TOPICS = 4096;
-/** Longer topics are not remembered, which bounds the cache at some 4 MiB. */
+/** Longer topics are not cached, which limits the cache to about 4 MiB. */
 const CACHED_TOPIC_LENGTH = 256;
 
-/** On the walk's stack in place of an offset: what `#` claims at this node is next in turn. */
+/**
+ * A marker on the search stack in place of an offset. It means that this node's `#` filter is the
+ * next candidate.
+ */
 const TAKE_HASH = -1;
 
-/** What is claimed at and below one level. */
+/** One level of the filter tree, with the claims that end at it and its child levels. */
 class HolderNode<T> {
   literal: Map<string, HolderNode<T>> | undefined;
   plus: HolderNode<T> | undefined;
@@ -24,12 +30,12 @@ class HolderNode<T> {
 }
 
 /**
- * The topic space as the channels divide it: each topic is held by the most exact filter
- * that matches it, and a topic that none matches is broadcast. Built once; the order of the pairs
- * decides nothing.
+ * Finds the channel that owns a topic. A topic belongs to the most specific filter that matches it,
+ * and is a broadcast if none matches. The table is built once, and the order of the filters does
+ * not matter.
  */
 export class TopicHolders<T> {
-  /** Every claim, most exact first. */
+  /** All claims, sorted with the most specific filter first. */
   readonly claims: readonly FilterClaim<T>[];
   readonly #root = new HolderNode<T>();
   readonly #branches: HolderNode<T>[] = [];
@@ -38,8 +44,10 @@ export class TopicHolders<T> {
   #older = new Map<string, FilterClaim<T> | null>();
 
   /**
-   * @param pairs valid plain filters; one value may appear with several of them
-   * @throws Error when a filter appears twice: the configuration is checked for that before
+   * @param pairs valid filters without braces, each with its value; a value may have several
+   *   filters
+   * @throws Error if a filter appears twice, which validation of the configuration has already
+   *   excluded
    */
   constructor(pairs: Iterable<readonly [filter: string, value: T]>) {
     const claims: FilterClaim<T>[] = [];
@@ -76,12 +84,15 @@ export class TopicHolders<T> {
     branch.here = claim;
   }
 
-  /** What holds `topic`, a valid Topic Name; undefined when it is broadcast. */
+  /**
+   * Returns the value that owns `topic`, or undefined if the topic is a broadcast. `topic` must be
+   * a valid Topic Name.
+   */
   holder(topic: string): T | undefined {
     return this.claim(topic)?.value;
   }
 
-  /** The claim by which `topic` is held. */
+  /** Returns the most specific claim that matches `topic`, or undefined if none does. */
   claim(topic: string): FilterClaim<T> | undefined {
     let found = this.#recent.get(topic);
     if (found !== undefined) return found ?? undefined;
@@ -98,8 +109,8 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Depth first, most exact first, so the first claim met is the holder. The stack replaces
-   * recursion; no branch is met twice, so the work is bounded by what is claimed.
+   * Searches depth first, most specific branch first, so the first match is the owner. It uses a
+   * stack and not recursion. No node is visited twice, so the size of the tree limits the work.
    */
   #find(topic: string): FilterClaim<T> | undefined {
     const branches = this.#branches;
@@ -137,8 +148,8 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Every value that `filter` touches, each once, the one with the most exact touched claim
-   * first. Reads every claim: meant for a SUBSCRIBE, not for a message.
+   * Returns each value that has a filter overlapping `filter`, most specific first and without
+   * duplicates. It scans all claims, so use it for a SUBSCRIBE and not for each message.
    */
   touched(filter: string): T[] {
     const values = new Set<T>();
@@ -149,8 +160,8 @@ export class TopicHolders<T> {
   }
 
   /**
-   * The claims that hold some topic which `filter` matches, each narrowed to what `filter` matches of it.
-   * A claim is left out if more exact ones take all of that part.
+   * Returns the claims that own at least one topic matching `filter`, each narrowed to its overlap
+   * with `filter`. A claim is omitted if more specific claims own that whole overlap.
    */
   holding(filter: string): FilterClaim<T>[] {
     const held: FilterClaim<T>[] = [];
@@ -165,16 +176,19 @@ export class TopicHolders<T> {
   }
 
   /**
-   * The most exact claim that `filter` lies inside of. When its value is a queue, `filter` is
-   * entirely inside that queue and inside no more exact channel, so a subscription to it is
-   * refused; when it is another channel, that channel (or a more exact one) holds all its topics.
+   * Returns the most specific claim whose filter matches every topic that `filter` matches. If its
+   * value is a queue, a subscription to `filter` is refused. If it is another channel, that channel
+   * or a more specific one owns all the topics.
    */
   inside(filter: string): FilterClaim<T> | undefined {
     return this.claims.find((claim) => covers(claim.filter, filter));
   }
 }
 
-/** Whether every topic of `part` is matched by one of `filters`. It takes `a` and `a/+/#` to cover `a/#`. */
+/**
+ * Returns true if `filters` together match every topic that `part` matches. For example, `a` and
+ * `a/+/#` together cover `a/#`.
+ */
 function coverTogether(filters: readonly string[], part: string): boolean {
   const deepest = filters.reduce((most, filter) => Math.max(most, levels(filter)), 0);
   const covered = (inner: string) => filters.some((filter) => covers(filter, inner));

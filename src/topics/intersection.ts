@@ -1,8 +1,9 @@
 import { intersects, levelEnd } from "./filter.ts";
 
 /**
- * The filter that matches exactly the topics which both match; undefined when there are none. Level by
- * level the narrower of the two, and behind the `#` of one the rest of the other.
+ * Returns the filter that matches exactly the topics that both filters match, or undefined if there
+ * are none. At each level it takes the narrower of the two; after a `#` it takes the rest of the
+ * other filter.
  */
 export function intersection(a: string, b: string): string | undefined {
   if (!intersects(a, b)) return undefined;
@@ -17,7 +18,8 @@ export function intersection(a: string, b: string): string | undefined {
     if (aLevel === "#") return narrow + b.slice(bAt);
     if (bLevel === "#") return narrow + a.slice(aAt);
     narrow += aLevel === "+" ? bLevel : aLevel;
-    // Where one ends and the other goes on, all that is left there is "#", which matches this too.
+    // If only one filter ends here, the other has just "#" left, which also matches its parent
+    // level.
     if (aEnd === a.length || bEnd === b.length) return narrow;
     narrow += "/";
     aAt = aEnd + 1;

@@ -1,22 +1,26 @@
 /**
- * Client-declared partitioning: the hash of a topic, the slice it falls in, and the
- * `saguin-filter` User Property that declares slices.
+ * Lets subscribers divide topics into partitions by hash. This module hashes a topic, finds its
+ * partition, and parses the `saguin-filter` User Property that selects partitions.
  */
 
 import type { FilterFault } from "./filter.ts";
 
-/** What a subscription declared: `indices` of `count` partitions, ascending, each once. */
+/**
+ * The partitions that a subscription selects out of `count`. `indices` is sorted and has no
+ * duplicates.
+ */
 export interface Partitions {
   readonly count: number;
   readonly indices: readonly number[];
 }
 
-/** The most partitions that can be declared. */
+/** The maximum number of partitions that a subscription may declare. */
 export const MAX_PARTITIONS = 2147483647;
 
-// The hash is arithmetic mod 2^64 kept in two 32-bit words, because BigInt costs an allocation per
-// byte of topic. The words of the last topic stay here: a publish asks once per subscription. They
-// lie in a typed array since a variable of the module would box every figure above 2^30.
+// The last hashed topic and its 64-bit hash, cached because a publish needs the hash once per
+// subscription. The hash is kept as two 32-bit words, because BigInt would allocate for each byte
+// of the topic. The words are in a typed array, because V8 boxes values above 2^30 in module
+// variables.
 let hashed: string | undefined;
 const words = new Int32Array(2);
 const HIGH = 0;
@@ -27,7 +31,10 @@ const FNV_OFFSET_LOW = 0x84222325 | 0;
 /** The FNV prime is 2^40 + 435. */
 const FNV_PRIME_LOW = 435;
 
-/** `h = (h xor byte) * prime`, the low word of the product taken from 16-bit halves. */
+/**
+ * Applies one FNV-1a step, `h = (h xor byte) * prime`. The low word of the product is computed from
+ * 16-bit halves.
+ */
 function step(byte: number): void {
   const word = words[LOW] ^ byte;
   const first = (word & 0xffff) * FNV_PRIME_LOW;
@@ -36,13 +43,13 @@ function step(byte: number): void {
   words[LOW] = (second << 16) | (first & 0xffff);
 }
 
-/** `h ^= h >> shift`, for a shift below 32. */
+/** Computes `h ^= h >> shift` on the 64-bit hash. `shift` must be below 32. */
 function fold(shift: number): void {
   words[LOW] ^= (words[LOW] >>> shift) | (words[HIGH] << (32 - shift));
   words[HIGH] ^= words[HIGH] >>> shift;
 }
 
-/** `h *= factor`. */
+/** Multiplies the hash by a 64-bit factor, modulo 2^64. */
 function multiply(factorHigh: number, factorLow: number): void {
   const low = words[LOW];
   const low0 = low & 0xffff;
@@ -53,7 +60,7 @@ function multiply(factorHigh: number, factorLow: number): void {
   // Each term is below 2^32, so the sums are exact.
   const middle = low1 * factor0 + ((low0 * factor0) >>> 16) + (p01 & 0xffff);
   const carry = low1 * factor1 + Math.floor(middle / 0x10000) + (p01 >>> 16);
-  // What lies above 32 bits in the sum is cut off as the typed array stores it.
+  // The typed array drops the bits above 32 when it stores the sum.
   words[HIGH] = Math.imul(words[HIGH], factorLow) + Math.imul(low, factorHigh) + carry;
   words[LOW] = Math.imul(low, factorLow);
 }
@@ -72,7 +79,7 @@ function hash(topic: string): void {
       step(0xc0 | (c >>> 6));
     } else {
       if (c >= 0xd800 && c < 0xdc00) {
-        // A topic came in as UTF-8, so a high surrogate is always followed by its low one.
+        // Topics are decoded from UTF-8, so a high surrogate is always followed by a low one.
         c = topic.codePointAt(i++)!;
         step(0xf0 | (c >>> 18));
         step(0x80 | ((c >>> 12) & 0x3f));
@@ -91,22 +98,27 @@ function hash(topic: string): void {
   hashed = topic;
 }
 
-/** The mixed hash of a topic's UTF-8 bytes. For people and tests: it makes a BigInt. */
+/**
+ * Returns the 64-bit hash of a topic's UTF-8 bytes. It allocates a BigInt, so it is meant for
+ * display and tests.
+ */
 export function topicHash(topic: string): bigint {
   hash(topic);
   return (BigInt(words[HIGH] >>> 0) << 32n) | BigInt(words[LOW] >>> 0);
 }
 
-/** The slice of `count` partitions that a topic falls in: its hash mod `count`. */
+/** Returns the index of a topic's partition, which is its hash modulo `count`. */
 export function slice(topic: string, count: number): number {
   hash(topic);
-  // Sixteen bits at a time keep every product below 2^53.
+  // Processing 16 bits at a time keeps every product below 2^53.
   let rest = (words[HIGH] >>> 0) % count;
   rest = (rest * 0x10000 + (words[LOW] >>> 16)) % count;
   return (rest * 0x10000 + (words[LOW] & 0xffff)) % count;
 }
 
-/** Whether a topic is in one of the declared slices; everything is when nothing was declared. */
+/**
+ * Returns true if the topic is in one of the selected partitions, or if `partitions` is undefined.
+ */
 export function inSlices(partitions: Partitions | undefined, topic: string): boolean {
   if (partitions === undefined) return true;
   const wanted = slice(topic, partitions.count);
@@ -124,7 +136,7 @@ export function inSlices(partitions: Partitions | undefined, topic: string): boo
 const FORM = "saguin-filter takes topic_hash(<partitions>, <index>)";
 const FUNCTION = "topic_hash";
 
-/** The refusals of a declaration, each its own sentence. */
+/** The error messages for an invalid `saguin-filter` value. */
 const Refused = {
   empty: `${FORM}: the value is empty`,
   notACall: `${FORM}: the value is not one call of it`,
@@ -133,13 +145,13 @@ const Refused = {
   notANumber: `${FORM}: an argument is not a number written in decimal digits`,
   tooLarge: `${FORM}: an argument is larger than ${MAX_PARTITIONS}`,
   noPartitions: `${FORM}: there is at least one partition`,
-  beyond: `${FORM}: the index is below the number of partitions`,
+  indexTooLarge: `${FORM}: the index is below the number of partitions`,
   differing: `${FORM}: every declaration of one SUBSCRIBE names the same number of partitions`,
 } as const;
 
 /**
- * Reads the `saguin-filter` values of one SUBSCRIBE. Undefined for an empty list:
- * nothing was declared. A fault is the Reason String that goes with 0x83 on every filter.
+ * Parses the `saguin-filter` values of one SUBSCRIBE, and returns undefined if there are none. An
+ * error becomes the Reason String of a SUBACK that refuses every filter with 0x83.
  */
 export function parseDeclaration(values: readonly string[]): Partitions | FilterFault | undefined {
   if (values.length === 0) return undefined;
@@ -155,7 +167,7 @@ export function parseDeclaration(values: readonly string[]): Partitions | Filter
   return { count, indices: [...indices].sort((a, b) => a - b) };
 }
 
-/** One `topic_hash(<partitions>, <index>)`, scanned in time linear in its length. */
+/** Parses one `topic_hash(<partitions>, <index>)` expression in linear time. */
 function parseCall(value: string): { count: number; index: number } | FilterFault {
   const call = trim(value);
   if (call === "") return { fault: Refused.empty };
@@ -174,7 +186,7 @@ function parseCall(value: string): { count: number; index: number } | FilterFaul
   if (Number.isNaN(count) || Number.isNaN(index)) return { fault: Refused.notANumber };
   if (count > MAX_PARTITIONS || index > MAX_PARTITIONS) return { fault: Refused.tooLarge };
   if (count === 0) return { fault: Refused.noPartitions };
-  if (index >= count) return { fault: Refused.beyond };
+  if (index >= count) return { fault: Refused.indexTooLarge };
   return { count, index };
 }
 
@@ -191,7 +203,9 @@ function isSpace(c: number): boolean {
   return c === 0x20 || c === 0x09 || c === 0x0d || c === 0x0a;
 }
 
-/** The number that decimal digits spell, or NaN when there is anything else, or nothing. */
+/**
+ * Parses a string of decimal digits. Returns NaN if it is empty or contains any other character.
+ */
 function parseNumber(text: string): number {
   return /^[0-9]+$/.test(text) ? Number(text) : NaN;
 }

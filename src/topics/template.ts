@@ -1,10 +1,16 @@
-/** Topics made from other topics: `$1` is what a filter's first `+` matched, `$#` its `#` tail. */
+/**
+ * Rewrites topics by a template, in which `$1` stands for the level that a filter's first `+`
+ * matched and `$#` for the levels that its `#` matched.
+ */
 import { levelEnd, matches } from "./filter.ts";
 
 const TAIL = "$#";
 const CAPTURE = /\$(\d+)/;
 
-/** Why `template` makes no topics of those that the plain `filter` matches, and what to write. */
+/**
+ * Validates a template against a filter that has no braces. Returns the problem and how to fix it,
+ * or undefined if the template is valid.
+ */
 export function templateFault(filter: string, template: string): string | undefined {
   const pieces = headOf(template).split(CAPTURE);
   const text = pieces.filter((_, at) => at % 2 === 0).join(" ");
@@ -24,14 +30,17 @@ export function templateFault(filter: string, template: string): string | undefi
     : "drops what the filter's # matched; end it with /$#";
 }
 
-/** One plain filter, and what the topics that it matches become. */
+/** A topic filter, and the template that rewrites the topics which it matches. */
 export class TopicMapping {
-  /** Text, and numbers of the levels that are put between it. */
+  /**
+   * The parsed template. A string is literal text, and a number is the index of the topic level to
+   * insert.
+   */
   readonly #pieces: readonly (string | number)[];
-  /** Levels of the filter before its tail. */
+  /** The number of levels in the filter, not counting a final `#`. */
   readonly #depth: number;
 
-  /** `template` has no fault; without one, topics stay as they are. */
+  /** `template` must have passed `templateFault`. If it is undefined, topics are not changed. */
   constructor(readonly filter: string, readonly template: string | undefined) {
     const captures = captureLevels(filter);
     this.#pieces = headOf(template ?? "").split(CAPTURE)
@@ -43,18 +52,24 @@ export class TopicMapping {
     return matches(this.filter, topic);
   }
 
-  /** What a topic that matches becomes; undefined when that is empty or begins with `$`. */
+  /**
+   * Rewrites a topic that matches the filter. Returns undefined if the result is empty or begins
+   * with `$`.
+   */
   map(topic: string): string | undefined {
     const made = this.#fill(topic);
     return made === "" || made.startsWith("$") ? undefined : made;
   }
 
-  /** The narrowest filter that matches every topic that is made. */
+  /** The narrowest filter that matches every rewritten topic. */
   get image(): string {
     return this.#fill(this.filter).replace(/[^/]*\+[^/]*/g, "+");
   }
 
-  /** The `$n` that the template leaves out, so that several topics become one. */
+  /**
+   * The `$n` placeholders that the template does not use. If there are any, several topics map to
+   * the same one.
+   */
   get unused(): string[] {
     if (this.template === undefined) return [];
     return captureLevels(this.filter)
@@ -73,7 +88,7 @@ export class TopicMapping {
     if (this.template === TAIL) return topic.slice(at);
     let made = "";
     for (const piece of this.#pieces) made += typeof piece === "string" ? piece : levels[piece];
-    // A tail of no levels takes the slash before it along.
+    // If `#` matched no level, omit the slash before it too.
     return at > topic.length ? made : `${made}/${topic.slice(at)}`;
   }
 }

@@ -1,17 +1,22 @@
 import { levelEnd } from "./filter.ts";
 
-/** Subscriptions of one filter up to which a key is looked for one by one. */
+/**
+ * Up to this many subscriptions of one filter, a key is found by linear search. Above it, a Map is
+ * used.
+ */
 const SCANNED_KEYS = 16;
-/** A scratch array that grew past this is dropped after the walk that needed it. */
+/** A scratch array that has grown past this length is discarded after use, to free its memory. */
 const KEPT_SCRATCH = 4096;
-/** From this length on V8 makes a slice a view that keeps the whole string alive. */
+/**
+ * From this length on, V8 makes a substring a view that keeps the whole original string in memory.
+ */
 const VIEW_LENGTH = 13;
 
-/** The subscriptions of one filter: `values[i]` is `keys[i]`'s. */
+/** The subscriptions of one filter, as parallel arrays: `values[i]` belongs to `keys[i]`. */
 class Subscribers<V, K> {
   keys: K[] = [];
   values: V[] = [];
-  /** Where each key is, once they are many. */
+  /** The index of each key in `keys`. The map is created only when there are many keys. */
   places: Map<K, number> | undefined;
 
   constructor(readonly filter: string) {}
@@ -29,7 +34,7 @@ class Subscribers<V, K> {
     }
   }
 
-  /** Takes one out and moves the last into its place. */
+  /** Removes the subscription at index `place` and moves the last one into that index. */
   take(place: number): void {
     const gone = this.keys[place];
     const lastKey = this.keys.pop()!;
@@ -43,7 +48,10 @@ class Subscribers<V, K> {
   }
 }
 
-/** One level. Most levels have one literal child, which stands alone until there is a second. */
+/**
+ * One level of the subscription tree. Most nodes have a single literal child, which is kept in
+ * `only`; the Map is created for a second one.
+ */
 class TreeNode<V, K> {
   only: TreeNode<V, K> | undefined;
   many: Map<string, TreeNode<V, K>> | undefined;
@@ -92,9 +100,9 @@ class TreeNode<V, K> {
 }
 
 /**
- * Subscriptions by filter, found by topic. One subscription is a filter and a key (a client id); it
- * carries a value. Filters are valid ones and are not checked. Which subscription deserves a
- * delivery, and how a client with several is served, is for the caller.
+ * A tree of subscriptions that finds those which match a topic. A subscription is identified by its
+ * filter and a key, such as a client id, and holds a value. Filters must be valid. The caller
+ * decides which matches get a delivery and how to handle a client with several matches.
  */
 export class SubscriptionTree<V, K = string> {
   readonly #root = new TreeNode<V, K>(undefined, "");
@@ -106,7 +114,7 @@ export class SubscriptionTree<V, K = string> {
   #next: TreeNode<V, K>[] = [];
   #hits: Subscribers<V, K>[] | undefined;
 
-  /** Subscriptions held: pairs of filter and key. */
+  /** The number of subscriptions in the tree. */
   get size(): number {
     return this.#size;
   }
@@ -115,12 +123,14 @@ export class SubscriptionTree<V, K = string> {
     return this.#size === 0;
   }
 
-  /** Levels held beyond the root, a figure that goes with memory; 0 when empty. */
+  /**
+   * The number of nodes without the root, as a measure of memory use. It is 0 for an empty tree.
+   */
   get nodes(): number {
     return this.#nodes;
   }
 
-  /** Sets the value of a subscription; returns the one it replaces. */
+  /** Adds or updates a subscription, and returns its previous value if it had one. */
   add(filter: string, key: K, value: V): V | undefined {
     let node = this.#root;
     let subscribers: Subscribers<V, K> | undefined;
@@ -152,7 +162,7 @@ export class SubscriptionTree<V, K = string> {
     return old;
   }
 
-  /** Takes a subscription out; returns its value, or undefined when there was none. */
+  /** Removes a subscription and returns its value, or undefined if it did not exist. */
   remove(filter: string, key: K): V | undefined {
     const node = this.#descend(filter);
     if (node === undefined) return undefined;
@@ -174,14 +184,14 @@ export class SubscriptionTree<V, K = string> {
     return old;
   }
 
-  /** The value of one subscription. */
+  /** Returns the value of a subscription, or undefined if it does not exist. */
   get(filter: string, key: K): V | undefined {
     const subscribers = this.#subscribers(filter);
     const place = subscribers === undefined ? -1 : subscribers.place(key);
     return subscribers === undefined || place < 0 ? undefined : subscribers.values[place];
   }
 
-  /** The values subscribed with exactly this filter, as a new array. */
+  /** Returns a new array with the values of all subscriptions that have exactly this filter. */
   at(filter: string): V[] {
     return this.#subscribers(filter)?.values.slice() ?? [];
   }
@@ -191,7 +201,7 @@ export class SubscriptionTree<V, K = string> {
     return endsWithHash(filter) ? node?.hash : node?.here;
   }
 
-  /** The node of a filter's last level, or of the level above its `#`. */
+  /** Returns the node of a filter's last level, or of the level before its `#`. */
   #descend(filter: string): TreeNode<V, K> | undefined {
     let node: TreeNode<V, K> | undefined = this.#root;
     for (let at = 0; node !== undefined && at <= filter.length;) {
@@ -205,12 +215,12 @@ export class SubscriptionTree<V, K = string> {
   }
 
   /**
-   * Visits every subscription whose filter matches `topic`, once each, in no promised order. A visit
-   * may change the tree: what it adds or removes may or may not be visited in this walk, all else
-   * is. Allocates nothing per subscription.
+   * Calls `visit` once for each subscription whose filter matches `topic`, in no particular order,
+   * without allocating per subscription. `visit` may change the tree: subscriptions that it adds or
+   * removes may or may not be visited, and all others are.
    */
   match(topic: string, visit: (value: V, filter: string) => void): void {
-    // A visit may match again, so the walk owns its hits while it runs.
+    // `visit` may call `match` again, so take the scratch array for the duration of this call.
     const hits = this.#hits ?? [];
     this.#hits = undefined;
     const count = this.#collect(topic, hits);
@@ -230,7 +240,10 @@ export class SubscriptionTree<V, K = string> {
     }
   }
 
-  /** Puts the subscribers of every matching filter into `hits`; level by level, no caller's code. */
+  /**
+   * Stores the subscriber lists of all matching filters in `hits` and returns their number. It
+   * walks level by level and runs no callback.
+   */
   #collect(topic: string, hits: Subscribers<V, K>[]): number {
     let now = this.#now;
     let next = this.#next;
@@ -276,7 +289,7 @@ function endsWithHash(filter: string): boolean {
   return filter.charCodeAt(filter.length - 1) === 0x23;
 }
 
-/** A copy of a level that does not keep alive the filter it was cut from, which may be long. */
+/** Copies a level, so that it does not keep the whole filter string in memory. */
 function own(level: string): string {
   return level.length < VIEW_LENGTH ? level : (" " + level).slice(1);
 }
