@@ -1,4 +1,7 @@
-/** Divides time into buckets by the clocks and the calendar of a time zone. All moments are epoch ms. */
+/**
+ * Divides time into buckets that follow the local time and calendar of a time zone. All times are
+ * milliseconds since 1970.
+ */
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -14,7 +17,7 @@ const FIRST_MONDAY = 4 * DAY;
 const MOST_EDGES_KEPT = 10_000;
 const WIDTH = /^([1-9]\d{0,3})(s|m|h|d|w|mo|y)$/;
 
-/** The years 0 to 9999, outside of which a number is taken for no time. */
+/** The range of valid times, which covers the years 0 to 9999. */
 export const EARLIEST = -62_167_219_200_000;
 export const LATEST = 253_402_300_800_000;
 
@@ -38,17 +41,23 @@ function zoned(at: number, zone: string): Temporal.ZonedDateTime {
   return new Temporal.ZonedDateTime(BigInt(Math.floor(at)) * 1_000_000n, zone);
 }
 
-/** The time between two changes of the clocks, with its offset from UTC. */
+/**
+ * A period in which a time zone has a constant UTC offset, such as one summer's daylight saving
+ * time.
+ */
 interface OffsetPeriod {
   readonly from: number;
   readonly to: number;
   readonly ms: number;
   readonly text: string;
-  /** What the clocks showed last before it. */
+  /** The last local time before this period began, in milliseconds. */
   readonly shownBefore: number;
 }
 
-/** Remembers the stretches between changes of the clocks: asking the zone costs more than a row does. */
+/**
+ * A time zone with a cache of its offset periods, because a zone lookup costs more than processing
+ * a row.
+ */
 export class Zone {
   readonly #known: OffsetPeriod[] = [];
 
@@ -71,14 +80,17 @@ export class Zone {
     return stretch;
   }
 
-  /** When the zone's clocks first showed, or leapt over, what those of UTC show at `local`. */
+  /**
+   * Converts a local time, written as if it were UTC, to the first moment at which the zone's
+   * clocks reached or skipped it.
+   */
   momentOf(local: number): number {
     const at = zoned(local, "UTC").toPlainDateTime().toZonedDateTime(this.name).epochMilliseconds;
     const { from, ms } = this.offsetAt(at);
     return at + ms > local ? from : at;
   }
 
-  /** In RFC 3339, as the zone's clocks showed it. */
+  /** Formats a time as RFC 3339 in this zone's local time. */
   text(at: number): string {
     const { ms, text } = this.offsetAt(at);
     return new Date(at + ms).toISOString().slice(0, -1) + text;
@@ -86,8 +98,10 @@ export class Zone {
 }
 
 /**
- * A bucket begins when the clocks show its edge or leap over it. An edge that they show twice begins two
- * buckets of up to an hour, and one wider bucket: a day has 23 or 25 hours where the clocks change.
+ * Computes the start and end of time buckets of one width. A bucket starts when local time reaches
+ * or skips its boundary. If a boundary occurs twice because the clocks go back, it starts two
+ * buckets for widths up to an hour, and only one for larger widths. A day can therefore have 23 or
+ * 25 hours.
  */
 export class Buckets {
   readonly #ms: number;
@@ -104,7 +118,7 @@ export class Buckets {
     this.#withinHours = this.#ms <= HOUR;
   }
 
-  /** About; days and months differ. */
+  /** The approximate bucket width in milliseconds. Days and months vary in length. */
   get widthMs(): number {
     return this.#ms;
   }

@@ -1,23 +1,33 @@
 import { randomEpoch, SteppingClock } from "./stepping_clock.ts";
 
-/** A wall-clock moment: Unix nanoseconds. `0n` means "not set", never 1970. */
+/** A wall-clock time in Unix nanoseconds. `0n` means "not set", never 1970. */
 export type Nanoseconds = bigint;
 
 export const NANOSECONDS_PER_MS = 1_000_000n;
 
-/** The two clocks of the broker. What runs uses `monotonic`; what is stored uses `wall`. */
+/**
+ * The broker's two clocks. Timeouts and durations use `monotonic`, and stored timestamps use
+ * `wall`.
+ */
 export interface Clock {
-  /** Milliseconds since an arbitrary start; never goes back, whatever NTP does. */
+  /**
+   * Returns milliseconds since an arbitrary start. The value never decreases, even if the system
+   * time is changed.
+   */
   monotonic(): number;
-  /** Unix nanoseconds; may step either way. */
+  /**
+   * Returns the time in Unix nanoseconds. It can jump forwards or backwards when the system time is
+   * changed.
+   */
   wall(): Nanoseconds;
-  /** See `withoutStep`. */
+  /** Runs `work` while no clock step is applied. Call it through `withoutStep`. */
   holdStill?<T>(work: () => Promise<T>): Promise<T>;
 }
 
 /**
- * Runs work that compares stored stamps with `wall()`: it begins when the stores have followed the last step,
- * and the next step waits for its end. Calls do not nest.
+ * Runs work that compares stored timestamps with `wall()`. The work starts after storage has been
+ * adjusted for the last clock step, and the next step waits until it ends. Calls must not be
+ * nested.
  */
 export function withoutStep<T>(clock: Clock, work: () => Promise<T>): Promise<T> {
   return clock.holdStill?.(work) ?? work();
@@ -29,27 +39,39 @@ export const systemClock = new SteppingClock({
   sinceBoot: () => Deno.osUptime() * 1_000,
 }, randomEpoch());
 
-/** A stamp as the system clock would give it after the steps since. Any other time stays as it is. */
+/**
+ * Corrects a timestamp for the clock steps that happened after it was taken. A time that did not
+ * come from this process's clock is returned unchanged.
+ */
 export function adjustForClockStep(stamp: Nanoseconds): Nanoseconds {
   return systemClock.adjustForClockStep(stamp);
 }
 
-/** A clock that goes back by less than a step puts no stamp into the future. */
+/**
+ * How far a timestamp may be ahead of the clock without counting as in the future. It covers small
+ * backward corrections of the clock.
+ */
 const LEEWAY: Nanoseconds = 5_000n * NANOSECONDS_PER_MS;
 
-/** Only an earlier run leaves such a stamp: its clock was ahead, or this run's is behind. */
+/**
+ * Returns true if a timestamp is in the future. That happens only when an earlier run's clock was
+ * ahead, or this run's clock is behind.
+ */
 export function isFromTheFuture(stamp: Nanoseconds, now: Nanoseconds): boolean {
   return adjustForClockStep(stamp) > adjustForClockStep(now) + LEEWAY;
 }
 
-/** How long ago a stamp was made. One from the future is at least as old as this run. */
+/**
+ * Returns the age of a timestamp, never negative. A timestamp in the future is treated as if it was
+ * taken when this process started.
+ */
 export function ageOf(stamp: Nanoseconds, now: Nanoseconds): Nanoseconds {
   const made = isFromTheFuture(stamp, now) ? systemClock.began ?? stamp : stamp;
   const age = adjustForClockStep(now) - adjustForClockStep(made);
   return age > 0n ? age : 0n;
 }
 
-/** Whole milliseconds of a wall moment, for headers and logs. */
+/** Converts a wall-clock time to whole milliseconds, for headers and logs. */
 export function toMilliseconds(at: Nanoseconds): number {
   return Number(at / NANOSECONDS_PER_MS);
 }

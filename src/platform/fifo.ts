@@ -1,7 +1,10 @@
-/** Removed places kept at the front before the list is moved up. */
+/** The minimum number of empty slots at the front before the array is compacted. */
 const COMPACT_AT = 1024;
 
-/** A first-in first-out list whose removals move an index, not the items. */
+/**
+ * A first-in, first-out queue. Removing an item advances an index and does not move the other
+ * items.
+ */
 export class Fifo<T> {
   #items: (T | undefined)[] = [];
   #head = 0;
@@ -14,7 +17,7 @@ export class Fifo<T> {
     this.#items.push(item);
   }
 
-  /** Puts items back at the front, in their order. */
+  /** Puts items back at the front of the queue, keeping their order. */
   unshift(items: readonly T[]): void {
     this.#items.splice(0, this.#head, ...items);
     this.#head = 0;
@@ -24,12 +27,12 @@ export class Fifo<T> {
     return this.#items[this.#head];
   }
 
-  /** The item pushed last. */
+  /** Returns the item at the back of the queue, or undefined if the queue is empty. */
   last(): T | undefined {
     return this.length === 0 ? undefined : this.#items[this.#items.length - 1];
   }
 
-  /** The item `place` behind the first. */
+  /** Returns the item at index `place`, where 0 is the front of the queue. */
   at(place: number): T | undefined {
     return this.#items[this.#head + place];
   }

@@ -1,19 +1,25 @@
-/** Files that operators name, and files that are whole or not there, also after a power cut. */
+/**
+ * Reads files that the operator names, and replaces files atomically so that they survive a power
+ * cut.
+ */
 import { dirname, resolve } from "node:path/posix";
 
-/** Largest file that is read whole: half a million users of a password file, or any configuration. */
+/**
+ * The maximum size of a file that is read into memory. It is enough for a password file with half a
+ * million users.
+ */
 export const LARGEST_NAMED_FILE_BYTES = 64 * 1024 * 1024;
 
-/** What a shell puts in place of `<(command)`; whoever writes there was started with it. */
+/** Matches the path that a shell substitutes for `<(command)`. Such a pipe already has a writer. */
 const SHELL_PIPE = /^\/dev\/fd\/\d+$/;
 
 /**
- * Reads a file that an operator named. Whatever is no file is refused before it is opened: a FIFO would
- * wait for a writer that may never come, and a device has no end.
+ * Reads a file that the operator named. Anything other than a regular file is refused before it is
+ * opened, because a FIFO could block for ever and a device has no end.
  *
- * @param pipes takes what a shell pipes into a command too: `/dev/stdin`, and the path of a `<(command)`.
- * Such a thing is read once, so not by what reads again on a signal
- * @throws whatever the system says, or InvalidData with the reason
+ * @param pipes also accepts `/dev/stdin` and the path of a `<(command)`. These can be read only
+ *   once, so do not set it for a file that a reload reads again
+ * @throws the operating system's error, or InvalidData with the reason
  */
 export function readNamedFile(path: string, pipes = false): Uint8Array<ArrayBuffer> {
   if (pipes && path === "/dev/stdin") return readToEnd(Deno.stdin);
@@ -34,7 +40,10 @@ function kindOf(info: Deno.FileInfo): string {
   return info.isSocket ? "a socket" : "a device";
 }
 
-/** A file may have grown since its size was asked, and a pipe has none. */
+/**
+ * Reads to the end and enforces the size limit, since a file may have grown after `stat` and a pipe
+ * has no size.
+ */
 function readToEnd(source: { readSync(into: Uint8Array): number | null }): Uint8Array<ArrayBuffer> {
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -55,19 +64,20 @@ function readToEnd(source: { readSync(into: Uint8Array): number | null }): Uint8
   return bytes;
 }
 
-/** Forces a directory's entries to the disk: a rename or a removal in it has then happened. */
+/** Calls fsync on a directory, which makes renames and removals in it durable. */
 export function syncDirectory(path: string): void {
   using directory = Deno.openSync(path, { read: true });
   directory.syncSync();
 }
 
 /**
- * Puts `bytes` under `path` in one step: written beside it, synced, renamed over whatever was there, and
- * the directory synced. On failure `path` is as it was and nothing is left beside it.
+ * Replaces a file atomically: writes a temporary file beside it, syncs that, renames it to `path`
+ * and syncs the directory. If writing or renaming fails, `path` is unchanged and the temporary file
+ * is removed.
  *
- * @param mode permission bits of the new file; those of the process's mask are taken off
- * @param prepare done to the file beside it, whose path it is given, before the file is in place
- * @throws whatever the system says
+ * @param mode the permission bits of the new file, before the umask is applied
+ * @param prepare called with the path of the temporary file before the rename
+ * @throws the operating system's error
  */
 export function replaceFile(
   path: string,
@@ -76,7 +86,8 @@ export function replaceFile(
   prepare: (beside: string) => void = () => {},
 ): void {
   const beside = `${path}.${Deno.pid}.tmp`;
-  // In a container every run has the same process id, also the one that was killed here.
+  // In a container every run has the same process id, so a killed run may have left this file
+  // behind.
   removeIfThere(beside);
   const file = Deno.openSync(beside, { write: true, createNew: true, mode });
   try {
@@ -105,19 +116,19 @@ export function removeIfThere(path: string): void {
   }
 }
 
-/** As many as Linux follows. */
+/** The maximum number of symbolic links to follow, which is the same as in Linux. */
 const MOST_LINKS = 40;
 
 /**
- * The file that `path` names, behind symbolic links; it need not be there yet. SQLite keeps a database's
- * log beside that file, so the lock belongs there too.
+ * Follows symbolic links and returns the final path, which need not exist yet. SQLite keeps its
+ * write-ahead log beside that path, so the lock file belongs there too.
  */
 export function behindLinks(path: string): string {
   for (let links = 0; links < MOST_LINKS; links++) {
     try {
       path = resolve(Deno.realPathSync(dirname(path)), Deno.readLinkSync(path));
     } catch {
-      // It is no link, or it cannot be looked at, which whoever opens it is told.
+      // The path is not a link or is not accessible. Opening it will report any error.
       break;
     }
   }

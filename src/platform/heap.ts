@@ -1,10 +1,13 @@
-/** What a heap holds knows its place, so that it can be taken out without a search. */
+/** An item of a heap. It stores its own index, so that it can be removed without a search. */
 export interface HeapItem {
-  /** -1 while it is in no heap. */
+  /** The item's index in the heap, or -1 if it is not in a heap. */
   heapIndex: number;
 }
 
-/** A binary heap: the first item at once, any item in or out in logarithmic time. */
+/**
+ * A binary heap. Reading the first item takes constant time; adding or removing any item takes
+ * logarithmic time.
+ */
 export class Heap<T extends HeapItem> {
   #items: T[] = [];
 
@@ -18,7 +21,7 @@ export class Heap<T extends HeapItem> {
     this.#place(item, this.#items.length);
   }
 
-  /** Does nothing for an item that is in no heap. */
+  /** Removes an item. It does nothing if the item is not in a heap. */
   remove(item: T): void {
     const at = item.heapIndex;
     if (at < 0) return;
@@ -32,7 +35,10 @@ export class Heap<T extends HeapItem> {
     this.#items = [];
   }
 
-  /** Moves the free place `at` up or down to where `item` belongs. */
+  /**
+   * Stores `item`, starting at the empty index `at` and sifting up or down until the heap is in
+   * order.
+   */
   #place(item: T, at: number): void {
     const items = this.#items;
     while (at > 0 && this.before(item, items[at - 1 >> 1])) {

@@ -1,23 +1,29 @@
-/** Makes identifiers. Injected, so that tests can name what the broker will mint. */
+/**
+ * Generates identifiers. It is injected so that tests can predict the ids that the broker creates.
+ */
 export interface Ids {
-  /** A Message ID: UUIDv7 (RFC 9562 5.7), lower case, 36 characters. */
+  /** Returns a new message id: a UUIDv7 (RFC 9562, section 5.7) of 36 lower-case characters. */
   messageId(): string;
-  /** `bytes` random bytes, 4,096 at most, as lower-case hexadecimal. */
+  /** Returns `bytes` random bytes, at most 4,096, as lower-case hexadecimal. */
   token(bytes: number): string;
 }
 
 const DIGITS = Array.from("0123456789abcdef", (digit) => digit.charCodeAt(0));
-/** Where the pairs of random digits stand in a UUID. */
+/** The positions of the pairs of random hexadecimal digits in a UUID string. */
 const RANDOM_PAIRS = [14, 16, 19, 21, 24, 26, 28, 30, 32, 34];
 const VERSION_AT = 14, VARIANT_AT = 19;
 const POOL_BYTES = 4096;
 
-/** UUIDv7 from one pool of random bytes, refilled as it runs out; the time part once a millisecond. */
+/**
+ * Creates an id generator. For speed, it takes random bytes from a pool that it refills, and
+ * formats the time part once per millisecond.
+ */
 export function randomIds(nowMs: () => number = Date.now): Ids {
   const pool = new Uint8Array(POOL_BYTES);
   let used = POOL_BYTES;
   let timeMs = -1;
-  // An id that is joined from pieces is a tree of strings, which its first reader has to flatten.
+  // Ids are built from character codes, because V8 stores a concatenated string as a tree that must
+  // be flattened when it is first read.
   const codes = Array.from({ length: 36 }, () => "-".charCodeAt(0));
 
   function take(count: number): number {

@@ -1,29 +1,32 @@
 import { TurnoverMap } from "./turnover_map.ts";
 
-/** Called once, with what is to be done when everything before it has been. */
+/**
+ * A reserved position in the order. Call it once, with the work to run after all earlier entries
+ * have run.
+ */
 export type OrderSlot = (work: () => void) => void;
 
 interface OrderedEntry<Key> {
   readonly keys: readonly Key[];
-  /** Entries directly before it that are not done. */
+  /** The number of direct predecessors that have not run yet. */
   before: number;
   readonly followers: OrderedEntry<Key>[];
   work: (() => void) | undefined;
 }
 
 /**
- * Tells in order what settles out of order. Whatever shares a key is done in the order in which it
- * entered; a key under which nothing waits costs nothing.
+ * Runs callbacks in order although they become ready out of order. Entries that share a key run in
+ * the order in which they were entered. A key with no waiting entry uses no memory.
  */
 export class InOrder<Key> {
   readonly #last = new TurnoverMap<Key, OrderedEntry<Key>>();
 
-  /** Nothing waits under `key`. */
+  /** Returns true if no entry is waiting under `key`. */
   idle(key: Key): boolean {
     return !this.#last.has(key);
   }
 
-  /** Takes the last place under each of `keys`, which differ. */
+  /** Reserves the last position under each of `keys`, which must be distinct. */
   enter(...keys: readonly Key[]): OrderSlot {
     const entry: OrderedEntry<Key> = { keys, before: 0, followers: [], work: undefined };
     for (const key of keys) {
@@ -39,7 +42,10 @@ export class InOrder<Key> {
     };
   }
 
-  /** Work that throws holds up nothing behind it: the error is passed on at the end. */
+  /**
+   * Runs an entry and all successors that are ready. An exception does not stop them; the first one
+   * is rethrown at the end.
+   */
   #run(first: OrderedEntry<Key>): void {
     const due = [first];
     let failure: { readonly error: unknown } | undefined;

@@ -1,16 +1,16 @@
 import inspector from "node:inspector";
 
-const LOOK_EVERY_MS = 5;
-const LOOK_FOR_MS = 1_000;
+const CHECK_EVERY_MS = 5;
+const CHECK_FOR_MS = 1_000;
 
 /**
- * Closes the debugger port that this runtime opens on SIGUSR1 whatever the program does: right after
- * the signal, and for a second more. Needs the permission `sys`; without it the port cannot be closed,
- * and `onUnable` hears why.
+ * Closes the debugger port that Deno always opens on SIGUSR1. It checks at once and keeps checking
+ * for one second. It needs the `sys` permission; without that, the port stays open and `onUnable`
+ * is called with the reason.
  */
 export function keepInspectorClosed(onClosed: () => void, onUnable: (why: string) => void): void {
-  const until = performance.now() + LOOK_FOR_MS;
-  const look = () => {
+  const until = performance.now() + CHECK_FOR_MS;
+  const check = () => {
     try {
       if (inspector.url() !== undefined) {
         inspector.close();
@@ -20,7 +20,7 @@ export function keepInspectorClosed(onClosed: () => void, onUnable: (why: string
       onUnable(error instanceof Error ? error.message : String(error));
       return;
     }
-    if (performance.now() < until) setTimeout(look, LOOK_EVERY_MS);
+    if (performance.now() < until) setTimeout(check, CHECK_EVERY_MS);
   };
-  look();
+  check();
 }

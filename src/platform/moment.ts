@@ -5,14 +5,17 @@ const MOMENT = new RegExp(
     "(?:[Zz]|([+-])(\\d\\d):(\\d\\d))$",
 );
 
-/** An RFC 3339 moment; digits of a second past the ninth are cut off. */
+/**
+ * Parses an RFC 3339 timestamp, or returns undefined if it is invalid. Digits beyond nanoseconds
+ * are dropped.
+ */
 export function readMoment(text: string): Nanoseconds | undefined {
   const match = MOMENT.exec(text);
   if (match === null) return undefined;
   const [, date, time, fraction = "", sign, hours, minutes] = match;
   const written = `${date}T${time}.000Z`;
   const ms = Date.parse(written);
-  // Dates that do not exist come back as another day, or not at all.
+  // `Date.parse` turns a date that does not exist into another day, or into NaN.
   if (Number.isNaN(ms) || new Date(ms).toISOString() !== written) return undefined;
   const nanoseconds = fromMilliseconds(ms) + BigInt(fraction.slice(0, 9).padEnd(9, "0"));
   if (sign === undefined) return nanoseconds;

@@ -1,9 +1,12 @@
 import type { Clock } from "./clock.ts";
 
-/** How long work in the background may hold the event loop before others have a turn. */
+/** How long background work may run before it yields to the event loop. */
 const STRETCH_MS = 4;
 
-/** Divides long work into stretches: `await pace.yieldIfDue()` between its steps. */
+/**
+ * Keeps long-running work from blocking the event loop. Call `await pace.yieldIfDue()` between its
+ * steps.
+ */
 export class Pace {
   #began: number;
 
@@ -11,7 +14,10 @@ export class Pace {
     this.#began = clock.monotonic();
   }
 
-  /** Resolves at once within a stretch, and in a later turn of the loop after one. */
+  /**
+   * Returns undefined if the time slice is not used up. Otherwise returns a promise that resolves
+   * in a later event-loop turn.
+   */
   yieldIfDue(): Promise<void> | undefined {
     if (this.clock.monotonic() - this.#began < this.stretchMs) return undefined;
     return new Promise((resolve) =>

@@ -1,7 +1,7 @@
 /** The work that began between two calls of `PendingWork.finished`. */
 class Batch {
   #unfinished = 0;
-  /** Called when the last of it has finished. */
+  /** Called when all work of this batch has finished. */
   onFinished: (() => void) | undefined;
 
   get empty(): boolean {
@@ -26,7 +26,9 @@ export class PendingWork {
   /** Resolves when all earlier batches have finished; undefined once they have. */
   #earlier: Promise<void> | undefined;
 
-  /** Tracks `work` until it resolves or rejects. `failed` is told of a rejection. */
+  /**
+   * Tracks `work` until it resolves or rejects. If it rejects, `failed` is called with the error.
+   */
   add(work: Promise<unknown>, failed: (error: unknown) => void): void {
     const batch = this.#current;
     batch.add();

@@ -1,4 +1,4 @@
-/** How the broker retries work that storage refused. */
+/** Helpers for retrying a failed storage operation after a delay. */
 import type { Log, LogFields } from "./log.ts";
 import type { Timer, Timers } from "./timers.ts";
 

@@ -1,8 +1,14 @@
-/** Runs asynchronous work one after another, in the order of the calls. A failure stops nothing behind it. */
+/**
+ * Runs asynchronous tasks one at a time, in the order of the calls. A failed task does not stop the
+ * later ones.
+ */
 export class Serial {
   #last: Promise<void> | undefined;
 
-  /** Where nothing is under way, `work` begins before this returns. */
+  /**
+   * Queues `work` and returns its result. If no task is running, `work` starts before this method
+   * returns.
+   */
   run<T>(work: () => T | Promise<T>): Promise<T> {
     const before = this.#last;
     const { promise: mine, resolve } = Promise.withResolvers<void>();
@@ -20,7 +26,7 @@ export class Serial {
     return this.#last === undefined;
   }
 
-  /** Resolves when all work so far has ended, well or not. */
+  /** Resolves when all tasks queued so far have finished or failed. */
   ended(): Promise<void> {
     return this.#last ?? Promise.resolve();
   }

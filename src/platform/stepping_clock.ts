@@ -1,29 +1,42 @@
 /**
- * The wall clock of a machine whose time may be set while the broker runs.
+ * A wall clock that handles steps, which are sudden changes of the system time while the broker
+ * runs.
  *
- * An era is the time between two steps. The clock has milliseconds only, so the six digits of a stamp below
- * them carry the number of its era. That tells a stamp from before a step from one after it and from those
- * of other runs, wherever a copy of it lies, and a stamp that is put right twice moves once.
+ * An epoch is the period between two steps. The clock has only millisecond precision, so the six
+ * lower digits of a nanosecond timestamp hold its epoch number. Any copy of a timestamp thus shows
+ * whether it was taken before a step, after it, or in another run, and correcting a timestamp twice
+ * moves it only once.
  */
 
 const MS = 1_000_000n;
 
-/** A smaller change is taken as it comes. */
+/**
+ * The smallest change of the system time that counts as a step. Smaller changes need no correction.
+ */
 const LEAST_STEP_MS = 1_000;
 
-/** The time since boot has whole seconds, so two readings of it may be this far off. */
+/**
+ * The possible error between two readings of the uptime, which has a precision of whole seconds.
+ */
 const BOOT_TIME_ERROR_MS = 2_000;
 
-/** A reading that took longer was interrupted, and would look like a step. */
+/**
+ * A clock reading that takes longer than this is repeated, because the delay could be mistaken for
+ * a step.
+ */
 const LONGEST_READING_MS = 100;
 
 /**
- * A step reaches back this many times its size. Two seconds after a month are drift: the month's stamps were
- * right when they were made, and rewriting them would cost the whole database.
+ * A step corrects only timestamps whose age is at most this many times the step's size. A step of
+ * two seconds after a month is drift: the older timestamps were right, and correcting them would
+ * rewrite the whole database.
  */
 const REACH = 1_000;
 
-/** The stamps of the eras `firstEpoch` to `epoch`, from `from` on, move `by` nanoseconds and into the next era. */
+/**
+ * One step of the clock. Timestamps of the epochs `firstEpoch` to `epoch` that are not before
+ * `from` are moved by `by` nanoseconds and get the next epoch number.
+ */
 export interface ClockStep {
   readonly firstEpoch: bigint;
   readonly epoch: bigint;
@@ -31,11 +44,11 @@ export interface ClockStep {
   readonly by: bigint;
 }
 
-/** In milliseconds. */
+/** The system's time sources. All of them return milliseconds. */
 export interface TimeSources {
   monotonic(): number;
   wall(): number;
-  /** Unlike `monotonic`, it goes on while the machine sleeps. */
+  /** Returns the uptime. Unlike `monotonic`, it keeps counting while the machine is suspended. */
   sinceBoot(): number;
 }
 
@@ -43,7 +56,10 @@ export function epochOf(stamp: bigint): bigint {
   return stamp % MS;
 }
 
-/** Never 0, which stamps without an era have; half of the numbers are left for the steps of a run. */
+/**
+ * Returns a random first epoch number for this run. It is never 0, which marks timestamps without
+ * an epoch, and it leaves half of the range for later steps.
+ */
 export function randomEpoch(): bigint {
   return BigInt(1 + Math.floor(Math.random() * 500_000));
 }
@@ -51,12 +67,12 @@ export function randomEpoch(): bigint {
 export class SteppingClock {
   readonly #steps: ClockStep[] = [];
   #follower: ((step: ClockStep) => Promise<void>) | undefined;
-  /** Until the follower is done with a step. */
+  /** Set while a step is being applied. It resolves when the `follow` callback has finished. */
   #stepping: Promise<void> | undefined;
   readonly #holders = new Set<Promise<unknown>>();
-  /** What the system's time has jumped and this clock has not yet. */
+  /** The part of the system time's jumps that this clock has not applied yet, in milliseconds. */
   #pendingMs = 0;
-  /** How far the wall time and the time since boot are ahead of the monotonic one. */
+  /** The offsets of the wall time and the uptime from the monotonic time, in milliseconds. */
   #ahead: { wall: number; boot: number } | undefined;
   #lastMs = NaN;
   #last = 0n;
@@ -67,27 +83,36 @@ export class SteppingClock {
     this.#epoch = firstEpoch;
   }
 
-  /** No stamp of this run is earlier. Undefined until `watch`. */
+  /** A lower limit for all timestamps of this run. It is undefined until `watch` is called. */
   get began(): bigint | undefined {
     return this.#began;
   }
 
   readonly monotonic = (): number => this.sources.monotonic();
 
-  /** A batch of publishes shares one BigInt. */
+  /**
+   * Returns the current time in nanoseconds. The value is cached per millisecond, so a batch of
+   * publishes shares one BigInt.
+   */
   readonly wall = (): bigint => {
     if (this.sources.wall() !== this.#lastMs) this.#read();
     return this.#last;
   };
 
-  /** From now on, a jump of the system's time is held back until a follower takes it. */
+  /**
+   * Starts detecting jumps of the system time. A jump is not applied until a callback has been
+   * registered with `follow`.
+   */
   watch(): void {
     const { wall, monotonic } = this.#reading();
     this.#ahead = { wall: wall - monotonic, boot: this.sources.sinceBoot() - monotonic };
     this.#began = BigInt(wall - LEAST_STEP_MS) * MS;
   }
 
-  /** `follower` is called in the turn of each step, one at a time, and does not reject. */
+  /**
+   * Registers the callback that adjusts stored timestamps. It is called synchronously with each
+   * step, one step at a time, and must not reject.
+   */
   follow(follower: (step: ClockStep) => Promise<void>): void {
     this.#follower = follower;
     this.#read();
@@ -133,7 +158,10 @@ export class SteppingClock {
     this.#stepping ??= this.#step(this.#follower).finally(() => this.#stepping = undefined);
   }
 
-  /** By how much the time was set since the last reading. Time that the machine slept has really passed. */
+  /**
+   * Returns by how many milliseconds the system time was changed since the last reading. Time spent
+   * in suspend has really passed and does not count.
+   */
   #jump(wall: number, monotonic: number): number {
     const ahead = this.#ahead;
     if (ahead === undefined) return 0;

@@ -2,12 +2,16 @@ import { systemClock } from "./clock.ts";
 import { Pace } from "./pace.ts";
 
 /**
- * Long work, written once for a command that may block and a broker that may not. It yields wherever
- * it can be interrupted, and yields a promise to wait for it.
+ * Long-running work written as a generator, so that a command can run it at once and the broker can
+ * run it in time slices. The generator yields wherever it may be interrupted, and yields a promise
+ * to wait for it.
  */
 export type Steps<T> = Generator<Promise<unknown> | void, T, void>;
 
-/** Runs work that waits for nothing to its end, in this turn. */
+/**
+ * Runs the work synchronously to its end.
+ * @throws TypeError if the work yields a promise
+ */
 export function atOnce<T>(steps: Steps<T>): T {
   for (;;) {
     const step = steps.next();
@@ -16,7 +20,7 @@ export function atOnce<T>(steps: Steps<T>): T {
   }
 }
 
-/** Runs work a few milliseconds at a time; clients are served in between. */
+/** Runs the work a few milliseconds at a time, so that clients are served in between. */
 export async function inSlices<T>(steps: Steps<T>): Promise<T> {
   const pace = new Pace(systemClock);
   for (;;) {

@@ -1,22 +1,22 @@
 import type { Clock } from "./clock.ts";
 import { Heap } from "./heap.ts";
 
-/** The longest delay a native timer takes; a longer one would fire at once. */
+/** The longest delay that `setTimeout` supports. A longer one would fire immediately. */
 const LONGEST_NATIVE_DELAY_MS = 2 ** 31 - 1;
 
-/** One armed timer. `cancel` after it fired is a no-op. */
+/** A scheduled timer. Calling `cancel` after it has fired does nothing. */
 export interface Timer {
   cancel(): void;
 }
 
 /**
- * Every deadline of the broker, in one heap on the monotonic clock, over one native timer: delays of
- * months are legal, and a step of the wall clock moves nothing.
+ * The broker's timers. They use the monotonic clock, so changes of the system time do not affect
+ * them, and delays of months are allowed. All of them share one heap and one native timer.
  */
 export interface Timers {
   /** Runs `fire` once, `delayMs` from now (rounded up to whole milliseconds; negative counts as 0). */
   after(delayMs: number, fire: () => void): Timer;
-  /** Cancels everything; later calls of `after` arm nothing. */
+  /** Cancels all timers. Timers that are created afterwards never fire. */
   stop(): void;
 }
 
@@ -35,7 +35,9 @@ class HeapEntry implements Timer {
 }
 
 export class HeapTimers implements Timers {
-  /** Timers that have fired since the start, and the sum of how late they were. */
+  /**
+   * The number of timers that have fired since the start, and their total delay in milliseconds.
+   */
   fired = 0;
   lateMs = 0;
   readonly #heap = new Heap<HeapEntry>((a, b) =>
@@ -46,7 +48,10 @@ export class HeapTimers implements Timers {
   #nativeDue = Infinity;
   #stopped = false;
 
-  /** `onError` hears of a callback that threw: one faulty timer must not stop the others. */
+  /**
+   * `onError` receives any exception that a timer's callback throws, so that the other timers still
+   * run.
+   */
   constructor(
     private readonly clock: Clock,
     private readonly onError: (error: unknown) => void,
@@ -73,7 +78,9 @@ export class HeapTimers implements Timers {
     if (this.#heap.first === undefined) this.#disarm();
   }
 
-  /** Fires what is due. Called by the native timer; tests with a manual clock call it themselves. */
+  /**
+   * Runs all timers that are due. The native timer calls it, and so do tests with a manual clock.
+   */
   runDue(): void {
     const now = this.clock.monotonic();
     while (this.#heap.first !== undefined && this.#heap.first.due <= now) {

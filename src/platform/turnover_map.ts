@@ -1,12 +1,14 @@
-/** Removals, beside twice the size, after which the entries move. */
+/** The entries are copied to a new Map after this many removals plus twice the map's size. */
 const FEWEST_REMOVALS = 64;
 
 /**
- * A Map for entries that come and go with every message. Do not `set` while iterating.
+ * A Map for entries that are added and removed with every message. Do not call `set` while
+ * iterating.
  *
- * A Map of V8 that is used so keeps changing its table, and each table points to the next. Once one of them
- * is old, all later ones survive the young collections with whatever they held, and each collection takes
- * milliseconds. Moving the entries to a new Map now and then ends that chain.
+ * Under such use a V8 Map keeps replacing its hash table, and each table points to the next. Once
+ * one table is in the old generation, all later ones and their contents survive minor garbage
+ * collections, which then take milliseconds each. Copying the entries to a new Map from time to
+ * time breaks that chain.
  */
 export class TurnoverMap<Key, Value> {
   #map: Map<Key, Value> | undefined;

@@ -21,7 +21,7 @@ const DIRECTORY_NAME = 0xa4;
 const IP_ADDRESS = 0x87;
 const KEY_CERT_SIGN = 0x04;
 
-/** Object identifiers are written as the hexadecimal form of their DER content. */
+/** The object identifiers of the known certificate extensions, as DER content in hexadecimal. */
 const EXTENSION = {
   subjectKeyIdentifier: "551d0e",
   keyUsage: "551d0f",
@@ -40,7 +40,7 @@ const PEM = /-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----/g;
 /** The entries of a subjectAltName or of a name constraint. */
 export interface Names {
   readonly dns: readonly string[];
-  /** In a name constraint each address is followed by its mask. */
+  /** The IP addresses. In a name constraint, each address is followed by its network mask. */
   readonly addresses: readonly Buffer[];
   readonly hasDirectoryName: boolean;
 }
@@ -48,32 +48,44 @@ export interface Names {
 export class Certificate {
   readonly der: Buffer;
   readonly version: number;
-  /** The issuer's signature covers these bytes. */
+  /** The part of the certificate that the issuer's signature covers. */
   readonly signed: Buffer;
   readonly signature: Buffer;
   /** The object identifier of the signature algorithm, and the DER of its parameters. */
   readonly algorithm: { readonly id: string; readonly parameters: Buffer };
   readonly issuer: Buffer;
   readonly subject: Buffer;
-  /** These two are milliseconds since 1970. */
+  /** The start and the end of the validity period, in milliseconds since 1970. */
   readonly notBefore: number;
   readonly notAfter: number;
-  /** A SubjectPublicKeyInfo in DER. */
+  /** The public key, as a SubjectPublicKeyInfo in DER. */
   readonly publicKey: Buffer;
-  /** It is undefined without basicConstraints. */
+  /**
+   * The CA flag of the basicConstraints extension, or undefined if the certificate lacks that
+   * extension.
+   */
   readonly isAuthority: boolean | undefined;
-  /** At most this many authorities may follow this one in a chain. */
+  /** The maximum number of intermediate authorities that may follow this one in a chain. */
   readonly pathLength: number = Infinity;
-  /** It is undefined without keyUsage. */
+  /**
+   * The keyCertSign bit of the keyUsage extension, or undefined if the certificate lacks that
+   * extension.
+   */
   readonly maySignCertificates: boolean | undefined;
-  /** The object identifiers of extendedKeyUsage. Without it every purpose is allowed. */
+  /**
+   * The object identifiers in the extendedKeyUsage extension. Undefined means that every purpose is
+   * allowed.
+   */
   readonly purposes: readonly string[] | undefined;
   readonly names: Names;
   readonly permitted: Names;
   readonly excluded: Names;
   readonly hasUnknownCriticalExtension: boolean = false;
 
-  /** @throws NotDer */
+  /**
+   * Parses a certificate in DER.
+   * @throws NotDer if it is malformed
+   */
   constructor(bytes: Uint8Array) {
     const der = this.der = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     const [whole, ...trailing] = valuesIn(der, { tag: SEQUENCE, from: 0, to: der.length });
@@ -86,8 +98,9 @@ export class Certificate {
     expect(serial, INTEGER);
     const bits = this.#content(signature, BIT_STRING);
 
-    // Anybody can change the bytes that the signature does not cover, and the runtime skips the
-    // handshake's signature for a certificate that it cannot parse. So they have one allowed form.
+    // Require the canonical encoding for the bytes that the signature does not cover. Anyone can
+    // change them, and Deno skips the handshake signature check for a certificate that it cannot
+    // parse.
     const isCanonical = trailing.length === 0 && extra.length === 0 && bits[0] === 0 &&
       der.length === encodedLength(whole) && signed.to - whole.from === encodedLength(signed) &&
       algorithm.to - signed.to === encodedLength(algorithm) &&
@@ -184,7 +197,7 @@ export class Certificate {
   }
 }
 
-/** Returns undefined for bytes that are not a certificate. */
+/** Parses a certificate in DER. Returns undefined if the bytes are not a valid certificate. */
 export function readCertificate(der: Uint8Array): Certificate | undefined {
   try {
     return new Certificate(der);
@@ -194,14 +207,16 @@ export function readCertificate(der: Uint8Array): Certificate | undefined {
   }
 }
 
-/** Reads a bundle of authorities. An entry that cannot be read is not trusted, and the others are. */
+/** Parses the certificates of a PEM bundle. An entry that cannot be parsed is skipped. */
 export function certificatesIn(pem: string): Certificate[] {
   return [...pem.matchAll(PEM)].flatMap(([, text]) =>
     readCertificate(Buffer.from(text, "base64")) ?? []
   );
 }
 
-/** The size of a value with its tag and the shortest form of its length. */
+/**
+ * Returns the encoded size of a DER value, including its tag and the shortest form of its length.
+ */
 function encodedLength({ from, to }: DerValue): number {
   const length = to - from;
   return length + (length < 0x80 ? 2 : length < 0x100 ? 3 : length < 0x10000 ? 4 : 5);

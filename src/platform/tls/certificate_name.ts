@@ -1,7 +1,7 @@
 /**
- * Who a client certificate names: its Common Name, else its first DNS name, read from the
- * certificate's own bytes, because text renderings of these fields can be made to say something else.
- * Decides nothing about whether the certificate is to be believed.
+ * Extracts the user name from a client certificate: its Common Name, or else its first DNS name. It
+ * parses the DER itself, because a crafted name can make the text form of these fields misleading.
+ * It does not verify the certificate.
  */
 import { type DerValue, expect, NotDer, SEQUENCE, valuesIn } from "./der.ts";
 
@@ -15,22 +15,22 @@ const TELETEX_STRING = 0x14;
 const IA5_STRING = 0x16;
 const UNIVERSAL_STRING = 0x1c;
 const BMP_STRING = 0x1e;
-/** `[0] version` and `[3] extensions` of a TBSCertificate. */
+/** The DER tags of the `version` and `extensions` fields of a TBSCertificate. */
 const VERSION = 0xa0;
 const EXTENSIONS = 0xa3;
-/** `[2] dNSName` of a GeneralName. */
+/** The DER tag of the `dNSName` choice of a GeneralName. */
 const DNS_NAME = 0x82;
 
-/** 2.5.4.3 */
+/** The object identifier 2.5.4.3 (commonName), as DER bytes. */
 const COMMON_NAME = "55 04 03";
-/** 2.5.29.17 */
+/** The object identifier 2.5.29.17 (subjectAltName), as DER bytes. */
 const SUBJECT_ALT_NAME = "55 1d 11";
 
 /**
- * The name, verbatim; undefined when there is neither a Common Name nor a DNS name, or the bytes are no
- * certificate. Of several Common Names the first counts.
+ * Returns the certificate's first Common Name, or else its first DNS name, exactly as written.
+ * Returns undefined if it has neither or cannot be parsed.
  *
- * @param der one certificate, as `getPeerCertificate().raw` gives it
+ * @param der one certificate, as in `getPeerCertificate().raw`
  */
 export function certificateName(der: Uint8Array): string | undefined {
   try {
@@ -41,7 +41,7 @@ export function certificateName(der: Uint8Array): string | undefined {
   }
 }
 
-/** All Common Names of a certificate. The list is empty if they cannot be read. */
+/** Returns all Common Names of a certificate, or an empty list if they cannot be read. */
 export function commonNames(der: Uint8Array): string[] {
   try {
     return [...new SubjectReader(der).commonNames()];
@@ -136,7 +136,7 @@ function latin1(bytes: Uint8Array): string {
   return text;
 }
 
-/** Characters of two or four bytes each, the highest first. */
+/** Decodes a string of big-endian characters that have two or four bytes each. */
 function wide(bytes: Uint8Array, size: 2 | 4): string {
   if (bytes.length % size !== 0) throw new NotDer();
   let text = "";

@@ -12,7 +12,7 @@ import { type Certificate, certificatesIn } from "./certificate.ts";
 import { HandshakeRecorder } from "./key_proof.ts";
 import { peerChain, verifyChain } from "./verifier.ts";
 
-/** Systems keep their authorities in one of these files. */
+/** The paths at which operating systems keep their bundle of CA certificates. */
 const SYSTEM_AUTHORITIES = [
   "/etc/ssl/certs/ca-certificates.crt",
   "/etc/pki/tls/certs/ca-bundle.crt",
@@ -23,27 +23,39 @@ const SYSTEM_AUTHORITIES = [
 export interface TlsClientOptions {
   readonly host: string;
   readonly port: number;
-  /** `chain` accepts a certificate for any host. `nothing` only encrypts. */
+  /**
+   * What to verify: `host` checks the chain and the host name, `chain` accepts any host name, and
+   * `nothing` only encrypts.
+   */
   readonly verify: "host" | "chain" | "nothing";
-  /** These three are PEM. Without `ca` the system's authorities are trusted. */
+  /** `ca`, `cert` and `key` are PEM texts. Without `ca`, the system's authorities are trusted. */
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
-  /** It ends the attempt, and later the connection. */
+  /**
+   * Aborting this signal cancels the connection attempt, or closes the connection if it is already
+   * open.
+   */
   readonly signal: AbortSignal;
-  /** The protocol's own request for TLS, if it has one. It runs on each new TCP connection. */
+  /**
+   * Sends the protocol's request to start TLS, if it has one. It is called on each new TCP
+   * connection.
+   */
   readonly startTls?: (socket: Socket) => Promise<void>;
   readonly log?: Log;
 }
 
-/** The server's certificate was refused. */
+/** Thrown when the server's certificate fails verification. */
 export class UntrustedCertificate extends Error {
   constructor(fault: string) {
     super(`the peer's certificate ${fault}`);
   }
 }
 
-/** Whether a server with a version 1 certificate has proved its key. Servers come from the configuration. */
+/**
+ * Records for each server with a version 1 certificate whether it has proved that it holds its key.
+ * The map stays small, because only configured servers are in it.
+ */
 const hasProvedKey = new Map<string, boolean>();
 
 /**
@@ -60,13 +72,19 @@ export async function connectTls(options: TlsClientOptions): Promise<TLSSocket> 
   return await connectWithKeyProof(options);
 }
 
-/** The system's bundle in PEM. Without one, the authorities that come with the runtime are used. */
+/**
+ * Returns the system's CA certificates in PEM, or those built into Deno if the system has no
+ * bundle.
+ */
 export function systemAuthorities(): string {
   const file = SYSTEM_AUTHORITIES.find((each) => existsSync(each));
   return file === undefined ? rootCertificates.join("\n") : Deno.readTextFileSync(file);
 }
 
-/** Connects without TLS. `signal` ends the attempt, and later the connection. */
+/**
+ * Connects without TLS. Aborting `signal` cancels the attempt, or closes the connection if it is
+ * already open.
+ */
 export async function connectTcp(host: string, port: number, signal: AbortSignal): Promise<Socket> {
   signal.throwIfAborted();
   const socket = closedBy(signal, connectSocket({ host, port }));
@@ -94,7 +112,10 @@ async function connectWithKeyProof(options: TlsClientOptions): Promise<TLSSocket
   return socket;
 }
 
-/** A server that speaks only TLS 1.3 stays usable, unless it has spoken TLS 1.2 before. */
+/**
+ * Connects to a server with a version 1 certificate that supports only TLS 1.3, where its key
+ * cannot be checked. The server is refused if it has proved its key over TLS 1.2 before.
+ */
 async function connectWithoutKeyProof(
   server: string,
   options: TlsClientOptions,
@@ -131,14 +152,15 @@ async function handshake(
   more: ConnectionOptions = {},
 ): Promise<TLSSocket> {
   const servername = isIP(host) ? undefined : host;
-  // The runtime's refusals depend on the environment and give no reason, so `verified` refuses instead.
+  // Turn off Deno's own rejection, which depends on environment variables and gives no reason.
+  // `verified` rejects the certificate instead.
   const unchecked = { rejectUnauthorized: false, checkServerIdentity: () => undefined };
   const socket = connect({ socket: below, host, servername, ca, cert, key, ...unchecked, ...more });
   await once(closedBy(signal, socket), "secureConnect", { signal });
   return socket;
 }
 
-/** Returns the server's certificate, or closes the socket and throws. */
+/** Verifies the server's certificate and returns it. On failure it closes the socket and throws. */
 function verified(socket: TLSSocket, { ca, host, verify }: TlsClientOptions): Certificate {
   const { path, fault } = verifyChain(peerChain(socket), {
     authorities: certificatesIn(ca!),
@@ -146,7 +168,7 @@ function verified(socket: TLSSocket, { ca, host, verify }: TlsClientOptions): Ce
     host: verify === "host" ? host : undefined,
     nowMs: Date.now(),
   });
-  // The runtime can judge a version 3 certificate, and then it has to agree.
+  // Deno can verify a version 3 certificate, so it must accept that certificate too.
   if (path !== undefined && (socket.authorized || path[0].version < 3)) return path[0];
   socket.destroy();
   throw new UntrustedCertificate(fault ?? `cannot be verified: ${socket.authorizationError}`);
@@ -156,6 +178,6 @@ function closedBy<S extends Socket>(signal: AbortSignal, socket: S): S {
   const close = () => socket.destroy();
   signal.addEventListener("abort", close);
   socket.once("close", () => signal.removeEventListener("abort", close));
-  // An error that nobody waits for any more must not end the process.
+  // A socket error must not crash the process when no caller is waiting for it any more.
   return socket.on("error", () => {});
 }

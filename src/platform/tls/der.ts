@@ -1,8 +1,8 @@
-/** As much of DER as it takes to find the fields of a certificate or a revocation list. */
+/** A minimal DER parser, sufficient to find the fields of a certificate or a revocation list. */
 
 export const SEQUENCE = 0x30;
 
-/** One value of DER: its tag and where its content lies. */
+/** One DER value: its tag and the byte range of its content. */
 export interface DerValue {
   readonly tag: number;
   readonly from: number;
@@ -16,7 +16,10 @@ export function expect(value: DerValue | undefined, tag: number): DerValue {
   return value;
 }
 
-/** The values that lie in another one, whole. */
+/**
+ * Returns the values that are directly contained in `parent`.
+ * @throws NotDer if one of them is malformed or incomplete
+ */
 export function valuesIn(bytes: Uint8Array, parent: DerValue): DerValue[] {
   const values: DerValue[] = [];
   for (let at = parent.from; at < parent.to;) {

@@ -5,8 +5,9 @@ import { checkServerIdentity, type PeerCertificate } from "node:tls";
 import type { Certificate, Names } from "./certificate.ts";
 
 /**
- * Returns the end of a sentence about a certificate that is not for `host`. As in libpq, the Common Name
- * counts only if the subjectAltName has no entry of the host's kind.
+ * Returns undefined if the certificate is valid for `host`, and otherwise a phrase that completes
+ * "the certificate ...". As in libpq, the Common Name counts only if the subjectAltName has no
+ * entry of the host's kind (DNS name or IP address).
  */
 export function hostMismatch(certificate: Certificate, host: string): string | undefined {
   const { dns } = certificate.names;
@@ -19,7 +20,10 @@ export function hostMismatch(certificate: Certificate, host: string): string | u
   return matches ? undefined : `does not match ${host}; it is for ${names.join(", ") || "no host"}`;
 }
 
-/** Whether the name constraints of `authority` allow all names of `certificate`, and `host`. */
+/**
+ * Returns true if the name constraints of an authority, the first argument, allow `host` and all
+ * names in `certificate`.
+ */
 export function allowsNames(
   { permitted, excluded }: Certificate,
   certificate: Certificate,
@@ -39,7 +43,10 @@ export function allowsNames(
     );
 }
 
-/** The runtime knows the rules for wildcards. It is given one name, so that it parses no list. */
+/**
+ * Matches one certificate name against a host, using Deno's wildcard rules. The name is passed
+ * alone, so that Deno parses no list.
+ */
 function matchesHostName(name: string, host: string): boolean {
   return checkServerIdentity(host, { subject: { CN: name } } as PeerCertificate) === undefined;
 }
@@ -60,7 +67,10 @@ function hasAddress({ addresses }: Names, address: string): boolean {
   });
 }
 
-/** Without `prefix` the subnet is one address. */
+/**
+ * Returns true if `address` is in the subnet. Without `prefix`, the subnet is the single address
+ * `network`.
+ */
 function isInSubnet(address: string, network: string, prefix?: number): boolean {
   if (isIP(address) === 0 || isIP(address) !== isIP(network)) return false;
   const [family, bits] = isIP(address) === 4 ? ["ipv4", 32] as const : ["ipv6", 128] as const;

@@ -9,7 +9,9 @@ import { Duplex } from "node:stream";
 import type { Certificate } from "./certificate.ts";
 import { isSignedBy, type SignatureScheme } from "./signature.ts";
 
-/** These are from RFC 5246, sections 6.2.1 and 7.4, and RFC 8422, section 5.4. */
+/**
+ * The TLS constants below come from RFC 5246, sections 6.2.1 and 7.4, and RFC 8422, section 5.4.
+ */
 const HANDSHAKE_RECORD = 22;
 const RECORD_HEADER_BYTES = 5;
 const MESSAGE_HEADER_BYTES = 4;
@@ -18,10 +20,12 @@ const SERVER_HELLO = 2;
 const SERVER_KEY_EXCHANGE = 12;
 const NAMED_CURVE = 3;
 
-/** Recording stops here. The runtime accepts no handshake message over 64 KiB. */
+/**
+ * The maximum number of handshake bytes to record. Deno accepts no handshake message over 64 KiB.
+ */
 const MOST_RECORDED_BYTES = 256 * 1024;
 
-/** The codes are those of RFC 8446, section 4.2.3. */
+/** The supported signature schemes, by their TLS code (RFC 8446, section 4.2.3). */
 const SCHEMES = new Map<number, SignatureScheme>([
   [0x0401, { kind: "rsa", hash: "sha256" }],
   [0x0501, { kind: "rsa", hash: "sha384" }],
@@ -53,7 +57,10 @@ export class HandshakeRecorder extends Duplex {
     socket.on("close", () => this.push(null));
   }
 
-  /** Whether the key of `certificate` signed the key exchange of this very connection. */
+  /**
+   * Returns true if the key of `certificate` signed the key exchange of this connection. It also
+   * stops the recording.
+   */
   provesKeyOf(certificate: Certificate): boolean {
     const [sent, received] = [this.#recorded?.sent, this.#recorded?.received].map(clearMessages);
     this.#recorded = undefined;
@@ -96,8 +103,8 @@ export class HandshakeRecorder extends Duplex {
 }
 
 /**
- * The bodies of the handshake messages before the first record of another kind, by their type. If a
- * type is repeated, the runtime may have used either message, and none is returned.
+ * Returns the bodies of the unencrypted handshake messages by type, up to the first record of
+ * another kind. If a type is repeated, none is returned, because Deno may have used either message.
  */
 function clearMessages(chunks: readonly Buffer[] = []): Map<number, Buffer> {
   const fragments: Buffer[] = [];

@@ -1,6 +1,6 @@
 /**
- * Checks two kinds of signature that the runtime's TLS accepts and its `crypto.verify` does not: those of
- * RSA keys over 4096 bits, and those of P-521 keys with SHA-256. All the numbers here are public.
+ * Verifies two kinds of signature that Deno's TLS accepts but its `crypto.verify` does not: RSA
+ * with keys over 4096 bits, and P-521 with SHA-256. Only public values are processed here.
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
@@ -9,11 +9,17 @@ import { type DerValue, expect, NotDer, SEQUENCE, valuesIn } from "./der.ts";
 const INTEGER = 0x02;
 const BIT_STRING = 0x03;
 
-/** The runtime's own limits for TLS. They bound the work for a key that a peer has chosen. */
+/**
+ * The limits on RSA keys, which are the same as in Deno's TLS. They limit the work that a peer's
+ * key can cause.
+ */
 const MOST_RSA_BITS = 8192;
 const LARGEST_EXPONENT = 2n ** 33n;
 
-/** RFC 8017, section 9.2: these bytes stand before the digest. */
+/**
+ * The DigestInfo prefix that precedes the digest in an RSA signature, for each hash (RFC 8017,
+ * section 9.2).
+ */
 const DIGEST_INFO: Readonly<Record<string, string>> = {
   sha256: "3031300d060960864801650304020105000420",
   sha384: "3041300d060960864801650304020205000430",
@@ -31,7 +37,7 @@ const GENERATOR = Buffer.from(
 );
 const P521_BYTES = 66;
 
-/** Projective coordinates. A `z` of zero is the point at infinity. */
+/** An elliptic-curve point in projective coordinates. A `z` of zero is the point at infinity. */
 type Point = readonly [x: bigint, y: bigint, z: bigint];
 const INFINITY: Point = [0n, 1n, 0n];
 
@@ -41,7 +47,7 @@ export interface RsaKey {
   readonly bits: number;
 }
 
-/** Returns undefined if the SubjectPublicKeyInfo holds another kind of key. */
+/** Extracts the RSA key from a SubjectPublicKeyInfo. Returns undefined for another kind of key. */
 export function rsaKeyOf(publicKey: Buffer): RsaKey | undefined {
   try {
     const [modulus, exponent] = integerPair(keyBytes(publicKey));
@@ -52,7 +58,10 @@ export function rsaKeyOf(publicKey: Buffer): RsaKey | undefined {
   }
 }
 
-/** RFC 8017, sections 8.1.2 and 8.2.2. A PSS salt is as long as the digest, as TLS demands. */
+/**
+ * Verifies an RSA-PSS or PKCS #1 v1.5 signature (RFC 8017, sections 8.1.2 and 8.2.2). A PSS salt
+ * must be as long as the digest, as TLS requires.
+ */
 export function verifyRsa(
   { modulus, exponent, bits }: RsaKey,
   isPss: boolean,
@@ -81,8 +90,9 @@ export function verifyRsa(
 }
 
 /**
- * SEC 1, section 4.1.4. The caller has imported the key, which checks that it is on the curve.
- * @throws NotDer
+ * Verifies an ECDSA signature on the curve P-521 (SEC 1, section 4.1.4). The caller must have
+ * imported the key, which checks that it is on the curve.
+ * @throws NotDer if the key or the signature is malformed
  */
 export function verifyP521(
   publicKey: Buffer,
@@ -120,7 +130,7 @@ function double([x, y, z]: Point): Point {
   return [reduce(2n * h * s), reduce(w * (4n * b - h) - 8n * (y * s) ** 2n), reduce(8n * s ** 3n)];
 }
 
-/** The second point has a `z` of one. */
+/** Adds two curve points. The second point must have a `z` of one. */
 function add([x, y, z]: Point, other: Point): Point {
   if (z === 0n) return other;
   const [v, u] = [reduce(other[0] * z - x), reduce(other[1] * z - y)];
@@ -143,7 +153,7 @@ function power(base: bigint, exponent: bigint, modulus: bigint): bigint {
   return result;
 }
 
-/** MGF1 of RFC 8017, appendix B.2.1. */
+/** Computes the mask generation function MGF1 (RFC 8017, appendix B.2.1). */
 function maskOf(hash: string, seed: Buffer, length: number): Buffer {
   const blocks = Array.from(
     { length: Math.ceil(length / seed.length) },

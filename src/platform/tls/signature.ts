@@ -6,7 +6,7 @@ import { rsaKeyOf, verifyP521, verifyRsa } from "./large_keys.ts";
 
 const FEWEST_RSA_BITS = 2048;
 
-/** The runtime imports no larger RSA key. */
+/** The size of the largest RSA key that Deno can import. */
 const MOST_IMPORTED_BITS = 4096;
 
 export interface SignatureScheme {
@@ -16,7 +16,10 @@ export interface SignatureScheme {
 
 const RSA_PSS = "2a864886f70d01010a";
 
-/** The keys are object identifiers of RFC 4055, RFC 5758 and RFC 8410. */
+/**
+ * The accepted signature algorithms of certificates, by object identifier (RFC 4055, RFC 5758 and
+ * RFC 8410).
+ */
 const CERTIFICATE_SCHEMES = new Map<string, SignatureScheme>([
   ["2a864886f70d01010b", { kind: "rsa", hash: "sha256" }],
   ["2a864886f70d01010c", { kind: "rsa", hash: "sha384" }],
@@ -27,21 +30,26 @@ const CERTIFICATE_SCHEMES = new Map<string, SignatureScheme>([
   ["2b6570", { kind: "ed25519", hash: null }],
 ]);
 
-/** RSA-PSS names its hash in its parameters. */
+/**
+ * The hashes that are accepted in the parameters of an RSA-PSS signature, with their object
+ * identifiers.
+ */
 const PSS_HASHES = [
   ["608648016503040201", "sha256"],
   ["608648016503040202", "sha384"],
   ["608648016503040203", "sha512"],
 ];
 
-/** Returns undefined for an algorithm that is weak or unknown. */
+/**
+ * Returns the signature scheme of a certificate, or undefined if its algorithm is weak or unknown.
+ */
 export function schemeOf({ algorithm }: Certificate): SignatureScheme | undefined {
   if (algorithm.id !== RSA_PSS) return CERTIFICATE_SCHEMES.get(algorithm.id);
   const found = PSS_HASHES.find(([id]) => algorithm.parameters.includes(Buffer.from(id, "hex")));
   return found && { kind: "rsa-pss", hash: found[1] };
 }
 
-/** Whether the key of `signer` made `signature` over `data`. */
+/** Returns true if `signature` is a valid signature of `data` by the key of `signer`. */
 export function isSignedBy(
   signer: Certificate,
   { kind, hash }: SignatureScheme,
@@ -64,7 +72,7 @@ export function isSignedBy(
       { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_AUTO };
     return verify(hash, data, padded || key, signature);
   } catch {
-    // The runtime throws where a key or a signature is malformed, and such a signature proves nothing.
+    // Deno throws for a malformed key or signature, which counts as an invalid signature.
     return false;
   }
 }

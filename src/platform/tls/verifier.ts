@@ -8,17 +8,20 @@ import { type Certificate, readCertificate } from "./certificate.ts";
 import { allowsNames, hostMismatch } from "./host_names.ts";
 import { isSignedBy, schemeOf } from "./signature.ts";
 
-/** Certificates that a peer sends beyond this number are ignored. */
+/** The maximum length of a peer's certificate chain. Further certificates are ignored. */
 const MOST_CERTIFICATES = 16;
 
-/** This bounds the work for a peer that sends many certificates which all sign each other. */
+/**
+ * The maximum number of signature checks for one chain. It limits the work if a peer sends many
+ * certificates that sign each other.
+ */
 const MOST_SIGNATURES = 32;
 
-/** id-kp-serverAuth and id-kp-clientAuth of RFC 5280. */
+/** The object identifiers of the key purposes id-kp-serverAuth and id-kp-clientAuth (RFC 5280). */
 const PURPOSES = { server: "2b06010505070301", client: "2b06010505070302" };
 
 export interface VerifyOptions {
-  /** Each of these ends a path, whether it is a root or not. */
+  /** The trusted authorities. A path may end at any of them, even at one that is not a root. */
   readonly authorities: readonly Certificate[];
   readonly purpose: keyof typeof PURPOSES;
   /** The name or address that the certificate must be for. Undefined accepts any. */
@@ -29,15 +32,18 @@ export interface VerifyOptions {
 export type Verdict =
   /** The path begins with the peer's certificate and ends with one of the authorities. */
   | { readonly path: readonly Certificate[]; readonly fault?: undefined }
-  /** The fault is the end of a sentence that begins with "the certificate". */
+  /** `fault` is a phrase that completes "the certificate ...". */
   | { readonly path?: undefined; readonly fault: string };
 
-/** The peer's certificate and the others that it sent. The list is empty if it sent none. */
+/**
+ * Returns the peer's certificate, followed by the others that it sent. The list is empty if it sent
+ * none.
+ */
 export function peerChain(socket: TLSSocket): Uint8Array[] {
   const links = new Set<object>();
   const chain: Uint8Array[] = [];
   let link = socket.getPeerCertificate(true);
-  // A root is linked to itself.
+  // A root certificate names itself as its issuer, so stop at a certificate that was already seen.
   while (link?.raw !== undefined && !links.has(link) && chain.length < MOST_CERTIFICATES) {
     links.add(link);
     chain.push(link.raw);
@@ -46,7 +52,11 @@ export function peerChain(socket: TLSSocket): Uint8Array[] {
   return chain;
 }
 
-/** @param chain the peer's certificate, then any others in any order, all in DER */
+/**
+ * Verifies a certificate chain. Returns the path to a trusted authority, or the reason for refusing
+ * the chain.
+ * @param chain the peer's certificate, then any others in any order, all in DER
+ */
 export function verifyChain(chain: readonly Uint8Array[], options: VerifyOptions): Verdict {
   if (chain.length === 0) return { fault: "is missing" };
   const own = readCertificate(chain[0]);
@@ -62,7 +72,10 @@ export function verifyChain(chain: readonly Uint8Array[], options: VerifyOptions
   return mismatch === undefined ? verdict : { fault: mismatch };
 }
 
-/** Tries every issuer of a name, because an authority may be renewed or cross-signed. */
+/**
+ * Searches for a path to a trusted authority. It tries every issuer with a matching name, because
+ * an authority may be renewed or cross-signed.
+ */
 class PathSearch {
   #signaturesLeft = MOST_SIGNATURES;
 
@@ -104,7 +117,8 @@ class PathSearch {
     [own, ...between]: readonly Certificate[],
   ): string | undefined {
     const { nowMs, purpose, host } = this.options;
-    // Old roots have no basicConstraints. The operator's choice makes them authorities.
+    // Old root certificates have no basicConstraints. They count as authorities because the
+    // operator configured them.
     const isAuthority = issuer.isAuthority ??
       (isTrusted && (issuer.isSelfIssued || issuer.maySignCertificates === true));
     if (!isAuthority || issuer.maySignCertificates === false) return "is not an authority";
