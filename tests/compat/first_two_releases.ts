@@ -91,4 +91,10 @@ async function releasedCheck(`,
     detail: "The reason for a refused origin uses the word listener.",
     replace: [["allowed_origins of the door", "allowed_origins of the listener"]],
   },
+  {
+    file: "cli/signals_test.ts",
+    reason: "a reworded error",
+    detail: "The warning about keys that need a restart ends with a hint.",
+    replace: [["first=limits\\.max_keepalive$", "first=limits\\.max_keepalive( hint=.*)?$"]],
+  },
 ];
