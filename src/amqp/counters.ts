@@ -1,37 +1,103 @@
-import { LabelledCounter } from "../broker/counters.ts";
+import { counter, countersOf, labelled, type LabelOf } from "../broker/counter_table.ts";
 import type { ReplyCode } from "./reply.ts";
 
-/** Why a message that the other protocol could have had did not cross. */
+/** The reason why a message was not passed between AMQP and MQTT. */
 export type SkipCause = "reserved_topic" | "key_too_long" | "no_topic" | "too_large" | "refused";
 
-/** Why a binding that matched got no copy: it matched by a dot within a level, or the key was not granted. */
-export const WITHHELD_CAUSES = ["dotted_level", "not_authorized"] as const;
-export type WithheldCause = typeof WITHHELD_CAUSES[number];
-
-/** Why a message left its queue unacknowledged, as `x-death` spells it. */
+/** The reason why a message left its queue unacknowledged, spelled as in the `x-death` header. */
 export type DeathReason = "rejected" | "expired" | "maxlen" | "delivery_limit";
 
-/** Why a queue did not get its copy of a message that the broker accepted. */
+/** The reason why a queue did not get its copy of a message that the broker accepted. */
 export type MissCause = "queue_full" | "binding_suspended";
 
-/** Plain counters of the AMQP listener, rendered when somebody asks. */
-export class AmqpCounters {
-  connections = 0;
-  channels = 0;
-  published = 0;
-  confirmed = 0;
-  returned = 0;
-  /** What the bound of queues has cost that were not stored and are gone. */
-  droppedByGone = 0;
-  /** Copies that a full queue refused. */
-  queueFull = 0;
-  deadLettersDropped = 0;
-  /** Properties and headers that the other protocol could not carry. */
-  propertiesLeftOut = 0;
-  readonly died = new LabelledCounter<DeathReason>();
-  readonly missed = new LabelledCounter<MissCause>();
-  readonly refused = new LabelledCounter<ReplyCode>();
-  readonly withheld = new LabelledCounter<WithheldCause>();
-  readonly skippedToMqtt = new LabelledCounter<SkipCause>();
-  readonly skippedFromMqtt = new LabelledCounter<SkipCause>();
-}
+/** The counters of AMQP, in the order of a scrape. A new one is one more row. */
+export const AMQP_COUNTERS = {
+  connections: counter({
+    metric: "saguin_amqp_connections",
+    help: "AMQP connections that are open.",
+    type: "gauge",
+  }),
+  channels: counter({
+    metric: "saguin_amqp_channels",
+    help: "AMQP channels that are open.",
+    type: "gauge",
+  }),
+  bytesReceived: counter({ help: "Bytes read from AMQP connections.", plot: "bytes_in" }),
+  bytesSent: counter({ help: "Bytes written to AMQP connections.", plot: "bytes_out" }),
+  delivered: counter({
+    help: "Messages sent with basic.deliver or basic.get-ok.",
+    plot: "deliveries",
+  }),
+  droppedByGone: counter({
+    help:
+      "Messages dropped at the length limit of queues that were not stored and no longer exist.",
+  }),
+  published: counter({
+    metric: "saguin_amqp_published_total",
+    help: "AMQP publishes received whole.",
+    after: "saguin_amqp_queue_dropped_total",
+    plot: "publishes",
+  }),
+  confirmed: counter({
+    metric: "saguin_amqp_confirmed_total",
+    help: "AMQP publishes confirmed.",
+  }),
+  returned: counter({
+    metric: "saguin_amqp_returned_total",
+    help: "Mandatory publishes returned.",
+  }),
+  refused: labelled<ReplyCode>({
+    metric: "saguin_amqp_refused_total",
+    help: "Channels and connections closed with an exception, by reply code.",
+    label: "code",
+    plot: "refused",
+  }),
+  queueFull: counter({
+    metric: "saguin_amqp_queue_full_total",
+    help: "Messages that a full AMQP queue refused.",
+  }),
+  missed: labelled<MissCause>({
+    metric: "saguin_amqp_copies_missed_total",
+    help: "Copies that an AMQP queue did not get because it was full or a binding was suspended.",
+    label: "cause",
+    plot: "dropped",
+  }),
+  died: labelled<DeathReason>({
+    metric: "saguin_amqp_died_total",
+    help: "Messages that left an AMQP queue unacknowledged, as dead letters or for good.",
+    label: "reason",
+  }),
+  deadLettersDropped: counter({
+    metric: "saguin_amqp_dead_letters_dropped_total",
+    help: "Dead letters that no queue took.",
+    after: "saguin_amqp_dead_letters_waiting",
+  }),
+  propertiesLeftOut: counter({
+    metric: "saguin_crossing_properties_left_out_total",
+    help: "Properties and headers that the other protocol could not carry.",
+  }),
+  withheld: labelled({
+    metric: "saguin_crossing_withheld_total",
+    help: "Copies that were withheld because a user may not write their routing key.",
+    label: "cause",
+    values: ["dotted_level", "not_authorized"],
+  }),
+  // The next two rows share the metric saguin_crossing_skipped_total, which has two labels.
+  skippedToMqtt: labelled<SkipCause>({
+    help: "AMQP messages that were not passed to MQTT.",
+    label: "cause",
+  }),
+  skippedFromMqtt: labelled<SkipCause>({
+    help: "MQTT messages that were not passed to AMQP.",
+    label: "cause",
+  }),
+};
+
+/**
+ * The reason why a matching binding got no copy: it matched only because of a dot inside a topic level, or
+ * the user may not write the routing key.
+ */
+export type WithheldCause = LabelOf<typeof AMQP_COUNTERS.withheld>;
+
+/** Holds one field for each row of `AMQP_COUNTERS`. */
+export class AmqpCounters extends countersOf(AMQP_COUNTERS) {}

@@ -1,101 +1,172 @@
+import { type CopyOf, counter, countersOf, labelled, type LabelOf } from "./counter_table.ts";
 import { PositionLosses } from "./losses.ts";
 import { RecentRefusals } from "./refusals/recent_refusals.ts";
 import { RefusedClients } from "./refusals/refused_clients.ts";
-import type { ReasonCode } from "./refusals/reason.ts";
+import { type ReasonCode, refusalName } from "./refusals/reason.ts";
 
-/** Counts by a label whose values the broker chooses, never a client. */
-export class LabelledCounter<Label extends string | number> {
-  readonly #counts = new Map<Label, number>();
-
-  add(label: Label, by = 1): void {
-    this.#counts.set(label, (this.#counts.get(label) ?? 0) + by);
-  }
-
-  get(label: Label): number {
-    return this.#counts.get(label) ?? 0;
-  }
-
-  entries(): IterableIterator<[Label, number]> {
-    return this.#counts.entries();
-  }
-}
-
-/** Why a delivery that a session was owed never reached it. */
-export type DropCause =
-  | "session_queue_full"
-  | "storage_full"
-  | "no_shared_member"
-  | "packet_ids_exhausted"
-  | "too_large";
-
-/** Why a delivery on a shared group's list never reached a member. */
-export type ShareDropCause =
-  | "backlog_full"
-  | "no_member_left"
-  | "expired"
-  | "storage_full"
-  | "member_ended"
-  | "not_authorized";
-
-/** What made a Will be published. */
+/** The event that caused a Will to be published. */
 export type WillCause = "immediate" | "delayed" | "session_ended" | "start";
 
-/** Why a session that was to be kept was not. */
-export type SessionDropCause = "storage_full" | "expired_while_stopped" | "subscription_refused";
+/** The counters of MQTT and of the broker's core, in the order of a scrape. A new one is one more row. */
+export const BROKER_COUNTERS = {
+  connections: counter({
+    metric: "saguin_connections_total",
+    help: "Connections accepted.",
+    after: "saguin_connections_by_protocol",
+  }),
+  sessionExpiryShortened: counter({
+    metric: "saguin_session_expiry_shortened_total",
+    help: "CONNECTs given a shorter session expiry than requested.",
+    after: "saguin_max_session_expiry_seconds",
+  }),
+  sessionsRestored: counter({
+    metric: "saguin_sessions_restored_total",
+    help: "Sessions brought back at start.",
+  }),
+  sessionsDropped: labelled({
+    metric: "saguin_sessions_dropped_total",
+    help: "Sessions the store did not keep.",
+    label: "cause",
+    values: ["expired_while_stopped", "storage_full", "subscription_refused"],
+  }),
+  willsPublished: labelled<WillCause>({
+    metric: "saguin_wills_published_total",
+    help: "Wills published for clients, by trigger.",
+    label: "cause",
+    after: "saguin_session_queue_bytes",
+  }),
+  willsCancelled: counter({
+    metric: "saguin_wills_cancelled_total",
+    help: "Wills withdrawn by a client resuming within its delay.",
+  }),
+  qos2Abandoned: counter({
+    metric: "saguin_qos2_abandoned_total",
+    help: "Exactly-once publishes taken and never released.",
+    after: "saguin_qos2_held",
+  }),
+  packetsReceived: counter({ help: "MQTT packets of every type that were received." }),
+  packetsSent: counter({ help: "MQTT packets of every type that were sent." }),
+  bytesReceived: counter({
+    metric: "saguin_bytes_received_total",
+    help: "Bytes read from MQTT connections.",
+    after: "saguin_qos2_max_inflight_per_client",
+    plot: "bytes_in",
+  }),
+  bytesSent: counter({
+    metric: "saguin_bytes_sent_total",
+    help: "Bytes written to MQTT connections.",
+    plot: "bytes_out",
+  }),
+  publishesReceived: counter({
+    metric: "saguin_publishes_received_total",
+    help: "Publishes that arrived, refused ones included.",
+    plot: "publishes",
+  }),
+  delivered: counter({
+    metric: "saguin_deliveries_sent_total",
+    help: "Publishes sent to subscribers.",
+    plot: "deliveries",
+  }),
+  broadcastPublished: counter({
+    help: "Broadcasts accepted. A publish into a channel is counted by that channel.",
+  }),
+  // The label values of the next two rows come from `refusalName`.
+  connectionsRefused: labelled<string>({
+    metric: "saguin_connections_refused_total",
+    help: "Connections refused or ended by a refusal, by reason.",
+    label: "reason",
+    after: "saguin_published_total",
+  }),
+  publishRefused: labelled<string>({
+    metric: "saguin_publish_refused_total",
+    help: "Publishes refused, by reason.",
+    label: "reason",
+  }),
+  subscriptionsRefused: labelled<ReasonCode>({
+    metric: "saguin_subscriptions_refused_total",
+    help: "Topic filters refused in a SUBACK, by reason.",
+    label: "reason",
+    text: (code) => refusalName({ code }),
+  }),
+  broadcastUnmatched: counter({
+    metric: "saguin_broadcast_unmatched_total",
+    help: "Publishes matching no channel and no subscription.",
+  }),
+  deliveriesDropped: counter({
+    metric: "saguin_deliveries_dropped_total",
+    help: "QoS 0 broadcast deliveries shed at a full outbound queue.",
+    plot: "dropped",
+  }),
+  deliveriesExpired: counter({
+    metric: "saguin_deliveries_expired_total",
+    help: "Deliveries discarded because their Message Expiry ran out.",
+  }),
+  deliveriesEvicted: counter({
+    metric: "saguin_deliveries_evicted_total",
+    help: "Deliveries whose stored broadcast was removed to make room at a provider's max_bytes.",
+  }),
+  sharesHeld: counter({
+    metric: "saguin_shares_held_total",
+    help: "Deliveries placed on shared groups' lists.",
+  }),
+  sharesDrained: counter({
+    metric: "saguin_shares_drained_total",
+    help: "Deliveries shared groups handed to members.",
+  }),
+  sharesDropped: labelled({
+    metric: "saguin_shares_dropped_total",
+    help: "Deliveries shared groups dropped.",
+    label: "cause",
+    values: [
+      "backlog_full",
+      "expired",
+      "member_ended",
+      "no_member_left",
+      "not_authorized",
+      "storage_full",
+    ],
+    plot: "dropped",
+  }),
+  sessionDeliveriesDropped: labelled({
+    metric: "saguin_session_deliveries_dropped_total",
+    help: "Deliveries sessions never received.",
+    label: "cause",
+    values: [
+      "no_shared_member",
+      "packet_ids_exhausted",
+      "session_queue_full",
+      "storage_full",
+      "too_large",
+    ],
+    plot: "dropped",
+  }),
+};
 
-/** Plain counters in objects, rendered when somebody asks; nothing but an increment on a hot path. */
-export class Counters {
-  /** CONNACKs that accepted. */
-  connections = 0;
-  /** CONNECTs of MQTT 5 that asked for a longer session than `limits.max_session_expiry`. */
-  sessionExpiryShortened = 0;
-  /** Sessions brought back at the start and kept. */
-  sessionsRestored = 0;
-  /** Bytes of MQTT packets, in and out. */
-  bytesReceived = 0;
-  bytesSent = 0;
-  /** MQTT packets of every type. */
-  packetsReceived = 0;
-  packetsSent = 0;
-  /** PUBLISH packets of clients, refused ones included. */
-  publishesReceived = 0;
-  /** Broadcasts accepted; what goes into a channel is counted by the channel. */
-  broadcastPublished = 0;
-  /** Those of them that no subscription matched. */
-  broadcastUnmatched = 0;
-  delivered = 0;
-  /** QoS 0 deliveries a slow subscriber did not take. */
-  deliveriesDropped = 0;
-  /** Deliveries given up before they were sent because their Message Expiry Interval was over. */
-  deliveriesExpired = 0;
-  /** Deliveries owed to sessions and groups whose message a full provider removed from the broadcast log. */
-  deliveriesEvicted = 0;
-  /** By `refusalName`. */
-  readonly publishRefused = new LabelledCounter<string>();
-  readonly subscriptionsRefused = new LabelledCounter<ReasonCode>();
-  /** By `refusalName`. */
-  readonly connectionsRefused = new LabelledCounter<string>();
+/** The reason why a message that was pending for a session never reached it. */
+export type DropCause = LabelOf<typeof BROKER_COUNTERS.sessionDeliveriesDropped>;
+
+/** The reason why a message in the backlog of a shared subscription never reached a member. */
+export type ShareDropCause = LabelOf<typeof BROKER_COUNTERS.sharesDropped>;
+
+/** The reason why a persistent session was discarded. */
+export type SessionDropCause = LabelOf<typeof BROKER_COUNTERS.sessionsDropped>;
+
+/** The values of the broker's counters at one moment. */
+export type CountersCopy = CopyOf<typeof BROKER_COUNTERS>;
+
+/** Holds one field for each row of `BROKER_COUNTERS`, and the lists of recent refusals and losses. */
+export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly refusedClients = new RefusedClients();
   readonly refusedPublishers = new RefusedClients();
   readonly recentRefusals = new RecentRefusals();
-  readonly sessionDeliveriesDropped = new LabelledCounter<DropCause>();
-  /** Deliveries placed on lists of shared groups, handed to members from there, and dropped there. */
-  sharesHeld = 0;
-  sharesDrained = 0;
-  readonly sharesDropped = new LabelledCounter<ShareDropCause>();
+  readonly positionLosses = new PositionLosses();
+
   /**
-   * A delivery that was handed out comes back to a group's list, or one finds no room on it, and is
-   * dropped at once: in and out, so that what groups hold stays what the counters leave.
+   * Counts a message that is dropped at once when it returns to a group's backlog, or when the backlog has
+   * no space for it. It also counts as held, so that held - drained - dropped stays the size of the backlogs.
    */
   shareDropped(cause: ShareDropCause): void {
     this.sharesHeld++;
     this.sharesDropped.add(cause);
   }
-
-  readonly sessionsDropped = new LabelledCounter<SessionDropCause>();
-  qos2Abandoned = 0;
-  readonly willsPublished = new LabelledCounter<WillCause>();
-  /** Wills withdrawn by a client that came back within its delay. */
-  willsCancelled = 0;
-  readonly positionLosses = new PositionLosses();
 }

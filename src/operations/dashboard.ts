@@ -1,12 +1,14 @@
 /** The figures of the page: a survey that all who ask within a second share, and their history. */
 import type { Broker } from "../broker/broker.ts";
+import { type Plot, PLOTS, plotTotal } from "../broker/counter_table.ts";
+import { BROKER_COUNTERS } from "../broker/counters.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Pace } from "../platform/pace.ts";
 import type { Provider } from "../storage/contract.ts";
 import { Disks } from "./history/disks.ts";
 import { History, type HistorySample } from "./history/history.ts";
 import { type BrokerStats, StatsCollector } from "./stats.ts";
-import { channelRow, owed, providerRow, totalsBody } from "./v1/overview.ts";
+import { channelRow, owed, providerRow } from "./v1/overview.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
 import { TopicsRoute } from "./topics/route.ts";
 
@@ -38,7 +40,7 @@ export class Dashboard {
 
   constructor(readonly deps: DashboardDependencies) {
     const { broker, configuration } = deps;
-    this.collector = new StatsCollector(broker, configuration);
+    this.collector = new StatsCollector(broker, configuration, deps.amqp);
     this.topics = configuration.operations?.actions ? new TopicsRoute(broker) : undefined;
     this.#disks = new Disks(configuration);
     this.history = new History(broker.context, this.#mostLasting(), () => {
@@ -99,22 +101,14 @@ export class Dashboard {
   }
 
   async reading(): Promise<HistorySample> {
-    const { broker, amqp } = this.deps;
+    const { amqp } = this.deps;
     const stats = await this.stats();
     const { sessions, channels } = stats;
-    const totals = totalsBody(stats.counters);
     const queues = channels.filter((channel) => channel.type === "queue");
     const logs = channels.filter((channel) => channel.type === "append");
     return {
       takenAt: stats.takenAt,
-      counters: {
-        publishes: totals.publishes_received + (amqp?.counters.published ?? 0),
-        deliveries: totals.deliveries_sent,
-        bytes_in: totals.bytes_received,
-        bytes_out: totals.bytes_sent,
-        refused: broker.context.counters.recentRefusals.total,
-        dropped: totals.deliveries_dropped,
-      },
+      counters: Object.fromEntries(PLOTS.map((plot) => [plot, this.#total(plot, stats)])),
       gauges: {
         connected: sessions.connected.v5 + sessions.connected.v311 +
           (amqp?.counters.connections ?? 0),
@@ -131,6 +125,14 @@ export class Dashboard {
         ...this.#byName(stats),
       },
     };
+  }
+
+  /** Returns the count since the start from which the rate of `plot` is computed, over both protocols. */
+  #total(plot: Plot, { counters, amqpCounters }: BrokerStats): number {
+    const { broker, amqp } = this.deps;
+    const mqtt = plot === "refused" ? broker.context.counters.recentRefusals.total : 0;
+    return mqtt + plotTotal(plot, BROKER_COUNTERS, counters) +
+      (amqp && amqpCounters ? plotTotal(plot, amqp.counterTable, amqpCounters) : 0);
   }
 
   #byName({ groups }: BrokerStats): Record<string, number> {

@@ -3,7 +3,8 @@
  * comes after, and nothing here waits for a disk.
  */
 import type { Broker } from "../broker/broker.ts";
-import type { Counters } from "../broker/counters.ts";
+import type { CounterValues } from "../broker/counter_table.ts";
+import type { CountersCopy } from "../broker/counters.ts";
 import type { Routes } from "../broker/routes.ts";
 import type { Session } from "../broker/session/session.ts";
 import type { ChannelConfiguration as Settings, Configuration } from "../config/configuration.ts";
@@ -14,6 +15,7 @@ import { liveQueues } from "../broker/broadcast/live_queue.ts";
 import { heldPublishes } from "../broker/publishing/exactly_once.ts";
 import type { Channel } from "../broker/channels/channel.ts";
 import { type GroupRows, groups } from "./v1/groups.ts";
+import type { AmqpView } from "./views.ts";
 
 /** What is summed over sessions; all of it in one turn, so that its parts agree. */
 export interface SessionTotals {
@@ -92,6 +94,8 @@ export interface BrokerStats {
   /** By channel: sessions that declared a slice of a filter that reaches it. */
   readonly partitioned: ReadonlyMap<string, number>;
   readonly counters: CountersCopy;
+  /** The counters of AMQP, or undefined if AMQP is not configured. */
+  readonly amqpCounters: CounterValues | undefined;
   readonly willsWaiting: number;
   readonly retained: number;
   /** In ascending order of their names. */
@@ -100,14 +104,15 @@ export interface BrokerStats {
   readonly groups: GroupRows;
 }
 
-/** The numbers of `Counters` at one moment. */
-export type CountersCopy = ReturnType<typeof copyCounters>;
-
 /** Makes surveys of one broker. */
 export class StatsCollector {
   readonly #channels: readonly { readonly channel: Channel; readonly settings: Settings }[];
 
-  constructor(private readonly broker: Broker, private readonly configuration: Configuration) {
+  constructor(
+    private readonly broker: Broker,
+    private readonly configuration: Configuration,
+    private readonly amqp?: AmqpView,
+  ) {
     const settings = new Map(configuration.channels.map((each) => [each.name, each]));
     this.#channels = broker.channels
       .map((channel) => ({ channel, settings: settings.get(channel.name)! }))
@@ -117,7 +122,8 @@ export class StatsCollector {
   async stats(pace: Pace): Promise<BrokerStats> {
     const { broker } = this;
     const takenAt = broker.context.clock.monotonic();
-    const counters = copyCounters(broker.context.counters);
+    const counters = broker.context.counters.copy();
+    const amqpCounters = this.amqp?.counters.copy();
     const slicing: Session[] = [];
     const sessions = totals(broker.sessions.values(), slicing);
     const { willsWaiting } = broker;
@@ -132,6 +138,7 @@ export class StatsCollector {
       sessions,
       partitioned: await this.#partitioned(slicing, pace),
       counters,
+      amqpCounters,
       willsWaiting,
       retained,
       channels,
@@ -167,35 +174,6 @@ export class StatsCollector {
       }))
       .sort((a, b) => a.name < b.name ? -1 : 1);
   }
-}
-
-function copyCounters(counters: Counters) {
-  return {
-    connections: counters.connections,
-    sessionExpiryShortened: counters.sessionExpiryShortened,
-    sessionsRestored: counters.sessionsRestored,
-    sessionsDropped: new Map(counters.sessionsDropped.entries()),
-    willsPublished: new Map(counters.willsPublished.entries()),
-    willsCancelled: counters.willsCancelled,
-    qos2Abandoned: counters.qos2Abandoned,
-    bytesReceived: counters.bytesReceived,
-    bytesSent: counters.bytesSent,
-    publishesReceived: counters.publishesReceived,
-    broadcastPublished: counters.broadcastPublished,
-    broadcastUnmatched: counters.broadcastUnmatched,
-    delivered: counters.delivered,
-    deliveriesDropped: counters.deliveriesDropped,
-    deliveriesExpired: counters.deliveriesExpired,
-    deliveriesEvicted: counters.deliveriesEvicted,
-    connectionsRefused: new Map(counters.connectionsRefused.entries()),
-    publishRefused: new Map(counters.publishRefused.entries()),
-
-    subscriptionsRefused: new Map(counters.subscriptionsRefused.entries()),
-    sessionDeliveriesDropped: new Map(counters.sessionDeliveriesDropped.entries()),
-    sharesHeld: counters.sharesHeld,
-    sharesDrained: counters.sharesDrained,
-    sharesDropped: new Map(counters.sharesDropped.entries()),
-  };
 }
 
 /** Deliveries that are on its wire or wait for it, the unread records of channels aside. */

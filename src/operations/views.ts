@@ -1,4 +1,5 @@
 /** What this listener is given of parts that it does not import. */
+import type { CounterTable, CounterValues } from "../broker/counter_table.ts";
 
 /** A job, a dead letter or a message of an AMQP queue. */
 export interface WaitingMessage {
@@ -56,7 +57,9 @@ export interface AmqpView {
     readonly connections: number;
     readonly channels: number;
     readonly published: number;
+    copy(): CounterValues;
   };
+  readonly counterTable: CounterTable;
   /** Why publishers are blocked. */
   alarm(): string | undefined;
   queues(): Iterable<AmqpQueueRow>;

@@ -1,14 +1,13 @@
 /** Metrics of the AMQP listener, there only where it is configured. */
-import { WITHHELD_CAUSES } from "../amqp/counters.ts";
+import { AMQP_COUNTERS } from "../amqp/counters.ts";
 import type { Amqp } from "../amqp/amqp.ts";
 import type { AmqpQueue } from "../amqp/queues/queue.ts";
+import { withCounters } from "../operations/metrics/counter_families.ts";
 import type { Family } from "../operations/metrics/exposition.ts";
-import { addSorted, type Scrape, single, type Type } from "../operations/metrics/family.ts";
+import { type Scrape, single, type Type } from "../operations/metrics/family.ts";
 
 export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
   const { counters } = host;
-  const figure = (name: string, type: Type, help: string, value: () => number) =>
-    single(`saguin_amqp_${name}`, type, help, value);
   // A queue that is stored has its own series; those that come and go with clients share one, whose
   // label is empty.
   const perQueue = (
@@ -36,9 +35,7 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
       }
     },
   });
-  return [
-    figure("connections", "gauge", "AMQP connections that are open.", () => counters.connections),
-    figure("channels", "gauge", "AMQP channels that are open.", () => counters.channels),
+  const computed: Family<Scrape>[] = [
     perQueue("queue_messages", "gauge", "state", "Messages in an AMQP queue.", [
       ["ready", (queue) => queue.messageCount],
       ["unacked", (queue) => queue.unackedCount],
@@ -51,70 +48,12 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
       [["bound", (queue) => queue.dropped]],
       () => counters.droppedByGone,
     ),
-    figure(
-      "published_total",
-      "counter",
-      "AMQP publishes received whole.",
-      () => counters.published,
-    ),
-    figure("confirmed_total", "counter", "AMQP publishes confirmed.", () => counters.confirmed),
-    figure("returned_total", "counter", "Mandatory publishes returned.", () => counters.returned),
-    {
-      name: "saguin_amqp_refused_total",
-      type: "counter",
-      labels: ["code"],
-      help: "Channels and connections closed with an exception, by reply code.",
-      samples: (_scrape, add) => {
-        addSorted(new Map([...counters.refused.entries()].map(([code, n]) => [`${code}`, n])), add);
-      },
-    },
-    figure(
-      "queue_full_total",
-      "counter",
-      "Messages that a full AMQP queue refused.",
-      () => counters.queueFull,
-    ),
-    {
-      name: "saguin_amqp_copies_missed_total",
-      type: "counter",
-      labels: ["cause"],
-      help: "Copies that an AMQP queue did not get because it was full or a binding was suspended.",
-      samples: (_scrape, add) => addSorted(new Map(counters.missed.entries()), add),
-    },
-    {
-      name: "saguin_amqp_died_total",
-      type: "counter",
-      labels: ["reason"],
-      help: "Messages that left an AMQP queue unacknowledged, as dead letters or for good.",
-      samples: (_scrape, add) => addSorted(new Map(counters.died.entries()), add),
-    },
-    figure(
-      "dead_letters_waiting",
+    single(
+      "saguin_amqp_dead_letters_waiting",
       "gauge",
       "Dead letters that have not reached a queue yet.",
       () => host.queues.values().reduce((sum, { dying }) => sum + dying.count, 0),
     ),
-    figure(
-      "dead_letters_dropped_total",
-      "counter",
-      "Dead letters that no queue took.",
-      () => counters.deadLettersDropped,
-    ),
-    single(
-      "saguin_crossing_properties_left_out_total",
-      "counter",
-      "Properties and headers that the other protocol could not carry.",
-      () => counters.propertiesLeftOut,
-    ),
-    {
-      name: "saguin_crossing_withheld_total",
-      type: "counter",
-      labels: ["cause"],
-      help: "Copies that were withheld because a user may not write their routing key.",
-      samples: (_scrape, add) => {
-        for (const cause of WITHHELD_CAUSES) add(counters.withheld.get(cause), cause);
-      },
-    },
     {
       name: "saguin_crossing_skipped_total",
       type: "counter",
@@ -132,4 +71,5 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
       },
     },
   ];
+  return withCounters(computed, AMQP_COUNTERS, ({ stats }) => stats.amqpCounters!);
 }

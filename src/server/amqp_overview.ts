@@ -1,5 +1,6 @@
 /** AMQP as the page and its routes see it. */
 import type { Amqp } from "../amqp/amqp.ts";
+import { AMQP_COUNTERS } from "../amqp/counters.ts";
 import { type Binding, Exchange } from "../amqp/exchanges/exchange.ts";
 import { propertiesJson } from "../amqp/management/json.ts";
 import {
@@ -19,6 +20,7 @@ import type { AmqpView, SuspendedBindingRow, WaitingMessage } from "../operation
 export function amqpView({ host }: Amqp): AmqpView {
   return {
     counters: host.counters,
+    counterTable: AMQP_COUNTERS,
     alarm: () => host.alarm.reason,
     queues: () =>
       host.queues.values().map((queue) => ({

@@ -182,6 +182,7 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
 
   deliver(tag: string, deliveryTag: number, redelivered: boolean, message: AmqpMessage): void {
     this.link.outbound.frames.deliver(this.number, tag, deliveryTag, redelivered, message);
+    this.link.host.counters.delivered++;
     this.link.outbound.schedule();
   }
 

@@ -271,6 +271,7 @@ export class ChannelMethods {
         source.messageCount,
         asDelivered(item),
       );
+      channel.link.host.counters.delivered++;
       outbound.schedule();
     });
   }

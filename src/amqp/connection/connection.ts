@@ -153,6 +153,10 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     this.#heartbeats?.heard();
   }
 
+  countRead(bytes: number): void {
+    this.host.counters.bytesReceived += bytes;
+  }
+
   resting(): void {
     if (!this.#waitsForRoom) this.#heartbeats?.pause();
   }

@@ -11,6 +11,8 @@ export interface FrameConsumer extends FrameSink {
   readonly ended: boolean;
   /** Called when bytes have arrived, and when a pause in reading ends. */
   heard(): void;
+  /** Counts the bytes of one socket read. */
+  countRead(bytes: number): void;
   /** Called when reading pauses, so that the heartbeat timeout can be suspended. */
   resting(): void;
   /**
@@ -60,6 +62,7 @@ export class Inbound {
       const { bytes } = buffer;
       const count = await this.link.read(bytes);
       if (count === null || reading.ended) return;
+      reading.countRead(count);
       reading.heard();
       if (this.#deaf) {
         if (endsWithCloseOk(bytes, count)) reading.closeOk();

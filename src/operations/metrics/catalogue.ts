@@ -1,4 +1,6 @@
 /** Every metric of the broker, in the order in which a scrape has them. */
+import { BROKER_COUNTERS } from "../../broker/counters.ts";
+import { withCounters } from "./counter_families.ts";
 import { CHANNEL_FAMILIES, QUEUE_FAMILIES } from "./channel_families.ts";
 import type { Family } from "./exposition.ts";
 import type { Scrape } from "./family.ts";
@@ -8,8 +10,8 @@ import { BROKER_FAMILIES, SESSION_FAMILIES } from "./session_families.ts";
 import { TRAFFIC_FAMILIES } from "./traffic_families.ts";
 import { GROUP_FAMILIES } from "./group_families.ts";
 
-/** A name here is permanent; one that this runtime cannot measure is not here. */
-export const CATALOGUE: readonly Family<Scrape>[] = [
+/** The metrics that are not rows of the counter table. */
+const COMPUTED: readonly Family<Scrape>[] = [
   ...BROKER_FAMILIES,
   ...SESSION_FAMILIES,
   ...TRAFFIC_FAMILIES,
@@ -23,3 +25,10 @@ export const CATALOGUE: readonly Family<Scrape>[] = [
   })),
   WORKERS_FAMILY,
 ];
+
+/** All metrics of the broker's core. A released name is permanent. */
+export const CATALOGUE: readonly Family<Scrape>[] = withCounters(
+  COMPUTED,
+  BROKER_COUNTERS,
+  ({ stats }) => stats.counters,
+);

@@ -1,6 +1,6 @@
 /** The process and its sessions: metrics 1 to 20 of the catalogue. */
 import type { Family } from "./exposition.ts";
-import { addSorted, byCause, type Scrape, single } from "./family.ts";
+import { type Scrape, single } from "./family.ts";
 
 export const BROKER_FAMILIES: readonly Family<Scrape>[] = [
   {
@@ -36,12 +36,6 @@ export const SESSION_FAMILIES: readonly Family<Scrape>[] = [
     },
   },
   single(
-    "saguin_connections_total",
-    "counter",
-    "Connections accepted.",
-    ({ stats }) => stats.counters.connections,
-  ),
-  single(
     "saguin_sessions_offline",
     "gauge",
     "Sessions held with no connection behind them.",
@@ -60,24 +54,6 @@ export const SESSION_FAMILIES: readonly Family<Scrape>[] = [
     ({ configuration }) => configuration.limits.maxSessionExpiryMs / 1_000,
   ),
   single(
-    "saguin_session_expiry_shortened_total",
-    "counter",
-    "CONNECTs given a shorter session expiry than requested.",
-    ({ stats }) => stats.counters.sessionExpiryShortened,
-  ),
-  single(
-    "saguin_sessions_restored_total",
-    "counter",
-    "Sessions brought back at start.",
-    ({ stats }) => stats.counters.sessionsRestored,
-  ),
-  byCause(
-    "saguin_sessions_dropped_total",
-    "Sessions the store did not keep.",
-    ["expired_while_stopped", "storage_full", "subscription_refused"],
-    ({ stats }) => stats.counters.sessionsDropped,
-  ),
-  single(
     "saguin_session_queue_messages",
     "gauge",
     "Unacknowledged deliveries held for all sessions.",
@@ -88,19 +64,6 @@ export const SESSION_FAMILIES: readonly Family<Scrape>[] = [
     "gauge",
     "Memory charged for those deliveries.",
     ({ stats }) => stats.sessions.queuedBytes,
-  ),
-  {
-    name: "saguin_wills_published_total",
-    type: "counter",
-    labels: ["cause"],
-    help: "Wills published for clients, by trigger.",
-    samples: ({ stats }, add) => addSorted(stats.counters.willsPublished, add),
-  },
-  single(
-    "saguin_wills_cancelled_total",
-    "counter",
-    "Wills withdrawn by a client resuming within its delay.",
-    ({ stats }) => stats.counters.willsCancelled,
   ),
   single(
     "saguin_wills_waiting",
@@ -119,12 +82,6 @@ export const SESSION_FAMILIES: readonly Family<Scrape>[] = [
     "gauge",
     "Exactly-once publishes taken and not yet released.",
     ({ stats }) => stats.sessions.held,
-  ),
-  single(
-    "saguin_qos2_abandoned_total",
-    "counter",
-    "Exactly-once publishes taken and never released.",
-    ({ stats }) => stats.counters.qos2Abandoned,
   ),
   single(
     "saguin_qos2_max_inflight_per_client",

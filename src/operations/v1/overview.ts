@@ -2,17 +2,13 @@
  * `overview`: the figures of a scrape as one body, for scripts and for people. Made at most once a
  * second, for everybody who asks.
  */
+import { totalOf } from "../../broker/counter_table.ts";
+import type { CountersCopy } from "../../broker/counters.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { Pace } from "../../platform/pace.ts";
-import type {
-  ChannelStats,
-  CountersCopy,
-  ProviderStats,
-  SessionTotals,
-  StatsCollector,
-} from "../stats.ts";
+import type { ChannelStats, ProviderStats, SessionTotals, StatsCollector } from "../stats.ts";
 import { MOST_ROWS } from "./rows.ts";
 import type { AmqpView } from "../views.ts";
 
@@ -113,25 +109,19 @@ function sessionsBody(totals: SessionTotals) {
   };
 }
 
-function sum(counts: ReadonlyMap<string | number, number>): number {
-  let total = 0;
-  for (const count of counts.values()) total += count;
-  return total;
-}
-
 /** Since the start. */
 export function totalsBody(counters: CountersCopy) {
   return {
     connections: counters.connections,
     publishes_received: counters.publishesReceived,
-    publishes_refused: sum(counters.publishRefused),
+    publishes_refused: totalOf(counters.publishRefused),
     broadcasts: counters.broadcastPublished,
     deliveries_sent: counters.delivered,
-    deliveries_dropped: counters.deliveriesDropped + sum(counters.sessionDeliveriesDropped) +
-      sum(counters.sharesDropped),
+    deliveries_dropped: counters.deliveriesDropped + totalOf(counters.sessionDeliveriesDropped) +
+      totalOf(counters.sharesDropped),
     deliveries_expired: counters.deliveriesExpired,
-    connections_refused: sum(counters.connectionsRefused),
-    subscriptions_refused: sum(counters.subscriptionsRefused),
+    connections_refused: totalOf(counters.connectionsRefused),
+    subscriptions_refused: totalOf(counters.subscriptionsRefused),
     bytes_received: counters.bytesReceived,
     bytes_sent: counters.bytesSent,
   };
@@ -208,7 +198,7 @@ export function providerRow({ name, type, maxBytes, statistics }: ProviderStats)
     waiting: waitingEntries,
     waiting_bytes: waitingBytes,
     ...file === undefined ? {} : {
-      commits: sum(new Map(Object.entries(file.publishCommits))),
+      commits: totalOf(new Map(Object.entries(file.publishCommits))),
       committed_records: file.publishRecords,
       unflushed_seconds: Math.round(file.unflushedMs) / 1_000,
       flush_failing: file.flushFailing,
