@@ -1,4 +1,4 @@
-/** Who may read what on the operations listener. */
+/** Authentication and authorization of requests to the operations listener. */
 import { Buffer } from "node:buffer";
 import type { PasswordChecker } from "../auth/password_checker.ts";
 import type { PasswordFile } from "../auth/password_file.ts";
@@ -6,47 +6,59 @@ import { hasControlCharacter } from "../auth/password_lines.ts";
 import { ACTIONS, scopeCovers, scopesReach } from "../auth/scopes.ts";
 import { type RequestHead, single } from "../listeners/request_head.ts";
 
-/** What the connection that a request came in by says of its peer, whatever the request says. */
+/** The facts about a client that come from its connection, not from its request. */
 export interface HttpPeer {
   readonly kind: "tcp" | "unix";
   /**
-   * A verified certificate, the peer's own or one that a proxy verified: its name, or undefined for one
-   * that names nobody. The whole is undefined where there was none.
+   * The client certificate that the broker or a proxy verified, or undefined if there was none.
+   * `name` is undefined if the certificate contains no name.
    */
   readonly certificate: { readonly name: string | undefined } | undefined;
 }
 
-/** A name of the password file. */
+/** An authenticated user who has an entry in the password file. */
 export interface Caller {
   readonly name: string;
   readonly scopes: readonly string[] | undefined;
 }
 
-/** Served, or an answer; `why` is for the log and holds nothing of a credential. */
+/**
+ * The decision to serve or refuse a request. `why` is written to the log and never contains a
+ * credential.
+ */
 export type AccessDecision =
-  /** `operator`: the caller's name, if it has no scopes or one that names this action. */
+  /**
+   * `operator` is the caller's name if the caller has no scopes, or if the request is for an action
+   * within the caller's scopes.
+   */
   | { readonly served: true; readonly operator?: string; readonly caller?: Caller }
   | {
     readonly served: false;
     readonly status: 400 | 401 | 403;
     readonly text: string;
     readonly why: string;
-    /** Undefined where nobody is named, or by a name that no log line is to hold. */
+    /**
+     * The user name for the log. Undefined if the request has no name, or if the name must not be
+     * logged.
+     */
     readonly user: string | undefined;
   };
 
 const SERVED: AccessDecision = { served: true };
 
-/** The route that somebody without an entry in the file may read. */
+/** The only route for a caller who is authenticated but has no entry in the password file. */
 const OPEN_TO_NAMED = "/metrics";
 
-/** The page holds no figure by itself: it asks the routes, each with its own scope. */
+/**
+ * The routes that every operator may read. The page contains no data; it loads data from other
+ * routes, which check their own scopes.
+ */
 const OPEN_TO_OPERATORS = ["/", "/v1/operations/me"];
 
 /**
- * Decides who asks and whether they may; `/health` never comes here.
+ * Identifies the caller and decides whether to serve the request. It is not called for `/health`.
  *
- * @param operators the file in force at the listener; undefined where it has none
+ * @param operators the listener's current password file, or undefined if it has none
  */
 export async function decide(
   head: RequestHead,
@@ -92,7 +104,8 @@ async function byPassword(
   }
   const verdict = await checker.check(operators, user, password);
   if (verdict !== "right") {
-    // To whoever asked, both are the same; a name that nobody has may be a password in the wrong field.
+    // The client gets the same response in both cases. An unknown name is not logged, because it
+    // may be a password typed into the wrong field.
     const known = verdict === "wrong" ? user : undefined;
     return refused(401, "the user name or the password is wrong", known, `password ${verdict}`);
   }
@@ -114,12 +127,15 @@ function byName(name: string, path: string, operators: PasswordFile | undefined)
   return refused(403, "the scopes of this name do not reach this route", name);
 }
 
-/** A page of another site that had this name resolved to this machine is not to read. */
+/**
+ * Serves a request without a password only if its Host is an IP address or localhost. This prevents
+ * DNS rebinding, in which another site points its own name at this machine.
+ */
 function byHost(head: RequestHead): AccessDecision {
   const host = single(head, "host") ?? "";
   const name = host.replace(/:\d*$/, "").toLowerCase();
   const literal = name === "localhost" || /^\[[0-9a-f:.]+\]$/.test(name) || isIPv4(name);
-  // HTTP/1.0 knows no Host, and no browser speaks it.
+  // HTTP/1.0 needs no Host header, and no browser uses that version.
   if (literal || (host === "" && head.version === "1.0")) return SERVED;
   return refused(
     403,
@@ -134,7 +150,10 @@ function isIPv4(text: string): boolean {
   return /^\d{1,3}(?:\.\d{1,3}){3}$/.test(text) && text.split(".").every((part) => +part < 256);
 }
 
-/** The realm is fixed: a browser keeps a password under it. */
+/**
+ * The header that asks for a password. The realm never changes, because a browser saves passwords
+ * by realm.
+ */
 export const CHALLENGE = ["WWW-Authenticate", 'Basic realm="saguin"'] as const;
 
 function refused(
@@ -146,7 +165,10 @@ function refused(
   return { served: false, status, text, why, user };
 }
 
-/** RFC 7617; undefined for anything else. The password stays bytes. */
+/**
+ * Parses HTTP Basic credentials (RFC 7617), or returns undefined for anything else. The password is
+ * returned as raw bytes.
+ */
 function readBasic(
   field: string | undefined,
 ): { readonly user: string; readonly password: Uint8Array } | undefined {
@@ -161,7 +183,7 @@ function readBasic(
 
 const NOT_TEXT: unique symbol = Symbol("not text");
 
-/** A field's bytes, which the head's reader has as one character each, as the text that they are. */
+/** Decodes a header value as UTF-8. The header parser returns one character for each byte. */
 function fieldText(field: string | undefined): string | undefined | typeof NOT_TEXT {
   return field === undefined ? undefined : decode(Buffer.from(field, "latin1")) ?? NOT_TEXT;
 }

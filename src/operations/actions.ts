@@ -1,4 +1,7 @@
-/** The one gate before everything on the operations listener that changes something or shows payloads. */
+/**
+ * Authorizes and logs every request to the operations listener that changes state or shows
+ * payloads.
+ */
 import { type RequestHead, single } from "../listeners/request_head.ts";
 import type { Log } from "../platform/log.ts";
 import { type HttpRequest, type HttpResponse, jsonResponse } from "./http/message.ts";
@@ -6,30 +9,44 @@ import { scopesReach } from "../auth/scopes.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Caller } from "./access.ts";
 
-/** A page asks every few seconds; the log hears of it this often. */
+/**
+ * Repeated views of the same payloads are logged once in this interval, because the page polls
+ * every few seconds.
+ */
 const LOOK_LOGGED_MS = 600_000;
 
 export const PAYLOAD_SCOPE = "/v1/operations/topics";
 
 export class Actions {
-  /** Looks that were logged since `#looksFrom`. */
+  /**
+   * The payload views that were logged since `#looksFrom`, each as JSON of its user, path and
+   * queue.
+   */
   readonly #looks = new Set<string>();
   #looksFrom = 0;
 
-  /** @param on `broker.operations.actions` */
+  /** @param on the value of `broker.operations.actions` */
   constructor(readonly on: boolean, private readonly log: Log, private readonly clock: Clock) {}
 
-  /** Payloads go with the scope of topics, so that a scope for the figures of a queue shows none. */
+  /**
+   * Returns true if the caller may see payloads. This needs the scope of the topics route, so a
+   * scope for queue statistics does not reveal payloads.
+   */
   showsPayloads(caller: Caller | undefined): boolean {
     return this.on && caller !== undefined && scopesReach(caller.scopes, PAYLOAD_SCOPE);
   }
 
-  /** As `showsPayloads`, for an answer that then has some. */
+  /**
+   * Returns the same result as `showsPayloads`, and logs the access. Call it when the response will
+   * contain payloads.
+   */
   look(request: HttpRequest, caller: Caller | undefined): boolean {
     return this.on && caller !== undefined && this.lookAs(request, caller);
   }
 
-  /** The same on a route that reads messages without actions too. */
+  /**
+   * Checks the caller's scope for payloads and logs the access, whether or not actions are enabled.
+   */
   lookAs({ path, query }: HttpRequest, caller: Caller): boolean {
     if (!scopesReach(caller.scopes, PAYLOAD_SCOPE)) return false;
     if (this.clock.monotonic() - this.#looksFrom > LOOK_LOGGED_MS) {
@@ -44,9 +61,9 @@ export class Actions {
   }
 
   /**
-   * Does `work` if the operator may, and writes a line with the operator's name.
-   * @param operator undefined for somebody who may only read
-   * @param work may add fields to that line
+   * Runs `work` if the operator is allowed to act, and logs the action with the operator's name.
+   * @param operator undefined for a caller who may only read
+   * @param work may add fields to the log line
    */
   async run(
     { method, path, head }: HttpRequest,
@@ -81,7 +98,10 @@ export class Actions {
   }
 }
 
-/** A browser sends the password that it has kept along with a form of any site. */
+/**
+ * Detects a cross-site request. A browser sends its saved password even with a form that another
+ * site submits.
+ */
 function fromAnotherSite(head: RequestHead): boolean {
   if (head.fields.has("sec-fetch-site")) return single(head, "sec-fetch-site") !== "same-origin";
   return head.fields.has("origin") &&

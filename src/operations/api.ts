@@ -1,4 +1,7 @@
-/** `/api` in the manner of RabbitMQ's management API: paths, JSON, errors and lists. Its routes are given. */
+/**
+ * Serves `/api` in the style of RabbitMQ's management API. This file handles paths, JSON, errors
+ * and lists; the caller supplies the routes.
+ */
 import type { Clock } from "../platform/clock.ts";
 import { type Actions, PAYLOAD_SCOPE } from "./actions.ts";
 import {
@@ -15,9 +18,12 @@ type JsonObject = Record<string, unknown>;
 
 export interface ApiRoute {
   readonly method: string;
-  /** Below `/api/`. A level `{name}` stands for any, and is given to `answer` under that name. */
+  /**
+   * The path below `/api/`. A segment `{name}` matches any value, which `answer` receives under
+   * that name.
+   */
   readonly path: string;
-  /** Whether it changes something; by default every method but GET does. */
+  /** Returns true if the request changes state. By default every method except GET does. */
   readonly acts?: (body: JsonObject) => boolean;
   readonly showsPayloads?: boolean;
   readonly answer: (
@@ -29,7 +35,11 @@ export interface ApiRoute {
 
 const LARGEST_PAGE = 500;
 
-/** @param unguarded whether anybody may consume any queue, so that its messages are no secret */
+/**
+ * Builds the route that serves everything below `/api`.
+ * @param unguarded returns true if any client may consume from any queue, so that payloads need no
+ *   protection
+ */
 export function apiRoute(
   routes: readonly ApiRoute[],
   actions: Actions,
@@ -99,7 +109,10 @@ function namesIn(levels: readonly string[], path: string): Record<string, string
   return names;
 }
 
-/** The fields that `columns` names. `a.b` keeps all of `a`. */
+/**
+ * Returns only the fields of `row` that the `columns` parameter names. The name `a.b` keeps all of
+ * `a`.
+ */
 function columns(row: object, query: URLSearchParams | undefined): object {
   const wanted = query?.get("columns");
   if (!wanted || Array.isArray(row)) return row;
@@ -107,7 +120,10 @@ function columns(row: object, query: URLSearchParams | undefined): object {
   return Object.fromEntries(Object.entries(row).filter(([name]) => names.includes(name)));
 }
 
-/** A list under `name`, `sort`, `sort_reverse`, `columns`, `page` and `page_size`. */
+/**
+ * Answers with a list, applying the parameters `name`, `sort`, `sort_reverse`, `columns`, `page`
+ * and `page_size`.
+ */
 async function list(
   rows: Iterable<JsonObject>,
   { query }: HttpRequest,

@@ -1,4 +1,7 @@
-/** What needs attention, over everything. No client is named, since the overview's scope shows none. */
+/**
+ * Finds the problems that the page lists under "Needs attention". The texts name no client, because
+ * the overview's scope must not reveal clients.
+ */
 import type { Broker } from "../broker/broker.ts";
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
 import type { Dashboard } from "./dashboard.ts";
@@ -8,22 +11,27 @@ import { type BrokerStats } from "./stats.ts";
 import { isLosing, totalsBody } from "./v1/overview.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
 
-/** As in the alerts. */
+/** The next two thresholds are the same as in the Prometheus alerts in `fixtures/prometheus`. */
 const NEARLY_FULL = 0.85;
 const GROUP_LATE_SECONDS = 300;
 
-/** A disk is low with less than both. */
+/** A disk counts as low on space when its free space is below both of these limits. */
 const LOW_DISK = { share: 0.1, bytes: 5 * 1024 ** 3 };
 
 const LATELY_MS = 3_600_000;
 
-/** Problems of one kind that are told one by one. */
+/**
+ * The number of problems of one kind that are listed before the rest are summarized in one line.
+ */
 const MOST_OF_A_KIND = 3;
 
 export interface Problem {
   readonly kind: string;
   readonly severity: "critical" | "warning";
-  /** The channel, queue, group, bridge or provider; empty for none or several. */
+  /**
+   * The name of the affected channel, queue, group, bridge or provider. Empty if there is none, or
+   * more than one.
+   */
   readonly subject: string;
   readonly text: string;
 }
@@ -40,7 +48,7 @@ function some(count: number, one: string, many = `${one}s`): string {
   return `${String(count).replace(/\B(?=(\d{3})+$)/g, ",")} ${count === 1 ? one : many}`;
 }
 
-/** The worst first. */
+/** Returns the current problems, critical ones first. */
 export async function problems(dashboard: Dashboard): Promise<Problem[]> {
   const { broker, amqp, bridges } = dashboard.deps;
   const stats = await dashboard.stats();
@@ -101,7 +109,7 @@ function* ofBridges(bridges: readonly BridgeRow[]): Iterable<Problem> {
     if (reason) {
       yield critical("bridge", name, `Bridge ${name} is ${connected ? "held" : state}: ${reason}`);
     }
-    // A value that a newer one replaced is no loss.
+    // A value that was replaced by a newer one does not count as lost.
     const dropped = [unsent, unstored].flatMap(Object.entries)
       .reduce((sum, [cause, count]) => cause === "superseded" ? sum : sum + count, 0);
     if (dropped > 0) {

@@ -1,4 +1,7 @@
-/** The figures of the page: a survey that all who ask within a second share, and their history. */
+/**
+ * Provides the data of the page: the current stats, which are cached for one second, and their
+ * history.
+ */
 import type { Broker } from "../broker/broker.ts";
 import { type Plot, PLOTS, plotTotal } from "../broker/counter_table.ts";
 import { BROKER_COUNTERS } from "../broker/counters.ts";
@@ -14,27 +17,30 @@ import { TopicsRoute } from "./topics/route.ts";
 
 const FRESH_MS = 1_000;
 
-/** Bridges, groups and providers that have plots of their own. */
+/** The maximum number of bridges, of groups and of providers that get their own plots. */
 const MOST_PLOTTED = 12;
 
 export interface DashboardDependencies {
   readonly broker: Broker;
   readonly configuration: Configuration;
-  /** Undefined where AMQP is not configured. */
+  /** The state of AMQP, or undefined if AMQP is not configured. */
   readonly amqp?: AmqpView;
-  /** Undefined where there is no bridge. */
+  /** Returns one row for each bridge. Undefined if no bridge is configured. */
   readonly bridges?: () => readonly BridgeRow[];
 }
 
 export class Dashboard {
   readonly collector: StatsCollector;
   readonly history: History;
-  /** Without actions nobody may see payloads, so none is copied. */
+  /**
+   * The topic tree, or undefined if actions are disabled. Nobody may see payloads then, so they are
+   * not copied.
+   */
   readonly topics: TopicsRoute | undefined;
   readonly #disks: Disks;
   #stats: Promise<BrokerStats> | undefined;
   #collectedAt = 0;
-  /** Rates are measured against it. */
+  /** The earlier stats against which the publish rates of channels are computed. */
   #before: BrokerStats | undefined;
   #rates = new Map<string, number>();
 
@@ -56,7 +62,7 @@ export class Dashboard {
       all.find(({ name }) => this.#disks.folderOf(name) !== undefined) ?? all[0];
   }
 
-  /** The next survey is a new one. */
+  /** Discards the cached stats, so that the next request collects new ones. */
   changed(): void {
     this.#stats = undefined;
   }

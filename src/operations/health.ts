@@ -2,17 +2,18 @@ import type { Clock } from "../platform/clock.ts";
 import type { Timers } from "../platform/timers.ts";
 import { type HttpResponse, jsonResponse } from "./http/message.ts";
 
-/** How long the publish path may take to let the check through. */
+/** The health check fails if it waits longer than this for the publish path. */
 export const HEALTH_MS = 1_000;
 
 const OK = jsonResponse(200, { status: "ok" });
 const UNAVAILABLE = jsonResponse(503, { status: "unavailable" });
 
 /**
- * Whether publishes get through: the check queues where every publish is taken in, behind those that
- * are there. It says what a restart would mend, so storage, bridges and lag have no part in it.
+ * Checks that publishes are being processed, by waiting in line behind the publishes that have
+ * already arrived. It reports only failures that a restart would fix, so it ignores storage,
+ * bridges and lag.
  *
- * @param turn resolves once the publish path has come to whoever calls it
+ * @param turn resolves when the publish path reaches the caller
  */
 export async function health(
   turn: () => Promise<void>,
@@ -25,6 +26,6 @@ export async function health(
   const timer = timers.after(HEALTH_MS, giveUp);
   await Promise.race([turn(), late]);
   timer.cancel();
-  // A loop that stood still comes to the turn and to the deadline in one go.
+  // After a stall of the event loop both promises resolve together, so the elapsed time decides.
   return clock.monotonic() - asked < HEALTH_MS ? OK : UNAVAILABLE;
 }

@@ -10,15 +10,15 @@ import { HttpConnection } from "./http/connection.ts";
 import { type HttpRequest, type HttpResponse, textResponse } from "./http/message.ts";
 
 /**
- * Connections of one listener at a time: a browser opens six, a scraper one. Past it the one that has been
- * without a request for longest goes; with every one at work, the newcomer does.
+ * The maximum number of connections to one listener; a browser opens six and a scraper one. At the
+ * limit, the oldest idle connection is closed. If none is idle, the new connection is closed.
  */
 export const MOST_CONNECTIONS = 64;
 
 /** How long a TLS handshake may take. */
 const HANDSHAKE_MS = 10_000;
 
-/** A request, and what its connection says of whoever sent it. */
+/** Handles one request. `peer` holds the facts that the connection proves about the client. */
 export type RequestHandler = (request: HttpRequest, peer: HttpPeer) => Promise<HttpResponse>;
 
 export interface OperationsListenerOptions {
@@ -27,14 +27,17 @@ export interface OperationsListenerOptions {
   readonly log: Log;
 }
 
-/** One operations listener, and the connections that came in by it. */
+/** One operations listener and its open connections. */
 export class OperationsListener {
   readonly #listener: Listener;
   readonly #handshakes: Handshakes;
-  /** In the order in which they came. */
+  /** The open connections, oldest first. */
   readonly #connections = new Set<HttpConnection>();
 
-  /** @throws Error with one sentence naming the listener, the key and the file */
+  /**
+   * Reads the certificate files of the listener.
+   * @throws Error with one sentence naming the listener, the key and the file
+   */
   constructor(
     readonly configuration: OperationsListenerConfiguration,
     private readonly on: OperationsListenerOptions,
@@ -45,17 +48,20 @@ export class OperationsListener {
     this.#handshakes = new Handshakes(this.#listener.layers, context, HANDSHAKE_MS);
   }
 
-  /** Opens the address. @throws Error with one sentence naming the listener and its address */
+  /**
+   * Binds the listener's address.
+   * @throws Error with one sentence naming the listener and its address
+   */
   bind(): void {
     this.#listener.bind();
   }
 
-  /** As bound. */
+  /** The address that the listener is bound to. */
   get address(): string {
     return this.#listener.address;
   }
 
-  /** Accepts connections from now on. */
+  /** Starts accepting connections. */
   serve(answer: RequestHandler): void {
     const take = (accepted: AcceptedSocket) => {
       if (this.#makeRoom()) void this.#serve(accepted, answer);
@@ -108,12 +114,15 @@ export class OperationsListener {
     this.#connections.delete(connection);
   }
 
-  /** Reads the certificate files again. @throws as the listener's own */
+  /**
+   * Reads the certificate files again.
+   * @throws Error under the same conditions as `Listener.renew`
+   */
   renew(): Renewal {
     return this.#listener.renew();
   }
 
-  /** No new connections from now on, and no further requests. Idempotent. */
+  /** Stops accepting connections and closes the open ones. It is safe to call more than once. */
   stop(): void {
     this.#listener.close();
     this.#listener.release();

@@ -9,36 +9,39 @@ import {
   textResponse,
 } from "./http/message.ts";
 
-/** What a path answers with. */
+/** The handler of one path, and the methods that it accepts. */
 export interface HttpRoute {
   readonly methods: readonly ("GET" | "HEAD" | "POST" | "PUT" | "DELETE")[];
-  /** `rest` is what of the path stands for something, still percent-encoded; otherwise empty. */
+  /**
+   * Handles a request. `rest` is the variable part of the path, still percent-encoded, or empty for
+   * a fixed path.
+   */
   readonly answer: (
     request: HttpRequest,
     rest: string,
     operator?: string,
     caller?: Caller,
   ) => HttpResponse | Promise<HttpResponse>;
-  /** Answered before anybody is asked who they are. */
+  /** If true, the route needs no authentication. */
   readonly open?: true;
-  /** Its path is one level and a `/`, and stands for every path below. */
+  /** If true, the route's path is one segment and a `/`, and it matches every path below that. */
   readonly deep?: true;
-  /** Its path ends in `/`, and stands for the paths with two levels more as well. */
+  /** If true, the route's path ends in `/`, and it matches paths with one or two more segments. */
   readonly nested?: true;
 }
 
-/** Routes by path; one that ends in `/` stands for the paths with one level more. */
+/** The routes by path. A path that ends in `/` matches paths with one more segment. */
 export type HttpRoutes = ReadonlyMap<string, HttpRoute>;
 
-/** The listener that a request came in by. */
+/** The listener on which a request arrived. */
 export interface Entrance {
-  /** Its name, for logs. */
+  /** The listener's name, for log lines. */
   readonly name: string;
-  /** The file in force there; undefined where it has none. */
+  /** The listener's current password file, or undefined if it has none. */
   readonly operators: PasswordFile | undefined;
 }
 
-/** Finds the route, then asks who is asking, then answers. */
+/** Finds the route of a request, authenticates and authorizes the caller, and calls the handler. */
 export class Router {
   readonly #notFound: string;
 
@@ -76,7 +79,7 @@ export class Router {
 
   #find(path: string): { readonly route: HttpRoute; readonly rest: string } | undefined {
     const route = this.routes.get(path);
-    // "/" is a path of its own; every other route that ends so needs its last level.
+    // "/" is an ordinary path. Every other route that ends in "/" needs one more segment.
     if (route !== undefined && (path === "/" || !path.endsWith("/"))) return { route, rest: "" };
     const top = path.slice(0, path.indexOf("/", 1) + 1);
     const above = this.routes.get(top);
@@ -96,7 +99,7 @@ export class Router {
     { status, text, why, user }: AccessDecision & { readonly served: false },
   ): HttpResponse {
     const fields = { listener: listener.name, status, user, reason: why };
-    // Browsers ask without a password first, and again with one.
+    // A browser's first request has no password, so this case is not worth a warning.
     if (status === 401 && !request.head.fields.has("authorization")) {
       this.log.debug("asked for a password on the operations listener", fields);
     } else this.log.warn("refused a request on the operations listener", fields);

@@ -1,4 +1,4 @@
-/** The route table of the operations listener, over one running broker. */
+/** Builds the route table of the operations listener for a running broker. */
 import type { Credentials } from "../auth/credentials.ts";
 import type { Settings } from "../config/settings.ts";
 import type { Ingest } from "../ingest/ingest.ts";
@@ -29,22 +29,28 @@ import { actionRoutes } from "./v1/actions.ts";
 
 export interface RouteDependencies extends DashboardDependencies {
   readonly settings: Settings;
-  /** As read last, at the start or by a reload. */
+  /** Returns the credentials that were loaded last, at start or by a reload. */
   readonly credentials: () => Credentials;
   readonly version: string;
-  /** Monotonic ms at which the process began. */
+  /** The monotonic time at which the process started, in milliseconds. */
   readonly startedAt: number;
-  /** What the broker's timers have done. */
+  /** The number of broker timers that have fired, and their total delay in milliseconds. */
   readonly timers: { readonly fired: number; readonly lateMs: number };
-  /** Metrics of listeners that are there by configuration only, behind the catalogue. */
+  /**
+   * The metrics of optional features (AMQP, ingest, bridges). They follow the core metrics in a
+   * scrape.
+   */
   readonly extensions?: readonly Family<Scrape>[];
-  /** The routes below `/api`, which come with AMQP. */
+  /** The routes below `/api`, which exist only if AMQP is configured. */
   readonly api?: readonly ApiRoute[];
-  /** The ingest tables; undefined where there are none. */
+  /** The ingest tables, or undefined if ingest is not configured. */
   readonly ingest?: Ingest;
 }
 
-/** @param minScrapeIntervalMs `broker.operations.min_scrape_interval` */
+/**
+ * Returns all routes, by path.
+ * @param minScrapeIntervalMs the value of `broker.operations.min_scrape_interval`
+ */
 export function routesOf(
   deps: RouteDependencies,
   minScrapeIntervalMs: number,
@@ -123,7 +129,10 @@ function listing(name: string, answer: HttpRoute["answer"]): [path: string, rout
   return [`/v1/operations/${name}`, { methods: ["GET"], answer }];
 }
 
-/** The name that a level of a path stands for; empty, which nothing is called, if it is no text. */
+/**
+ * Percent-decodes one path segment. If the encoding is invalid, returns the empty string, which
+ * matches no name.
+ */
 function named(level: string): string {
   try {
     return decodeURIComponent(level);

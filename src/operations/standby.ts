@@ -1,4 +1,4 @@
-/** What a broker answers that a load balancer should send nobody to. */
+/** The responses of a broker that must not receive traffic from a load balancer. */
 import type { Provider } from "../storage/contract.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "./http/message.ts";
 import type { HttpRoute, HttpRoutes } from "./router.ts";
@@ -20,7 +20,10 @@ export const STANDBY_ROUTES: HttpRoutes = new Map<string, HttpRoute>([
   ["/metrics", { methods, answer: () => textResponse(200, METRICS) }],
 ]);
 
-/** One of a pair that is cut off from its database cannot tell whether the other has taken over. */
+/**
+ * Returns a 503 response if a provider has lost contact with its database, because the standby
+ * broker may then have taken over. Otherwise returns undefined.
+ */
 export function unconfirmed(providers: Iterable<Provider>): HttpResponse | undefined {
   if (![...providers].some((provider) => provider.unconfirmed)) return undefined;
   return jsonResponse(503, { status: "unconfirmed" });

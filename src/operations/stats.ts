@@ -1,6 +1,6 @@
 /**
- * Everything a scrape and the page show, copied out of the broker at one time. Numbers only: formatting
- * comes after, and nothing here waits for a disk.
+ * Collects the stats: a copy of all values that a scrape and the page show. This file formats
+ * nothing and never waits for a disk.
  */
 import type { Broker } from "../broker/broker.ts";
 import type { CounterValues } from "../broker/counter_table.ts";
@@ -17,14 +17,17 @@ import type { Channel } from "../broker/channels/channel.ts";
 import { type GroupRows, groups } from "./v1/groups.ts";
 import type { AmqpView } from "./views.ts";
 
-/** What is summed over sessions; all of it in one turn, so that its parts agree. */
+/**
+ * Totals over all sessions. They are computed in one event-loop turn, so they are consistent with
+ * each other.
+ */
 export interface SessionTotals {
   readonly connected: { readonly v311: number; readonly v5: number };
   readonly offline: number;
   readonly subscriptions: number;
   readonly queuedMessages: number;
   readonly queuedBytes: number;
-  /** Exactly-once publishes that were answered PUBREC and are not released. */
+  /** The number of QoS 2 publishes that were answered with PUBREC and still wait for PUBREL. */
   readonly held: number;
 }
 
@@ -38,15 +41,18 @@ interface ChannelStatsBase {
 
 export interface AppendStats extends ChannelStatsBase {
   readonly type: "append";
-  /** Derived from a queue. */
+  /** True if this is the dead-letter channel of a queue. */
   readonly deadLetters: boolean;
   readonly next: number;
   readonly floor: number;
   readonly bytes: number;
-  /** Readers with a stored position, and the lowest of their positions; 0 for none. */
+  /**
+   * The number of readers with a stored position. The next field is the lowest of their positions,
+   * or 0 if there is none.
+   */
   readonly consumers: number;
   readonly lowestPosition: number;
-  /** The reader with that position, if retention has passed it. */
+  /** The name of the slowest reader, if retention has deleted records that it has not read. */
   readonly passedReader: string | undefined;
   readonly positionsLost: number;
 }
@@ -69,10 +75,13 @@ export interface QueueStats extends ChannelStatsBase {
   readonly returned: number;
   readonly redelivered: number;
   readonly deadLettered: number;
-  /** Dead letters that no operator has dealt with, those of earlier runs included. */
+  /**
+   * The number of dead letters that no operator has retried or purged, including those of earlier
+   * runs.
+   */
   readonly unresolvedDeadLetters: number;
   readonly expired: number;
-  /** Of the expired, those that were with no worker. */
+  /** The number of expired jobs that no worker held when they expired. */
   readonly expiredWaiting: number;
   readonly retainIgnored: number;
 }
@@ -82,29 +91,29 @@ export type ChannelStats = AppendStats | LatestStats | QueueStats;
 export interface ProviderStats {
   readonly name: string;
   readonly type: "memory" | "sqlite" | "postgresql";
-  /** Undefined for no bound. */
+  /** The provider's `max_bytes`, or undefined if it has no limit. */
   readonly maxBytes: number | undefined;
   readonly statistics: ProviderStatistics;
 }
 
 export interface BrokerStats {
-  /** Monotonic ms. */
+  /** The monotonic time at which collection began, in milliseconds. */
   readonly takenAt: number;
   readonly sessions: SessionTotals;
-  /** By channel: sessions that declared a slice of a filter that reaches it. */
+  /** For each channel, the number of sessions that subscribe to it with a partition slice. */
   readonly partitioned: ReadonlyMap<string, number>;
   readonly counters: CountersCopy;
   /** The counters of AMQP, or undefined if AMQP is not configured. */
   readonly amqpCounters: CounterValues | undefined;
   readonly willsWaiting: number;
   readonly retained: number;
-  /** In ascending order of their names. */
+  /** The stats of each channel, sorted by name. */
   readonly channels: readonly ChannelStats[];
   readonly providers: readonly ProviderStats[];
   readonly groups: GroupRows;
 }
 
-/** Makes surveys of one broker. */
+/** Collects the stats of one broker. */
 export class StatsCollector {
   readonly #channels: readonly { readonly channel: Channel; readonly settings: Settings }[];
 
@@ -162,7 +171,7 @@ export class StatsCollector {
     return counts;
   }
 
-  /** In ascending order of their names. */
+  /** Returns the stats of each provider, sorted by name. */
   providers(): ProviderStats[] {
     const { providers } = this.configuration.storage;
     return [...this.broker.providers.values()]
@@ -176,13 +185,19 @@ export class StatsCollector {
   }
 }
 
-/** Deliveries that are on its wire or wait for it, the unread records of channels aside. */
+/**
+ * Returns the number of messages that are in flight or queued for a session. Unread records of
+ * channels are not counted.
+ */
 export function queuedFor(session: Session): number {
   return session.outbox.window.size + liveQueues.of(session)!.length +
     (logReaders.of(session)?.length ?? 0);
 }
 
-/** Also puts those with declared slices into `slicing`. */
+/**
+ * Computes the totals over all sessions. It also appends the sessions that use partition slices to
+ * `slicing`.
+ */
 function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals {
   let v5 = 0;
   let v311 = 0;
@@ -211,7 +226,10 @@ function totals(sessions: Iterable<Session>, slicing: Session[]): SessionTotals 
   };
 }
 
-/** Channels that a filter with a declared slice reaches, each once. */
+/**
+ * Returns the names of the channels that a session subscribes to with a partition slice. `reached`
+ * caches the channels of each filter.
+ */
 function reachedBySlices(
   session: Session,
   routes: Routes<Channel>,

@@ -1,22 +1,33 @@
-/** What this listener is given of parts that it does not import. */
+/**
+ * The interfaces through which the operations listener reads AMQP, bridges and queues without
+ * importing their code.
+ */
 import type { CounterTable, CounterValues } from "../broker/counter_table.ts";
 
 /** A job, a dead letter or a message of an AMQP queue. */
 export interface WaitingMessage {
   readonly id: number;
   readonly topic: string;
-  /** Where a job is, or why a dead letter is one. */
+  /** The state of a job, or the reason why a message became a dead letter. */
   readonly state: string;
-  /** The worker that holds it, or the AMQP queue that it died in; otherwise empty. */
+  /**
+   * The worker that holds the job, or the AMQP queue that dead-lettered the message. Otherwise
+   * empty.
+   */
   readonly by: string;
   readonly attempts: number;
-  /** Unix ms at which a job came, or a letter died. */
+  /**
+   * The Unix time in milliseconds at which the job was published or the message was dead-lettered.
+   */
   readonly atMs: number | undefined;
   readonly payload: Uint8Array;
   properties(): object;
 }
 
-/** Acts on one message or on all, tells `done` as it goes, and answers why some were left. */
+/**
+ * Acts on the message with the id `only`, or on all messages, and reports progress through `done`.
+ * Returns a reason if some messages were skipped.
+ */
 export type QueueAction = (
   only: number | undefined,
   done: (count: number) => void,
@@ -24,7 +35,10 @@ export type QueueAction = (
 
 export interface Messages {
   readonly total: number;
-  /** In the order of delivery. The caller stops after `most`. */
+  /**
+   * Yields the messages in batches, in delivery order. The caller stops reading after `most`
+   * messages.
+   */
   batches(only: number | undefined, most: number): AsyncIterable<readonly WaitingMessage[]>;
   readonly purge: QueueAction;
 }
@@ -38,13 +52,16 @@ export interface AmqpQueueRow {
   readonly unacked: number;
   readonly consumers: number;
   readonly dropped: number;
-  /** Copies that it did not get since the start, because it was full or a binding was suspended. */
+  /**
+   * The number of messages that the queue did not get since the start, because it was full or a
+   * binding was suspended.
+   */
   readonly missed: number;
 }
 
-/** A binding that routes nothing because its user lacks the right. */
+/** A binding that routes nothing because its user lacks the permission. */
 export interface SuspendedBindingRow {
-  /** Tells it from the other rows. */
+  /** A key that identifies this row in the list. */
   readonly id: string;
   readonly exchange: string;
   readonly destination: string;
@@ -60,11 +77,14 @@ export interface AmqpView {
     copy(): CounterValues;
   };
   readonly counterTable: CounterTable;
-  /** Why publishers are blocked. */
+  /** Returns the reason why publishers are blocked, or undefined if they are not. */
   alarm(): string | undefined;
   queues(): Iterable<AmqpQueueRow>;
   suspendedBindings(): Iterable<SuspendedBindingRow>;
-  /** Its messages are meant to wait without a consumer. */
+  /**
+   * Returns true for a delay queue (one with a message TTL and a dead-letter exchange), which is
+   * expected to have no consumer.
+   */
   delays(queue: string): boolean;
   connections(): Iterable<object>;
   disconnect(connection: string): boolean;

@@ -1,4 +1,7 @@
-/** AMQP as the process runs it: files, listeners, what is stored, and the order of their start and stop. */
+/**
+ * Starts, reloads and stops AMQP in a running broker: its listeners, their credentials and its
+ * stored state.
+ */
 import { Amqp } from "../amqp/amqp.ts";
 import { ListenerLogins } from "../amqp/connection/access.ts";
 import { AmqpListener } from "../amqp/listener.ts";
@@ -23,17 +26,17 @@ import type { Identities } from "./identities.ts";
 import type { PreparedReload } from "./reload.ts";
 import type { AmqpView } from "../operations/views.ts";
 
-/** How long clients have to answer our close when the broker stops. */
+/** How long clients have to answer connection.close when the broker stops. */
 const GOODBYE_MS = 5_000;
 
 export class AmqpService {
   readonly #listeners: readonly AmqpListener[];
-  /** Of the same listeners. */
+  /** The login handler of each listener, in the same order as `#listeners`. */
   readonly #logins: readonly ListenerLogins[];
   #amqp: Amqp | undefined;
 
   /**
-   * Reads the files of every listener.
+   * Reads the certificate files of every listener.
    * @throws Error with one sentence naming the listener, the key and the file
    */
   constructor(
@@ -51,8 +54,9 @@ export class AmqpService {
   }
 
   /**
-   * Reads the certificates again; password files come with the identities, whose change has to be in force
-   * before this one. @throws Error with one sentence naming the listener and the file
+   * Reads the certificates again for a reload. `Identities` reloads the password files, and its
+   * change must be applied before this one.
+   * @throws Error with one sentence naming the listener and the file
    */
   reread(): PreparedReload {
     const renewals = this.#listeners.map((listener) => listener.renew());
@@ -81,31 +85,35 @@ export class AmqpService {
     };
   }
 
-  /** Opens the addresses. @throws Error with one sentence naming the listener and its address */
+  /**
+   * Binds the address of every listener.
+   * @throws Error with one sentence naming the listener and its address
+   */
   bind(): void {
     for (const listener of this.#listeners) listener.bind();
   }
 
   /**
-   * Brings back what is stored, before the broker restores anything, since that may publish a Will. The
-   * providers are open. @throws StorageFailure
+   * Restores the stored AMQP state. Call it after the providers are open and before the broker
+   * restores sessions, because restoring can publish a Will.
+   * @throws StorageFailure
    */
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const provider = providers.get(this.configuration.storage)!;
     this.#amqp = await Amqp.open(this.configuration, broker.context, provider, broker);
   }
 
-  /** Metrics, once it has joined. */
+  /** The metrics of AMQP. Available after `join`. */
   get families(): readonly Family<Scrape>[] {
     return amqpFamilies(this.#amqp!);
   }
 
-  /** What the page shows of it, once it has joined. */
+  /** The state of AMQP as the page shows it. Available after `join`. */
   get view(): AmqpView {
     return amqpView(this.#amqp!);
   }
 
-  /** The routes below `/api`, once it has joined. */
+  /** The routes below `/api`. Available after `join`. */
   get api(): readonly ApiRoute[] {
     return managementRoutes(this.#amqp!, this.all.brokerId);
   }
@@ -122,7 +130,10 @@ export class AmqpService {
     }
   }
 
-  /** What a confirm is worth. */
+  /**
+   * The `acknowledge` setting of AMQP's provider, which says how durable a confirmed message is.
+   * Empty for a memory provider.
+   */
   get #acknowledge(): string {
     const provider = this.all.storage.providers.get(this.configuration.storage);
     return provider !== undefined && provider.type !== "memory" ? provider.acknowledge : "";
@@ -132,7 +143,10 @@ export class AmqpService {
     for (const listener of this.#listeners) listener.stopAccepting();
   }
 
-  /** Ends every connection and stores what is settled. The providers are still open. */
+  /**
+   * Closes every connection and stores the pending acknowledgements. The providers must still be
+   * open.
+   */
   async stop(context: Context): Promise<void> {
     await Promise.all(this.#listeners.map((listener) => listener.drain(GOODBYE_MS)));
     try {

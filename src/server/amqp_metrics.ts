@@ -1,4 +1,4 @@
-/** Metrics of the AMQP listener, there only where it is configured. */
+/** The metrics of AMQP, which exist only if AMQP is configured. */
 import { AMQP_COUNTERS } from "../amqp/counters.ts";
 import type { Amqp } from "../amqp/amqp.ts";
 import type { AmqpQueue } from "../amqp/queues/queue.ts";
@@ -8,8 +8,8 @@ import { type Scrape, single, type Type } from "../operations/metrics/family.ts"
 
 export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
   const { counters } = host;
-  // A queue that is stored has its own series; those that come and go with clients share one, whose
-  // label is empty.
+  // Each stored queue has its own series. Queues that are not stored are often short-lived, so they
+  // share one series with an empty `queue` label.
   const perQueue = (
     name: string,
     type: Type,

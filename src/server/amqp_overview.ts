@@ -1,4 +1,4 @@
-/** AMQP as the page and its routes see it. */
+/** Adapts the state of AMQP to the interface that the page and its routes use. */
 import type { Amqp } from "../amqp/amqp.ts";
 import { AMQP_COUNTERS } from "../amqp/counters.ts";
 import { type Binding, Exchange } from "../amqp/exchanges/exchange.ts";

@@ -1,4 +1,4 @@
-/** Bridges as the process runs them: joined before the first publish, and their metrics. */
+/** Starts and stops the bridges of a running broker, and provides their metrics. */
 import { Bridge } from "../bridge/bridge.ts";
 import { type BridgeReport, report } from "../bridge/report.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -42,7 +42,11 @@ export class BridgeService {
 
   constructor(private readonly configuration: Configuration) {}
 
-  /** Before the broker restores anything, since that may publish a Will. @throws StorageFailure */
+  /**
+   * Opens the bridges. Call it before the broker restores sessions, because restoring can publish a
+   * Will.
+   * @throws StorageFailure
+   */
   async join(broker: Broker): Promise<void> {
     const home = broker.providers.get(this.configuration.session.storage)!;
     for (const settings of this.configuration.bridges) {

@@ -3,10 +3,13 @@ import { errorText, type Log } from "../platform/log.ts";
 import type { Timers } from "../platform/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 
-/** A step is noticed when the clock is read, and an idle broker would not read it. */
+/**
+ * How often the clock is read. A clock step is detected only on a read, and an idle broker would
+ * otherwise not read the clock.
+ */
 const LOOK_EVERY_MS = 1_000;
 
-/** Has the open providers put their stamps right whenever the system's time is set. */
+/** Makes the open providers correct their stored timestamps whenever the system clock is set. */
 export function followClockSteps(providers: readonly Provider[], timers: Timers, log: Log): void {
   systemClock.follow(async (step) => {
     const fields = { by_ms: toMilliseconds(step.by) };

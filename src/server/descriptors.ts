@@ -1,17 +1,23 @@
 import { errorText, type Log } from "../platform/log.ts";
 
-/** For what is opened later: threads, databases, the files of a stop, operators. */
+/**
+ * The file descriptors reserved for later use by worker threads, databases, snapshots and
+ * operations connections.
+ */
 const SPARE = 160;
 
-/** What the systemd unit allows. Whoever has more than that has chosen the number. */
+/**
+ * The check opens at most this many descriptors, which is the limit in the systemd unit. An
+ * operator with a higher limit has set it deliberately.
+ */
 const MOST_TRIED = 66_000;
 
 const TRIED_A_TURN = 256;
 
 /**
- * Warns when the process may not have a descriptor for each connection that it would admit. The runtime
- * raises its limit as far as it may and does not tell the result, so this opens them and gives them back.
- * That takes the kernel a tenth of a second or more, and is done beside the first clients.
+ * Warns if the process cannot open a file descriptor for each allowed connection. The runtime
+ * raises its limit but does not report the result, so this function opens that many descriptors and
+ * closes them again. That takes 0.1 s or more, and runs while the first clients are served.
  */
 export async function warnOfFewDescriptors(
   maxConnections: number,

@@ -1,4 +1,7 @@
-/** The folders that a broker writes into: a check names those that are missing, and a start makes them. */
+/**
+ * Handles the folders that the broker writes to. A configuration check reports missing folders, and
+ * a start creates them.
+ */
 import { dirname } from "node:path/posix";
 import { providersInUse } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";
@@ -6,18 +9,27 @@ import { reason } from "../config/walk.ts";
 import { syncDirectory } from "../platform/files.ts";
 import type { Log } from "../platform/log.ts";
 
-/** Others have to reach a socket or a pid file, whose own mode says who may use it. */
+/**
+ * The mode of a folder that other users must be able to enter. The mode of the socket or pid file
+ * inside controls access to it.
+ */
 const REACHABLE = 0o755;
 const PRIVATE = 0o700;
 
 interface Needed {
-  /** The key and its value, which begin a sentence. */
+  /**
+   * The configuration key and value that need the folder. Messages about the folder begin with this
+   * text.
+   */
   readonly by: string;
   readonly folder: string;
   readonly mode: number;
 }
 
-/** The reachable ones come first, since a socket and a database may share a folder. */
+/**
+ * Yields the folders that the configuration needs. Folders that others must enter come first,
+ * because a socket and a database may share a folder.
+ */
 function* neededBy(configuration: Configuration): Generator<Needed> {
   const { pidFile, mqtt, operations, storage } = configuration;
   const around = (key: string, file: string, mode: number) => ({
@@ -45,8 +57,9 @@ function* neededBy(configuration: Configuration): Generator<Needed> {
 }
 
 /**
- * What is missing on the way to `folder`, from the outermost on.
- * @throws Error when something stands in the way. A link that leads nowhere does: its disk is not mounted
+ * Returns the folders that are missing on the path to `folder`, outermost first.
+ * @throws Error if a file or a dangling symbolic link is in the way. A dangling link often means
+ *   that a disk is not mounted
  */
 function missingUpTo(folder: string): string[] {
   const found = lookAt(folder, Deno.statSync);
@@ -73,7 +86,7 @@ function cannotMake({ by, folder }: Needed, error: unknown): string {
   return `${by} needs the folder ${folder}, which cannot be made: ${reason(error)}`;
 }
 
-/** One sentence for each folder that is not there. Changes nothing. */
+/** Returns one sentence for each missing folder. Creates nothing. */
 export function missingFolders(configuration: Configuration): string[] {
   return [...neededBy(configuration)].flatMap((needed) => {
     const { by, folder } = needed;
@@ -86,11 +99,14 @@ export function missingFolders(configuration: Configuration): string[] {
   });
 }
 
-/** The folders that one start made. */
+/** Creates missing folders at start, and remembers them so that a failed start can remove them. */
 export class MadeFolders {
   readonly #made: string[] = [];
 
-  /** @throws Error naming the key and the folder */
+  /**
+   * Creates every missing folder that the configuration needs.
+   * @throws Error naming the key and the folder
+   */
   make(configuration: Configuration, log: Log): void {
     for (const needed of neededBy(configuration)) {
       try {
@@ -98,7 +114,8 @@ export class MadeFolders {
           const mode = folder === needed.folder ? needed.mode : REACHABLE;
           Deno.mkdirSync(folder, { mode, recursive: true });
           this.#made.push(folder);
-          // A power cut must not take the folder away from under a synced database.
+          // Sync the parent, so that a power cut cannot lose the folder together with a database
+          // inside it.
           syncDirectory(dirname(folder));
           log.info("made a folder that was missing", { folder, for: needed.by });
         }
@@ -108,7 +125,7 @@ export class MadeFolders {
     }
   }
 
-  /** A refused start takes away those that stayed empty. */
+  /** Removes the created folders that are still empty, after a failed start. */
   abandon(): void {
     for (const folder of this.#made.splice(0).reverse()) {
       if ([...Deno.readDirSync(folder)].length === 0) Deno.removeSync(folder);

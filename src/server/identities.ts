@@ -20,14 +20,20 @@ import type { Login } from "../storage/contract.ts";
 import type { MqttListener } from "../mqtt/listeners/listener.ts";
 import { rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 
-/** Who clients are and what they may do, by the files that were read last. One for the process. */
+/**
+ * Holds the current users and permissions, from the password and ACL files as last loaded. The
+ * process has one instance.
+ */
 export class Identities {
-  /** Of every listener of the process, so that hashing stays bounded over all of them. */
+  /**
+   * The password checker that the MQTT and AMQP listeners share, so that one limit covers all their
+   * hashing.
+   */
   readonly checker = new PasswordChecker();
   readonly access: AccessControl;
   #credentials: Credentials;
 
-  /** `credentials` were read for the same configuration without a finding. */
+  /** `credentials` must have been loaded for this configuration without errors. */
   constructor(
     private readonly configuration: Configuration,
     credentials: Credentials,
@@ -45,13 +51,14 @@ export class Identities {
     if (listener !== undefined) {
       return lapseOf(login, listeners.get(login.listener)!, listener.trust);
     }
-    // A stored session may name a listener that is gone. Its user remains while any other could know it.
+    // A stored session may name a listener that no longer exists. Its user stays valid as long as
+    // another listener could authenticate that user.
     const known = login.user === "" || this.configuration.mqtt.listeners.some(provesOtherwise) ||
       listeners.values().some(({ passwords }) => passwords?.credentials.has(login.user));
     return known ? undefined : USER_REMOVED;
   }
 
-  /** Who comes in by the MQTT listener of that name. */
+  /** Returns the function that authenticates clients of the named MQTT listener. */
   at(listener: string): Identify {
     return async (claimed, gone) => {
       const access = this.#credentials.listeners.get(listener)!;
@@ -61,12 +68,16 @@ export class Identities {
     };
   }
 
-  /** As read last. */
+  /** The credentials that were loaded last, at start or by a reload. */
   get credentials(): Credentials {
     return this.#credentials;
   }
 
-  /** After a reload too: a user whose last rule about topics is taken away has every topic by AMQP. */
+  /**
+   * Warns about roles that get every AMQP queue and exchange because the ACL file has no `amqp`
+   * rule. It also runs after a reload, because a user who loses the last topic rule gains every
+   * topic over AMQP.
+   */
   #warnOfSilence(log: Log): void {
     const roles = rolesWithEveryAmqpName(this.configuration, this.access.acl);
     for (const { role, everyTopic, write } of roles) {
@@ -78,7 +89,7 @@ export class Identities {
     }
   }
 
-  /** Says what an ACL file grants without naming it. */
+  /** Logs warnings about rights that the ACL file grants implicitly. */
   warn(log: Log): void {
     this.#warnOfSilence(log);
     for (const { name } of listenersWithoutIdentity(this.configuration, this.access.acl)) {
@@ -92,8 +103,9 @@ export class Identities {
   }
 
   /**
-   * Reads every file again, by its path at the start. Clients are served meanwhile.
-   * @throws Error with every finding in one sentence each
+   * Reads the password and ACL files again, from the paths configured at start. Clients are served
+   * in the meantime.
+   * @throws Error with one sentence for each problem
    */
   async reread(
     spawn: (name: string) => Worker,
@@ -134,7 +146,7 @@ export class Identities {
   }
 }
 
-/** A report of findings, each with the name of its file, for a log that writes lines. */
+/** Joins a multi-line report into one log line, with the file name before each problem. */
 function inOneLine(report: string): string {
   const sentences: string[] = [];
   let file = "";

@@ -1,4 +1,4 @@
-/** Ingest as the process runs it: joined before the first publish, metrics, the lines of the start. */
+/** Starts and stops ingest in a running broker, and provides its metrics. */
 import type { Broker } from "../broker/broker.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import { Ingest } from "../ingest/ingest.ts";
@@ -11,7 +11,10 @@ export class IngestService {
 
   constructor(private readonly configuration: IngestConfiguration) {}
 
-  /** Before the broker restores anything, since that may publish a Will. The providers are open. */
+  /**
+   * Attaches ingest to the broker. Call it after the providers are open and before the broker
+   * restores sessions, because restoring can publish a Will.
+   */
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const { storage, routes } = this.configuration;
     this.#ingest = new Ingest(this.configuration, providers.get(storage)!, broker.context);
@@ -21,7 +24,7 @@ export class IngestService {
     }
   }
 
-  /** Removes what is too old already, and goes on doing so. */
+  /** Starts retention, which deletes expired rows now and then periodically. */
   start(): void {
     this.#ingest!.start();
   }
@@ -30,12 +33,12 @@ export class IngestService {
     this.#ingest?.stop();
   }
 
-  /** The tables, once it has joined. */
+  /** The ingest tables. Available after `join`. */
   get tables(): Ingest {
     return this.#ingest!;
   }
 
-  /** Metrics, there only where ingest is configured. */
+  /** The metrics of ingest. Available after `join`. */
   get families(): readonly Family<Scrape>[] {
     const { tables } = this.#ingest!;
     return [{

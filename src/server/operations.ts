@@ -1,4 +1,7 @@
-/** The operations listener as the process runs it: its listeners, its routes, its reload. */
+/**
+ * Starts, reloads and stops the operations listeners of a broker, and connects them to their
+ * routes.
+ */
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { OperationsConfiguration } from "../config/configuration.ts";
 import { OperationsListener, type OperationsListenerOptions } from "../operations/listener.ts";
@@ -12,7 +15,10 @@ import { Dashboard } from "../operations/dashboard.ts";
 export class OperationsService {
   readonly #listeners: readonly OperationsListener[];
   #router: Router | undefined;
-  /** Of its own: whoever looks at a broker under a storm of logins does not queue behind it. */
+  /**
+   * A separate password checker, so that an operator's login does not wait behind a flood of client
+   * logins.
+   */
   readonly #checker = new PasswordChecker();
   #dashboard: Dashboard | undefined;
 
@@ -30,12 +36,15 @@ export class OperationsService {
     );
   }
 
-  /** Opens the addresses. @throws Error with one sentence naming the listener and its address */
+  /**
+   * Binds the address of every listener.
+   * @throws Error with one sentence naming the listener and its address
+   */
   bind(): void {
     for (const listener of this.#listeners) listener.bind();
   }
 
-  /** Answers from now on. The broker runs. */
+  /** Starts serving all routes. The broker must be running. */
   serve(deps: Omit<RouteDependencies, "credentials">): void {
     const { identities } = this;
     const credentials = () => identities.credentials;
@@ -49,7 +58,7 @@ export class OperationsService {
     this.#answerWith(routes);
   }
 
-  /** Answers for a broker that waits for its storage. */
+  /** Starts serving the few routes of a standby broker that waits for its storage. */
   standBy(): void {
     this.#answerWith(STANDBY_ROUTES);
   }
@@ -71,7 +80,7 @@ export class OperationsService {
   }
 
   /**
-   * Reads the certificates again; the password files are among the identities.
+   * Reads the certificates again for a reload. `Identities` reloads the password files.
    * @throws Error with one sentence naming the listener, the key and the file
    */
   reread(): PreparedReload {
@@ -95,7 +104,7 @@ export class OperationsService {
     };
   }
 
-  /** Before the providers close. */
+  /** Stops the history and writes its last samples. Call it before the providers close. */
   async keepHistory(): Promise<void> {
     await this.#dashboard?.history.stop();
   }

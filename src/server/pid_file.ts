@@ -1,12 +1,12 @@
-/** `broker.pid_file`: there while the broker runs. */
+/** Writes and removes `broker.pid_file` and `--ready-file`, which exist while the broker runs. */
 import { reason } from "../config/walk.ts";
 import { readNamedFile, replaceFile } from "../platform/files.ts";
 import type { Log } from "../platform/log.ts";
 
 /**
- * Writes the process id and a newline. Called once the signal handlers stand, so that whoever reads the
- * file can signal at once.
- * @throws Error naming the file, when it cannot be written: the start then ends
+ * Writes the process id and a newline. Call it after the signal handlers are installed, so that a
+ * reader of the file can send a signal at once.
+ * @throws Error naming the file if it cannot be written, which aborts startup
  */
 export function writePidFile(path: string): void {
   try {
@@ -18,8 +18,8 @@ export function writePidFile(path: string): void {
 }
 
 /**
- * `--ready-file`: tells a service manager that a reload no longer ends the process. The broker serves
- * without it, so a failure is only a warning.
+ * Writes the file of `--ready-file`, which shows a service manager that SIGHUP no longer kills the
+ * process. The broker works without this file, so a failure is only a warning.
  */
 export function writeReadyFile(path: string, log: Log): void {
   try {
@@ -33,7 +33,7 @@ function writePid(path: string): void {
   replaceFile(path, new TextEncoder().encode(`${Deno.pid}\n`));
 }
 
-/** Removes the file at a clean stop, unless another process has written itself there meanwhile. */
+/** Removes the file at a clean stop, unless it now contains the id of another process. */
 export function removePidFile(path: string): void {
   let holds: string;
   try {

@@ -20,15 +20,17 @@ export interface ProviderOptions {
   readonly log: Log;
   /** Build revision, for the `meta` row of a new database and for snapshot files. */
   readonly revision: string;
-  /** A storage worker under this name. */
+  /** Starts a storage worker thread with the given name. */
   readonly spawn: (name: string) => Worker;
-  /** What `loadPostgresql` has answered. */
+  /** The provider class that `loadPostgresql` returned. */
   readonly postgresql?: typeof PostgresqlProvider;
-  /** A provider cannot go on: the broker stops with an error. */
+  /** Called when a provider fails permanently. The broker then stops with an error. */
   readonly onFatal: (error: Error) => void;
 }
 
-/** The client library is loaded only where something is kept in PostgreSQL. */
+/**
+ * Loads the PostgreSQL provider and its client library, but only if the configuration uses them.
+ */
 export async function loadPostgresql(
   configuration: Configuration,
 ): Promise<typeof PostgresqlProvider | undefined> {
@@ -39,7 +41,9 @@ export async function loadPostgresql(
   return (await import("../storage/postgresql/provider.ts")).PostgresqlProvider;
 }
 
-/** The providers that something is kept in, not yet opened. The others are inert, and mentioned. */
+/**
+ * Creates the providers that are in use, without opening them. An unused provider is only logged.
+ */
 export function makeProviders(
   configuration: Configuration,
   options: ProviderOptions,
@@ -65,7 +69,7 @@ export function makeProviders(
   return providers;
 }
 
-/** A configuration that keeps nothing anywhere is never silent about it. */
+/** Logs which data a stop will lose because it is in a memory provider without a snapshot. */
 function sayWhatIsLost(
   inUse: readonly ProviderConfiguration[],
   channels: readonly ChannelConfiguration[],
@@ -90,7 +94,10 @@ function sayWhatIsLost(
   }
 }
 
-/** How far a stop has come. Writing snapshots is the one step that may take minutes. */
+/**
+ * Returns log fields that describe the progress of a shutdown. Writing snapshots is the only step
+ * that can take minutes.
+ */
 export function stopProgress(providers: ReadonlyMap<string, Provider>): LogFields {
   for (const [name, provider] of providers) {
     const saving = provider instanceof MemoryProvider ? provider.saving : undefined;
@@ -99,7 +106,10 @@ export function stopProgress(providers: ReadonlyMap<string, Provider>): LogField
   return { step: "closing connections and storage" };
 }
 
-/** What the bounds of memory providers come to together, to be held against the machine's memory. */
+/**
+ * Logs the sum of `max_bytes` over the memory providers, so that an operator can compare it with
+ * the machine's memory.
+ */
 function saySumOfMemory(inUse: readonly ProviderConfiguration[], log: Log): void {
   const memory = inUse.filter(({ type }) => type === "memory");
   const bounds = memory.flatMap(({ maxBytes }) => maxBytes ?? []);

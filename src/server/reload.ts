@@ -7,31 +7,39 @@ import type { MqttListener } from "../mqtt/listeners/listener.ts";
 import { errorText, type Log, type LogfmtLog } from "../platform/log.ts";
 import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts";
 
-/** Keys that one line names; how many there are stands beside them. */
+/**
+ * The maximum number of changed keys that the log line names. The line also gives their total
+ * number.
+ */
 const MOST_KEYS = 5;
 
-/** What one part of the broker has read and not yet put into force. */
+/** New settings that one component has read but not yet applied. */
 export interface PreparedReload {
-  /** Cannot fail. */
+  /** Applies the new settings. Must not fail. */
   apply(): void;
-  /** Ends what leaned on the old state, after all changes were applied. */
+  /**
+   * Ends the connections and subscriptions that the new settings no longer allow. Runs after all
+   * components have applied their changes.
+   */
   enforce?(log: Log): Promise<void> | void;
-  /** Says what is in force now, after all changes were applied. */
+  /**
+   * Logs the settings that are now in effect. Runs after all components have applied their changes.
+   */
   report(log: Log): void;
 }
 
 /**
- * Reads what one part takes over in a reload, from the paths it was started with; `now` is the
- * configuration as the file says it now.
+ * Reads the new settings of one component, from the file paths that were configured at start. `now`
+ * is the current content of the configuration file.
  *
- * @throws Error with one sentence naming the file or the listener; the part is as it was
+ * @throws Error with one sentence naming the file or the listener; the component is then unchanged
  */
 export type Prepare = (now: Configuration) => PreparedReload | Promise<PreparedReload>;
 
 /**
- * A reload is all or nothing: everything is read first, and only when all of it is good
- * does any of it change. What the file says now and only a restart takes over is named, `started` being
- * what is in force. Never throws.
+ * Reloads the configuration atomically: it reads everything first, and applies the changes only if
+ * all of them are valid. It logs the keys that differ from `started` and need a restart. Never
+ * throws.
  */
 export async function reload(
   file: string,
@@ -74,7 +82,10 @@ export async function reload(
   for (const change of changes) change.report(log);
 }
 
-/** Starts `run`; however often it is asked for while it runs, it then runs once more. */
+/**
+ * Returns a function that starts `run`. Calls that arrive while `run` is in progress cause exactly
+ * one more run afterwards.
+ */
 export function oneAtATime(run: () => Promise<void>, log: Log): () => void {
   let running = false;
   let asked = false;
@@ -95,8 +106,8 @@ export function oneAtATime(run: () => Promise<void>, log: Log): () => void {
 const LEVELS = ["debug", "info", "warn", "error"] as const;
 
 /**
- * `broker.log_level`. Stands last among the parts: what they report is written at the more talkative of
- * both levels.
+ * Reloads `broker.log_level`. It must be the last component, so that the others report at the more
+ * verbose of the old and new levels.
  */
 export function reloadLogLevel(log: LogfmtLog, from: Configuration): Prepare {
   let level = from.logLevel;
@@ -110,7 +121,10 @@ export function reloadLogLevel(log: LogfmtLog, from: Configuration): Prepare {
   });
 }
 
-/** Certificates, keys and client authorities of a listener, and the pages that may connect to it. */
+/**
+ * Reloads the certificate, key and client CAs of an MQTT listener, and its allowed WebSocket
+ * origins.
+ */
 export function reloadListener(listener: MqttListener): Prepare {
   const { name } = listener.configuration;
   return ({ mqtt }) => {

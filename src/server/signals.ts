@@ -5,12 +5,12 @@ export const STOPPED = 0;
 export const FAILED = 1;
 
 /**
- * SIGTERM and SIGINT stop the broker, and SIGHUP reloads. Until the process ends, they are
- * taken from before the start on, which may have much to read: one that comes during it neither kills
- * the process nor is forgotten, but is obeyed once the broker runs.
+ * Handles signals: SIGTERM and SIGINT stop the broker, and SIGHUP reloads it. The handlers are
+ * installed before startup, which can be slow, and stay until the process ends. A signal that
+ * arrives during startup takes effect once the broker is running.
  */
 export class Signals {
-  /** How far a stop has come, for whoever signals again. */
+  /** Returns the progress of the shutdown, which is logged when a second stop signal arrives. */
   progress: () => LogFields = () => ({ step: "starting" });
   readonly requested: Promise<number>;
   #resolve!: (code: number) => void;
@@ -33,13 +33,13 @@ export class Signals {
     for (const [signal, handler] of this.#handlers) Deno.addSignalListener(signal, handler);
   }
 
-  /** The start is over: what was asked for meanwhile is done. */
+  /** Marks the end of startup, and runs a reload that was requested in the meantime. */
   running(): void {
     this.#running = true;
     if (this.#reloadAsked && !this.#stopping) this.reload();
   }
 
-  /** The broker cannot go on; it stops and the process reports a failure. */
+  /** Stops the broker after a fatal storage error. The process then exits with a failure code. */
   fail(error: Error): void {
     this.log.error("the broker stops because its storage failed", { error: error.message });
     this.#stopping = true;
@@ -48,7 +48,8 @@ export class Signals {
 
   #stop(): void {
     if (this.#stopping) {
-      // Ending here would lose what memory providers have acknowledged and not yet written.
+      // Exiting now would lose messages that memory providers have acknowledged but not yet written
+      // to a snapshot.
       this.log.warn(
         "a second signal: the stop goes on, so that nothing acknowledged is lost",
         this.progress(),

@@ -1,11 +1,13 @@
-/** `broker.standby`: the wait until no other broker holds any provider. */
+/**
+ * Implements `broker.standby`: the broker waits until no other broker holds any of its providers.
+ */
 import type { Log } from "../platform/log.ts";
 import type { Provider } from "../storage/contract.ts";
 import { removePidFile, writePidFile } from "./pid_file.ts";
 
 /**
- * Takes the providers one after another. Every broker takes them in the same order, so no two hold a part
- * each. False: a stop was asked for meanwhile.
+ * Acquires the providers one by one. All brokers use the same order, so two of them cannot
+ * deadlock. Returns false if a stop was requested while waiting.
  */
 export async function standBy(
   providers: ReadonlyMap<string, Provider>,

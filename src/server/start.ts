@@ -26,13 +26,14 @@ import { loadPostgresql, makeProviders, stopProgress } from "./providers.ts";
 import { Bursts } from "../broker/bursts.ts";
 import { oneAtATime, reload, reloadListener, reloadLogLevel } from "./reload.ts";
 
-/** How long connections have to take their last packet when the broker stops. */
+/** How long connections have to receive their last packet when the broker stops. */
 const GOODBYE_MS = 2_000;
 
 /**
- * Runs a broker until a signal stops it. Listeners are bound before storage is touched and serve only once
- * it is open, so that a port in use changes nothing on disk.
- * @throws Error before anything listens, with one sentence saying what and where
+ * Runs a broker until a signal stops it, and returns the exit code. Listeners are bound before
+ * storage is opened, so a port that is in use causes no change to stored data. They accept clients
+ * only once storage is open.
+ * @throws Error with one sentence that names the problem, if startup fails
  */
 export async function startBroker(
   configuration: Configuration,
@@ -71,7 +72,7 @@ export async function startBroker(
   };
   const listeners = configuration.mqtt.listeners.map((listener) => new MqttListener(listener));
   const identities = new Identities(configuration, credentials, listeners);
-  // listeners that are not configured are not loaded either: each costs megabytes of memory.
+  // Features that are not configured are not imported, because each costs megabytes of memory.
   const amqp = configuration.amqp === undefined
     ? undefined
     : new (await import("./amqp.ts")).AmqpService(configuration, configuration.amqp, identities);
@@ -88,7 +89,7 @@ export async function startBroker(
   const bridges = configuration.bridges.length === 0
     ? undefined
     : new (await import("./bridges.ts")).BridgeService(configuration);
-  // Nothing is reloaded before it is open.
+  // A reload runs only after the broker is open, so this is assigned before it is used.
   let broker: Broker;
   const deps = [
     ...listeners.map(reloadListener),
@@ -108,7 +109,8 @@ export async function startBroker(
   try {
     folders.make(configuration, log);
     const bind = () => [...listeners, amqp].forEach((listener) => listener?.bind());
-    // A standby refuses connections, so that a client with two addresses tries the other at once.
+    // A standby broker does not bind yet, so that a client with two addresses is refused and tries
+    // the other at once.
     if (!configuration.standby) bind();
     operations?.bind();
     const providers = makeProviders(configuration, {
@@ -120,7 +122,7 @@ export async function startBroker(
       postgresql: await loadPostgresql(configuration),
       onFatal: (error) => {
         stop.fail(error);
-        // In this very turn, before anybody is answered.
+        // Disconnect the clients in this event-loop turn, before any of them gets another reply.
         if (started && error instanceof OwnershipLost) void broker.sessions.disconnects.stop();
       },
     });
@@ -177,12 +179,14 @@ export async function startBroker(
       log,
     );
     const code = await stop.requested;
-    // MQTT workers stay connected while bridges and AMQP clients say goodbye, and would keep taking jobs.
+    // Stop offering jobs now. MQTT workers stay connected while bridges and AMQP clients close, and
+    // would keep taking jobs.
     for (const channel of broker.channels.values()) {
       if (channel.kind === "queue") channel.stopOffering();
     }
     for (const provider of providers.values()) provider.stopWaiting?.();
-    // The files of the stop need the descriptors that it holds.
+    // Wait for the descriptor check to release its descriptors, because shutdown needs to open
+    // files.
     await tried;
     operations?.stop();
     await operations?.keepHistory();
@@ -225,7 +229,10 @@ function serve(
   }
 }
 
-/** False when not everything was kept. */
+/**
+ * Stops the listeners, the sessions and storage, in that order. Returns false if some data could
+ * not be stored.
+ */
 async function shutDown(
   broker: Broker,
   listeners: readonly MqttListener[],

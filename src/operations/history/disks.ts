@@ -7,14 +7,20 @@ export interface Disk {
   readonly size: number;
 }
 
-/** The room on the disks of providers. Nobody waits for a disk: the answer is that of the look before. */
+/**
+ * Caches the free space on the disks of the providers. A call never waits for a disk: it returns
+ * the previous result and starts a refresh.
+ */
 export class Disks {
   readonly #known = new Map<string, Disk>();
   readonly #asked = new Set<string>();
 
   constructor(private readonly configuration: Configuration) {}
 
-  /** Undefined for a provider without a folder on this machine, or with one that cannot be looked at. */
+  /**
+   * Returns the last known size and free space of a provider's disk. Returns undefined if the
+   * provider has no local folder, or if no check has succeeded.
+   */
   of(provider: string): Disk | undefined {
     const folder = this.folderOf(provider);
     if (folder === undefined) return undefined;

@@ -1,6 +1,7 @@
 /**
- * The last 24 hours, a sample a minute. A quarter of an hour is stored as one small value, so a day costs
- * 96 writes and a crash loses 15 minutes at most.
+ * Keeps one sample a minute for the last 24 hours, for the plots of the page. Every 15 minutes the
+ * new samples are stored as one small value, so a day costs 96 writes and a crash loses at most 15
+ * minutes.
  */
 import type { Context } from "../../broker/context.ts";
 import { adjustForClockStep, type Nanoseconds, toMilliseconds } from "../../platform/clock.ts";
@@ -13,15 +14,21 @@ const STEP_MS = 60_000;
 const DAY_MS = 86_400_000;
 const SAMPLES_A_WRITE = 15;
 
-/** Every stop adds a piece, and a clock that is wrong lets none grow old. */
+/**
+ * The maximum number of stored chunks. Age alone is not enough: every stop adds a chunk, and with a
+ * wrong clock none would expire.
+ */
 const MOST_PIECES = 400;
 
-/** Of one answer, the newest first: clients choose the names of groups. */
+/**
+ * The maximum number of series in one response; the newest are kept. A limit is needed because
+ * clients choose the names of groups.
+ */
 const MOST_SERIES = 80;
 
-/** The figures of one moment. Counters become rates a second. */
+/** The values at one moment. The history converts the counters into rates per second. */
 export interface HistorySample {
-  /** Monotonic ms. */
+  /** The monotonic time of the sample, in milliseconds. */
   readonly takenAt: number;
   readonly counters: Readonly<Record<string, number>>;
   readonly gauges: Readonly<Record<string, number>>;
@@ -32,7 +39,10 @@ interface Sample {
   readonly values: Readonly<Record<string, number>>;
 }
 
-/** Times are ages before the stamp of their record, which follows a step of the clock. */
+/**
+ * The samples of one chunk, by series. Each time is an age relative to the timestamp of the stored
+ * record, because that timestamp is corrected when the clock is set.
+ */
 interface Columns {
   readonly agesMs: readonly number[];
   readonly series: Readonly<Record<string, readonly (number | null)[]>>;
@@ -65,7 +75,10 @@ export class History {
     void this.#tick();
   }
 
-  /** Hands what is unwritten to the provider, which stores it before it closes. */
+  /**
+   * Takes a last sample and passes the unwritten samples to the provider, which stores them before
+   * it closes.
+   */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
@@ -83,7 +96,7 @@ export class History {
       await this.#load();
       await this.#prune();
     } catch (error) {
-      // A stop closes the provider under a read.
+      // During shutdown the provider may close in the middle of a read, which is not an error.
       if (!this.#stopped) this.#failed(error);
     }
     if (this.#unwritten.length >= SAMPLES_A_WRITE) {
@@ -131,7 +144,7 @@ export class History {
     piece.stored = { topic, offset: row.offset };
   }
 
-  /** Once. After a failure the plots begin with this run. */
+  /** Loads the stored history, once. If that fails, the plots show only the current run. */
   #load(): Promise<void> {
     return this.#loaded ??= this.#readPieces().then(
       (pieces) => void this.#pieces.unshift(...pieces),
@@ -168,7 +181,10 @@ export class History {
     }
   }
 
-  /** Unix ms in ascending order, and for each series a value or null at each. The last point is now. */
+  /**
+   * Returns the history as ascending Unix times in milliseconds and, for each series, a value or
+   * null at each time. The last point is the present.
+   */
   async body(hours: number, wanted: (series: string) => boolean) {
     const present = this.#sample(await this.read());
     const pieces = [...this.#pieces, this.#piece([...this.#unwritten, present])];

@@ -12,20 +12,26 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import { type HttpRequest, type HttpResponse, textResponse } from "./message.ts";
 import { encodeResponse, hasBody, readRequest, staysOpen } from "./wire.ts";
 
-/** The longest head that is read; scrapers send a few hundred bytes, browsers some thousand. */
+/**
+ * The maximum size of the request line and headers. Scrapers send a few hundred bytes, and browsers
+ * a few thousand.
+ */
 export const LONGEST_HEAD_BYTES = 16 * 1024;
 const FIRST_HEAD_BYTES = 1_024;
 
 /** How long a connection may stay open without a request. */
 export const IDLE_MS = 75_000;
-/** How long a head may take from its first byte on. */
+/** How long the request line and headers may take to arrive, counted from their first byte. */
 export const HEAD_MS = 10_000;
-/** How long an answer may take to be made, and again to be taken by the client. */
+/** The timeout for producing a response. The same timeout applies again to writing it. */
 export const ANSWER_MS = 30_000;
 
 const LONGEST_BODY_BYTES = 4 * 1024 * 1024;
 
-/** What of a body nobody asked for is read, so that the answer is not lost in a reset. */
+/**
+ * The maximum amount of an unused request body that is read and discarded, so that a TCP reset does
+ * not destroy the response.
+ */
 const UNREAD_BODY_BYTES = 64 * 1024;
 const UNREAD_BODY_MS = 1_000;
 
@@ -33,13 +39,13 @@ export interface HttpOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly answer: (request: HttpRequest) => Promise<HttpResponse>;
-  /** `answer` threw: the client gets a 500 and no more. */
+  /** Called with the error when `answer` throws. The client gets a 500 response without details. */
   readonly failed: (error: unknown) => void;
 }
 
 /**
- * One HTTP/1.1 connection: a request, its answer, the next request. Every length and every wait has a
- * bound; a request with a body is the last of its connection.
+ * Serves the requests of one HTTP/1.1 connection, one at a time. Every size and every wait has a
+ * limit. The connection closes after a request that has a body.
  */
 export class HttpConnection {
   #buffer = new Uint8Array(FIRST_HEAD_BYTES);
@@ -49,12 +55,12 @@ export class HttpConnection {
 
   constructor(private readonly link: ByteLink, private readonly on: HttpOptions) {}
 
-  /** No request is being read or answered. */
+  /** True while no request is being read or answered. */
   get idle(): boolean {
     return this.#idle;
   }
 
-  /** Closes at once; `run` then ends. */
+  /** Closes the connection at once, which makes `run` return. */
   cut(): void {
     this.link.close();
   }
@@ -64,14 +70,14 @@ export class HttpConnection {
     try {
       while (await this.#serveOne());
     } catch {
-      // The peer went while it was being answered.
+      // The client disconnected while the response was being written.
     } finally {
       this.#deadline?.cancel();
       this.link.close();
     }
   }
 
-  /** False: the connection is over. */
+  /** Serves one request. Returns false if the connection must close. */
   async #serveOne(): Promise<boolean> {
     this.#idle = this.#have === 0;
     this.#within(this.#idle ? IDLE_MS : HEAD_MS);
@@ -107,7 +113,10 @@ export class HttpConnection {
     }
   }
 
-  /** Undefined when the stream ended first. */
+  /**
+   * Reads and parses the request line and headers. Returns undefined if the connection closes
+   * first.
+   */
   async #readHead(): Promise<RequestHead | BadRequest | undefined> {
     for (let looked = 0;;) {
       const end = headEnd(this.#buffer.subarray(0, this.#have), looked);
@@ -173,7 +182,10 @@ export class HttpConnection {
     await this.link.write(encodeResponse(response, request, open, now));
   }
 
-  /** Reads some of what still comes: closing on unread bytes would take the answer back. */
+  /**
+   * Reads and discards remaining input, up to a limit. Closing a socket with unread input sends a
+   * reset, which can destroy the response.
+   */
   async #passOver(): Promise<void> {
     this.#within(UNREAD_BODY_MS);
     for (let left = UNREAD_BODY_BYTES; left > 0;) {
@@ -183,7 +195,7 @@ export class HttpConnection {
     }
   }
 
-  /** The connection ends unless it gets further within `ms`. */
+  /** Replaces the current timeout with one that closes the connection after `ms`. */
   #within(ms: number): void {
     this.#deadline?.cancel();
     this.#deadline = this.on.timers.after(ms, () => this.link.close());

@@ -1,23 +1,29 @@
 import type { BadRequest, RequestHead } from "../../listeners/request_head.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 
-/** A request of the operations listener. */
+/** An HTTP request to the operations listener. */
 export interface HttpRequest {
   readonly method: string;
-  /** As sent, percent-encoding included, without the query. */
+  /** The path as the client sent it, still percent-encoded and without the query string. */
   readonly path: string;
   readonly query: URLSearchParams;
   readonly head: RequestHead;
-  /** Reads the body, once. Nothing of it is kept before a route asks. */
+  /**
+   * Reads the request body. Call it at most once. The body is not buffered until a route calls
+   * this.
+   */
   body(): Promise<Uint8Array | BadRequest>;
 }
 
-/** An answer; what every answer carries (`Date`, `Content-Length`, ...) is added on the wire. */
+/**
+ * An HTTP response. Common headers such as `Date` and `Content-Length` are added when it is
+ * encoded.
+ */
 export interface HttpResponse {
   readonly status: number;
   readonly contentType: string;
   readonly body: Uint8Array;
-  /** The same body compressed, for a client that asks for it. */
+  /** The gzip-compressed body, for clients that accept it. */
   readonly gzipped?: Uint8Array;
   readonly headers?: readonly (readonly [name: string, value: string])[];
 }
@@ -45,7 +51,10 @@ export function jsonResponse(status: number, value: unknown): HttpResponse {
   };
 }
 
-/** The JSON object that a body is; an empty body is an empty one. */
+/**
+ * Parses a body as a JSON object, or returns undefined if it is not one. An empty body gives an
+ * empty object.
+ */
 export function objectIn(bytes: Uint8Array): Record<string, unknown> | undefined {
   try {
     const value = JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes) || "{}");
@@ -55,14 +64,17 @@ export function objectIn(bytes: Uint8Array): Record<string, unknown> | undefined
   }
 }
 
-/** Thrown by a route that will not do what was asked. */
+/** An error that a route throws to refuse a request with an HTTP status. */
 export class HttpError extends Error {
   constructor(readonly status: number, reason: string) {
     super(reason);
   }
 }
 
-/** The answer to a refusal or a failed store. @throws any other error */
+/**
+ * Converts an `HttpError` or a `StorageFailure` into a JSON response.
+ * @throws any other error, unchanged
+ */
 export function failureResponse(error: unknown, more: object = {}): HttpResponse {
   if (!(error instanceof HttpError || error instanceof StorageFailure)) throw error;
   return jsonResponse(error instanceof HttpError ? error.status : 503, {

@@ -1,4 +1,4 @@
-/** HTTP/1.1 on the wire (RFC 9112), as far as this listener needs it. */
+/** The parts of the HTTP/1.1 message format (RFC 9112) that the operations listener needs. */
 import { type BadRequest, listed, type RequestHead, single } from "../../listeners/request_head.ts";
 import type { HttpRequest, HttpResponse } from "./message.ts";
 
@@ -22,7 +22,10 @@ const REASONS: ReadonlyMap<number, string> = new Map([
   [505, "HTTP Version Not Supported"],
 ]);
 
-/** Whether the head belongs to a request that can be answered; HTTP/1.0 needs no Host. */
+/**
+ * Checks the HTTP version, Host header and target, and returns the request or the reason to refuse
+ * it. HTTP/1.0 needs no Host.
+ */
 export function readRequest(head: RequestHead): Omit<HttpRequest, "body"> | BadRequest {
   if (head.version !== "1.1" && head.version !== "1.0") {
     return { status: 505, reason: "this listener speaks HTTP/1.1" };
@@ -42,7 +45,10 @@ export function readRequest(head: RequestHead): Omit<HttpRequest, "body"> | BadR
   };
 }
 
-/** The path and query, also of a target with scheme and authority, which a server has to accept. */
+/**
+ * Returns the path and query of a request target. A server must also accept a target that includes
+ * a scheme and a host.
+ */
 function originForm(target: string): string | undefined {
   if (target.startsWith("/")) return target;
   const absolute = /^https?:\/\/[^/?#]+(.*)$/i.exec(target);
@@ -51,20 +57,23 @@ function originForm(target: string): string | undefined {
   return rest.startsWith("/") ? rest : `/${rest}`;
 }
 
-/** What follows the head belongs to this request. */
+/** Returns true if the headers announce a request body. */
 export function hasBody(head: RequestHead): boolean {
   if (head.fields.has("transfer-encoding")) return true;
   return head.fields.has("content-length") && single(head, "content-length") !== "0";
 }
 
-/** Whether another request may follow on the connection. */
+/** Returns true if the connection may be kept alive for another request. */
 export function staysOpen(head: RequestHead): boolean {
   const options = listed(head, "connection");
   if (hasBody(head) || options.includes("close")) return false;
   return head.version === "1.1" || options.includes("keep-alive");
 }
 
-/** Whether the client takes gzip (RFC 9110 section 12.5.3): named, or by `*`, and not at weight 0. */
+/**
+ * Returns true if Accept-Encoding allows gzip, by name or by `*`, with a weight above 0 (RFC 9110
+ * section 12.5.3).
+ */
 export function acceptsGzip(head: RequestHead): boolean {
   let byWildcard = false;
   for (const element of listed(head, "accept-encoding")) {
@@ -76,7 +85,7 @@ export function acceptsGzip(head: RequestHead): boolean {
   return byWildcard;
 }
 
-/** The bytes of an answer. `request` is undefined when there was none that could be read. */
+/** Encodes a response into bytes. `request` is undefined if the request could not be parsed. */
 export function encodeResponse(
   response: HttpResponse,
   request: RequestHead | undefined,

@@ -1,4 +1,4 @@
-/** Sessions and readers, with what says that one of them is slow. */
+/** Builds the page's lists of sessions and readers, and detects slow clients. */
 import type { Broker } from "../../broker/broker.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
 import { adjustForClockStep, toMilliseconds } from "../../platform/clock.ts";
@@ -8,17 +8,23 @@ import { queuedFor } from "../stats.ts";
 import { visitAll } from "./listing.ts";
 import type { Session } from "../../broker/session/session.ts";
 
-/** A connected client that is owed more than so many messages counts as slow. */
+/** A connected client counts as slow if more than this number of messages are pending for it. */
 export const FAR_BEHIND = 1_000;
 
-/** Many broadcasts wait for a connected client, or so many bytes that it is about to lose some. */
+/**
+ * Returns true if a connected client has too many queued messages, or if they fill more than a
+ * quarter of its session queue.
+ */
 export function isClogged(session: Session, { context }: Broker): boolean {
   return session.link !== undefined &&
     (queuedFor(session) > FAR_BEHIND ||
       session.outbox.waitingBytes > context.limits.sessionQueueBytes / 4);
 }
 
-/** Where each reader stands: as its consumer knows it, and otherwise as it is stored. */
+/**
+ * Yields the position of each reader of a channel. It uses the position in memory if there is one,
+ * and otherwise the stored position.
+ */
 function* positionsIn({ store, consumers }: AppendChannel, { sessions }: Broker) {
   for (const [session, { position, paused }] of consumers) {
     const connected = session.link !== undefined && !paused;

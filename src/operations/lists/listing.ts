@@ -1,4 +1,7 @@
-/** Filter, sort and pages over all rows of a list, in stretches that let publishers in. */
+/**
+ * Filters, sorts and paginates the rows of a list. It yields to the event loop regularly, so that
+ * publishes are not delayed.
+ */
 import type { Clock } from "../../platform/clock.ts";
 import { Pace } from "../../platform/pace.ts";
 import { HttpError, type HttpResponse, jsonResponse } from "../http/message.ts";
@@ -7,24 +10,33 @@ const PAGE_ROWS = 100;
 const LARGEST_PAGE = 500;
 const LONGEST_FILTER = 1_024;
 
-/** Rows between two looks at the clock. */
+/** The number of rows that are processed between two reads of the clock. */
 const ROWS_A_STEP = 256;
 
-/** Up to this depth, rows behind the page are let go as others come. That takes a sort in one turn. */
+/**
+ * For pages that end within this many rows, rows that sort after the page are discarded while the
+ * list is read. The limit exists because discarding needs a sort that blocks the event loop.
+ */
 export const DEEPEST_SORT = 10_000;
 
 type ListRow = Readonly<Record<string, unknown>>;
 
 export interface Shape {
-  /** Fields that `filter` looks in. They can be sorted by. */
+  /** The fields that the `filter` parameter searches. They can also be used for sorting. */
   readonly texts: readonly string[];
-  /** Further fields that can be sorted by. */
+  /** The other fields that can be used for sorting. */
   readonly figures: readonly string[];
-  /** The order without `sort`, and among equals. A `-` in front reverses a field. */
+  /**
+   * The default sort order, which also breaks ties. A leading `-` sorts a field in descending
+   * order.
+   */
   readonly order: readonly string[];
 }
 
-/** @throws Refused */
+/**
+ * Parses an optional query parameter as an integer from 1 to `most`.
+ * @throws HttpError if the value is invalid
+ */
 export function wholeNumber(
   query: URLSearchParams,
   name: string,
@@ -36,7 +48,7 @@ export function wholeNumber(
   throw new HttpError(400, `${name} is a whole number from 1 to ${most}`);
 }
 
-/** Calls `visit` for each, and lets publishers in between. */
+/** Calls `visit` for each item, and yields to the event loop regularly. */
 export async function visitAll<T>(
   items: Iterable<T>,
   clock: Clock,
@@ -59,10 +71,12 @@ export class Listing<T extends object = object> {
   readonly #order: readonly { readonly field: string; readonly sign: number }[];
   readonly #began: number;
   readonly #kept: T[] = [];
-  /** Whatever sorts behind it is behind the page. */
+  /**
+   * The last row that can still be on the requested page. Rows that sort after it are discarded.
+   */
   #last: T | undefined;
 
-  /** @throws Refused */
+  /** @throws HttpError if a query parameter is invalid */
   constructor(
     query: URLSearchParams,
     private readonly shape: Shape,
@@ -96,7 +110,7 @@ export class Listing<T extends object = object> {
     return this.#order.length > 0;
   }
 
-  /** The rows up to the end of the page. */
+  /** The number of rows from the start of the list to the end of the requested page. */
   get depth(): number {
     return this.page * this.size;
   }
@@ -105,7 +119,9 @@ export class Listing<T extends object = object> {
     return Math.round(this.clock.monotonic() - this.#began);
   }
 
-  /** Whether each word of the filter stands in one of the row's texts, or in `more`. */
+  /**
+   * Returns true if every word of the filter occurs in one of the row's text fields or in `more`.
+   */
   matches(row: object, more = ""): boolean {
     return this.#words.every((word) =>
       this.shape.texts.some((field) => word.test((row as ListRow)[field] as string ?? "")) ||
@@ -113,7 +129,7 @@ export class Listing<T extends object = object> {
     );
   }
 
-  /** Takes a row that has passed the filter. */
+  /** Adds a row that matches the filter. */
   keep(row: T): void {
     this.matched++;
     if (!this.sorts) {
@@ -125,7 +141,7 @@ export class Listing<T extends object = object> {
     }
   }
 
-  /** A row without the field comes last either way. */
+  /** Compares two rows. A row that lacks the field comes last in both sort directions. */
   readonly #compare = (first: T, second: T): number => {
     for (const { field, sign } of this.#order) {
       const a = (first as ListRow)[field] ?? null;
@@ -135,7 +151,10 @@ export class Listing<T extends object = object> {
     return 0;
   };
 
-  /** A slice of the sorted rows, by quickselect: only the parts that reach into it are sorted. */
+  /**
+   * Returns the rows from `from` to `end` in sorted order. It uses quickselect, so only partitions
+   * that overlap this range are sorted.
+   */
   async #select(rows: T[], from: number, end: number): Promise<T[]> {
     if (end <= 0 || from >= rows.length) return [];
     if (rows.length <= ROWS_A_STEP) return rows.sort(this.#compare).slice(Math.max(0, from), end);
@@ -151,7 +170,10 @@ export class Listing<T extends object = object> {
     ];
   }
 
-  /** @param shown makes what is answered of each row of the page */
+  /**
+   * Builds the JSON response for the requested page.
+   * @param shown converts a row into the object that the client receives
+   */
   async answer(more: object = {}, shown: (row: T) => object = (row) => row): Promise<HttpResponse> {
     const { total, matched, page, size } = this;
     const rows = this.sorts
@@ -162,7 +184,7 @@ export class Listing<T extends object = object> {
   }
 }
 
-/** A list whose rows are at hand, or are made from what is in memory. */
+/** Answers a list request for rows that are in memory or are computed from memory. */
 export async function list(
   query: URLSearchParams,
   shape: Shape,

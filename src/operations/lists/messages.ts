@@ -1,4 +1,4 @@
-/** Jobs, dead letters and the messages of AMQP queues as one kind of list. */
+/** Lists jobs, dead letters and the messages of AMQP queues in one common format. */
 import { Buffer } from "node:buffer";
 import type { QueueChannel } from "../../broker/channels/queue.ts";
 import { adjustForClockStep, type Clock, toMilliseconds } from "../../platform/clock.ts";
@@ -16,16 +16,26 @@ const SHAPE = {
   order: [],
 };
 
-/** Bytes of one payload that are searched, and shown when it is asked for by its id. */
+/**
+ * The number of bytes of a payload that are searched, and that are shown when one message is
+ * requested by id.
+ */
 const WHOLE_BYTES = 1024 * 1024;
 
-/** A search answers with what it has before the listener gives the request up. */
+/**
+ * After this time a search returns its partial result, before the listener's response timeout
+ * closes the connection.
+ */
 const SEARCH_MS = 20_000;
 
 const BATCH_JOBS = 256;
 const BATCH_BYTES = 512 * 1024;
 
-/** Without `payloads` these are neither shown nor searched. @throws Refused, StorageFailure */
+/**
+ * Answers a request for a list of messages. If `payloads` is false, payloads are neither shown nor
+ * searched.
+ * @throws HttpError or StorageFailure
+ */
 export async function listMessages(
   messages: Messages,
   query: URLSearchParams,
@@ -34,7 +44,7 @@ export async function listMessages(
 ): Promise<HttpResponse> {
   const only = wholeNumber(query, "id");
   const listing = new Listing<ReturnType<typeof rowOf>>(query, SHAPE, clock);
-  // Deeper, every payload of the queue would be held.
+  // Beyond this depth, sorting would keep every payload of the queue in memory.
   if (listing.sorts && listing.depth > DEEPEST_SORT) {
     throw new HttpError(
       400,
@@ -98,7 +108,10 @@ function contentOf({ topic, payload, messageId, headers, properties }: Message) 
   };
 }
 
-/** The jobs that are there now, or one of them. */
+/**
+ * Yields the jobs that are in the queue now, in batches. If `only` is given, yields just the job at
+ * that offset.
+ */
 async function* stored({ store }: QueueChannel, clock: Clock, only?: number): AsyncIterable<Job[]> {
   const pace = new Pace(clock);
   const end = only === undefined ? store.next() : only + 1;

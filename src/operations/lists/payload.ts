@@ -1,9 +1,12 @@
 import { Buffer } from "node:buffer";
 
-/** Bytes of a payload that stand in a list. */
+/** The number of bytes of each payload that a list shows. */
 export const PREVIEW_BYTES = 1_024;
 
-/** The fields of a payload of `length` bytes, whose first ones are `bytes`. */
+/**
+ * Returns the JSON fields that describe a payload. `bytes` is the start of the payload, and
+ * `length` is its full size.
+ */
 export function payloadFields(bytes: Uint8Array, length: number) {
   const cut = bytes.length < length;
   const text = textOf(bytes, cut);
@@ -14,7 +17,10 @@ export function payloadFields(bytes: Uint8Array, length: number) {
   };
 }
 
-/** A cut may fall into a character. */
+/**
+ * Decodes a payload as UTF-8, or returns undefined if it is binary. A truncated payload may end in
+ * the middle of a character.
+ */
 function textOf(bytes: Uint8Array, cut: boolean): string | undefined {
   if (bytes.includes(0)) return undefined;
   try {

@@ -1,4 +1,7 @@
-/** What the page reads. Each route stands below the one whose scope shows the same things. */
+/**
+ * The routes from which the page loads its data. Each path is below the route that shows the same
+ * data, so one scope covers both.
+ */
 import { ACTION_NAMES, ACTIONS, scopesReach } from "../../auth/scopes.ts";
 import { toMilliseconds } from "../../platform/clock.ts";
 import type { Caller } from "../access.ts";
@@ -17,7 +20,10 @@ import { deadLettersOf, jobsOf, listMessages } from "./messages.ts";
 
 type PageHandlers = Record<string, HttpRoute["answer"]>;
 
-/** By path below `/v1/operations/`. @param startedAt monotonic ms */
+/**
+ * Returns the handlers of the page's routes, by path below `/v1/operations/`.
+ * @param startedAt the monotonic start time of the process, in milliseconds
+ */
 export function pageAnswers(
   dashboard: Dashboard,
   gate: Actions,
@@ -75,7 +81,7 @@ export function pageAnswers(
   };
 }
 
-/** `queues/<name>?list=`. */
+/** Answers `queues/<name>?list=` with the jobs or the dead letters of a queue. */
 export function queueList(
   { deps }: Dashboard,
   gate: Actions,

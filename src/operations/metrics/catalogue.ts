@@ -1,4 +1,4 @@
-/** Every metric of the broker, in the order in which a scrape has them. */
+/** Lists the metrics of the broker's core in the order of a scrape. */
 import { BROKER_COUNTERS } from "../../broker/counters.ts";
 import { withCounters } from "./counter_families.ts";
 import { CHANNEL_FAMILIES, QUEUE_FAMILIES } from "./channel_families.ts";

@@ -1,4 +1,4 @@
-/** Channels of every type: metrics 37 to 56 of the catalogue. */
+/** The metrics of append, latest and queue channels. */
 import type { AppendStats, ChannelStats, LatestStats, QueueStats } from "../stats.ts";
 import type { Family } from "./exposition.ts";
 import type { Scrape, Type } from "./family.ts";

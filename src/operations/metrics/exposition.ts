@@ -1,21 +1,24 @@
-/** The text format of a scrape, version 0.0.4. */
+/** Writes the Prometheus text format, version 0.0.4. */
 
 export const CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
-/** Takes one sample of the family at work; values of labels in the order of the family's names. */
+/**
+ * Adds one sample to the current family. The label values must be in the order of the family's
+ * `labels`.
+ */
 export type Add = (value: number, ...labels: readonly string[]) => void;
 
-/** One metric: its name is permanent, and its labels are. */
+/** The definition of one Prometheus metric. Its name and labels must not change once released. */
 export interface Family<From> {
   readonly name: string;
   readonly type: "counter" | "gauge";
   readonly labels: readonly string[];
   readonly help: string;
-  /** A family of which nothing is added prints nothing. */
+  /** Calls `add` for each sample. A family without samples is left out of the scrape. */
   readonly samples: (from: From, add: Add) => void;
 }
 
-/** The lines of one family; empty without a sample. */
+/** Returns the text of one family, or the empty string if it has no samples. */
 export function familyText<From>(family: Family<From>, from: From): string {
   const { name, type, labels, help } = family;
   let lines = "";
@@ -41,7 +44,10 @@ function escapeHelp(text: string): string {
   return text.replace(/[\\\n]/g, (c) => c === "\n" ? "\\n" : "\\\\");
 }
 
-/** JavaScript writes finite numbers as the format reads them, exponents included. */
+/**
+ * Formats a sample value. JavaScript's text for a finite number is valid in this format, even with
+ * an exponent.
+ */
 function numberText(value: number): string {
   if (Number.isFinite(value)) return String(value);
   return Number.isNaN(value) ? "NaN" : value > 0 ? "+Inf" : "-Inf";

@@ -1,10 +1,10 @@
-/** What families of the catalogue are made with. */
+/** Types and helpers for defining metric families. */
 import type { Configuration } from "../../config/configuration.ts";
 import type { BrokerStats } from "../stats.ts";
 import type { Family } from "./exposition.ts";
 import type { RuntimeFigures } from "./runtime.ts";
 
-/** What a scrape is made of. */
+/** The values from which the metrics of one scrape are computed. */
 export interface Scrape {
   readonly version: string;
   readonly configuration: Configuration;

@@ -1,4 +1,7 @@
-/** Groups that read append channels. Those of other topics come and go with clients, and have no series. */
+/**
+ * The metrics of consumer groups that read append channels. Groups on other topics have no series,
+ * because they exist only as long as their clients do.
+ */
 import type { GroupRow } from "../v1/groups.ts";
 import type { Family } from "./exposition.ts";
 import type { Scrape } from "./family.ts";

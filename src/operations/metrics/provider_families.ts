@@ -1,4 +1,4 @@
-/** Storage providers: metrics 57 to 63 of the catalogue. */
+/** The metrics of storage providers. */
 import type { ClosedBy } from "../../storage/contract.ts";
 import type { ProviderStats } from "../stats.ts";
 import type { Family } from "./exposition.ts";
@@ -86,7 +86,7 @@ export const PROVIDER_FAMILIES: readonly Family<Scrape>[] = [
   ),
 ];
 
-/** Beyond the catalogue: the threads of this runtime's providers. */
+/** The number of worker threads of each provider. In a scrape it follows the runtime metrics. */
 export const WORKERS_FAMILY: Family<Scrape> = perProvider(
   "saguin_runtime_workers",
   "gauge",

@@ -1,4 +1,4 @@
-/** What this runtime can say about itself, read when a scrape is computed and never else. */
+/** Metrics of the JavaScript runtime and the process. They are read only during a scrape. */
 import process from "node:process";
 import { getHeapStatistics } from "node:v8";
 import type { Family } from "./exposition.ts";
@@ -13,14 +13,14 @@ export interface RuntimeFigures {
   /** CPU time of all threads of the process, in seconds. */
   readonly cpuUser: number;
   readonly cpuSystem: number;
-  /** Seconds that the latest computation waited for its first turn of the event loop. */
+  /** The time that this scrape waited for its first event-loop turn, in seconds. */
   readonly lag: number;
-  /** Timers that have fired, and the sum of how late they were, in seconds. */
+  /** The number of timers that have fired. The next field is their total delay in seconds. */
   readonly timersFired: number;
   readonly timersLate: number;
 }
 
-/** `lagMs` and `timers` are measured by whoever asks. */
+/** Reads the memory and CPU usage of the process. The caller measures `lagMs` and `timers`. */
 export function readRuntime(
   lagMs: number,
   timers: { readonly fired: number; readonly lateMs: number },
@@ -53,7 +53,10 @@ function one(
   return { name, type, labels: [], help, samples: (figures, add) => add(value(figures)) };
 }
 
-/** The main thread's heap; storage workers have heaps of their own, which only the resident size shows. */
+/**
+ * The runtime metrics. The heap values cover only the main thread; the heaps of storage workers
+ * appear only in the resident size.
+ */
 export const RUNTIME_FAMILIES: readonly Family<RuntimeFigures>[] = [
   one(
     "saguin_runtime_heap_used_bytes",

@@ -9,7 +9,7 @@ import { CONTENT_TYPE, type Family, familyText } from "./exposition.ts";
 import type { Scrape } from "./family.ts";
 import { readRuntime } from "./runtime.ts";
 
-/** Bytes that are compressed in one go: half a millisecond of work. */
+/** The number of bytes that are compressed in one step, which takes about half a millisecond. */
 const ZIPPED_AT_ONCE = 64 * 1024;
 
 export interface ScrapeOptions {
@@ -17,19 +17,19 @@ export interface ScrapeOptions {
   readonly configuration: Configuration;
   readonly version: string;
   readonly clock: Clock;
-  /** Monotonic ms at which the process began. */
+  /** The monotonic time at which the process started, in milliseconds. */
   readonly startedAt: number;
-  /** What the broker's timers have done. */
+  /** The number of broker timers that have fired, and their total delay in milliseconds. */
   readonly timers: { readonly fired: number; readonly lateMs: number };
-  /** A turn of the event loop, waited for. */
+  /** Waits for one turn of the event loop. */
   readonly turn: () => Promise<void>;
-  /** What follows the catalogue. */
+  /** The metrics of optional features, which follow the core metrics. */
   readonly extensions?: readonly Family<Scrape>[];
 }
 
 /**
- * `/metrics`: computed when somebody asks, at most once an interval, for everybody.
- * Those who ask meanwhile get what is there, or wait for the computation under way.
+ * Answers `/metrics`. The response is computed on request, at most once per interval, and cached
+ * for all clients. A request that arrives during a computation waits for its result.
  */
 export class Scrapes {
   #latest: HttpResponse | undefined;
@@ -88,7 +88,10 @@ function joined(pieces: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-/** The runtime compresses on the thread that asks: piece by piece, so that others have their turn. */
+/**
+ * Compresses the body with gzip. The runtime compresses on the calling thread, so this works in
+ * steps and yields to the event loop between them.
+ */
 async function zipped(body: Uint8Array, pace: Pace): Promise<Uint8Array> {
   const stream = createGzip();
   const pieces: Uint8Array[] = [];

@@ -1,4 +1,4 @@
-/** The process and its sessions: metrics 1 to 20 of the catalogue. */
+/** The gauges of the process and its sessions. The counters are rows of `BROKER_COUNTERS`. */
 import type { Family } from "./exposition.ts";
 import { type Scrape, single } from "./family.ts";
 

@@ -1,4 +1,4 @@
-// The frame around the views, and the loop that draws them.
+// Draws the page's header and the current view, and starts the refresh loop.
 import { closeDialog } from "./dialogs.js";
 import { h, patch } from "./dom.js";
 import { clockTime, duration } from "./figures.js";
@@ -31,7 +31,7 @@ const VIEWS = new Map(Object.entries({
   storage: storageView,
 }));
 
-/** A broker that hangs is as gone as one that has stopped. */
+/** After this time without a response, the page shows the broker as unreachable. */
 const GONE_AFTER_MS = 8_000;
 
 function tab(name, current, problems = []) {

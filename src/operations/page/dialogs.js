@@ -1,4 +1,4 @@
-// Details, and the question before an action.
+// The dialogs that show the details of a row and confirm an action.
 import { h } from "./dom.js";
 import { exact } from "./figures.js";
 import { ask, change, readAllAgain, state } from "./state.js";
@@ -9,7 +9,10 @@ export function closeDialog() {
   change({ dialog: undefined });
 }
 
-/** @param content describes `{ facts, more, buttons }` at each drawing */
+/**
+ * Opens a dialog with the details of a row.
+ * @param content returns `{ facts, more, buttons }`, and is called at every redraw
+ */
 export function showDetails(title, content) {
   change({
     dialog() {
@@ -30,7 +33,10 @@ export function showDetails(title, content) {
   });
 }
 
-/** Nothing for an operator who may not. `done` words the outcome from the count of things changed. */
+/**
+ * Returns the button for an action, or false if the operator may not use it. `action.done` turns
+ * the number of changed items into a message.
+ */
 export function actionButton(action) {
   const { name, label, danger } = action;
   return state.me.actions.includes(name) &&

@@ -1,11 +1,15 @@
-// The page is described anew at each change, and the document is brought into line with that. Strings
-// only ever become text nodes and attribute values, so what a client chose cannot be markup.
+// A small virtual DOM. Each change builds a new description of the page, and `patch` updates the
+// document to match. Strings become only text nodes and attribute values, so text from a client
+// cannot inject HTML.
 
 // deno-lint-ignore no-control-regex
 const UNSEEN = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 const DRAWN = new Set(["svg", "path"]);
 
-/** Describes an element: `h("td.number", { title }, "12")`. A `key` ties it to one node among its siblings. */
+/**
+ * Describes an element, for example `h("td.number", { title }, "12")`. The attribute `key`
+ * identifies the element among its siblings across redraws.
+ */
 export function h(selector, attributes, ...children) {
   const [tag, ...classes] = selector.split(".");
   const { key, ...rest } = attributes ?? {};
@@ -18,7 +22,10 @@ function textNode(text) {
   return { tag: "#text", text: String(text).replace(UNSEEN, escape) };
 }
 
-/** Changes only what differs, so that focus, a selection and a screen reader are left alone. */
+/**
+ * Updates the children of `parent` to match the description. It changes only nodes that differ, so
+ * focus, selection and screen readers are not disturbed.
+ */
 export function patch(parent, children) {
   const wanted = new Map();
   children.flat(Infinity).forEach((child, i) => {

@@ -1,4 +1,4 @@
-// Figures and times in words.
+// Formats numbers, sizes and times for display.
 
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
@@ -44,7 +44,7 @@ export function clockTime(ms) {
     .format(ms);
 }
 
-/** A payload as text, or as hexadecimal bytes. */
+/** Formats a payload as text, or as hexadecimal bytes if it is binary. */
 export function payloadText({ payload, payload_encoding: encoding, payload_cut: cut }) {
   if (payload === undefined) return "";
   const hex = (c) => c.charCodeAt(0).toString(16).padStart(2, "0");
@@ -52,7 +52,10 @@ export function payloadText({ payload, payload_encoding: encoding, payload_cut: 
   return cut ? `${text}…` : text || "(empty)";
 }
 
-/** The longer the broker worked on an answer, the longer its route rests. */
+/**
+ * Returns the delay in milliseconds before a route is polled again. The delay grows with the time
+ * that the broker spent on the last response.
+ */
 export function restAfter(tookMs = 0) {
   return Math.min(200 * tookMs, 10_000 + 20 * tookMs);
 }

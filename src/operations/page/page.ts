@@ -1,4 +1,7 @@
-/** `GET /`: one page with everything in it. It shows what the routes say, and asks nobody else. */
+/**
+ * Builds the response to `GET /`: one HTML page with its script and styles inline. The page loads
+ * data only from this listener's routes.
+ */
 import { createHash } from "node:crypto";
 import { gzipSync } from "node:zlib";
 import type { HttpResponse } from "../http/message.ts";
@@ -20,7 +23,10 @@ import history from "./plots.css" with { type: "text" };
 import screen from "./style.css" with { type: "text" };
 import phone from "./phone.css" with { type: "text" };
 
-/** The modules as one script: each uses what those before it export. */
+/**
+ * The page's modules joined into one script. Each module may use the exports of the modules before
+ * it.
+ */
 const script = [
   dom,
   figures,
@@ -42,9 +48,12 @@ function withoutModule(text: string): string {
   return text.replace(/^import [^;]*;\n/gm, "").replace(/^export /gm, "");
 }
 
-/** Made once; the page holds no figure of its own. */
+/**
+ * Builds the response for the page. It can be reused for every request, because the page contains
+ * no data.
+ */
 export function pageResponse(): HttpResponse {
-  // Replaced by a function: a text may hold what `replace` would read as a pattern.
+  // The replacements are functions, because `replace` would interpret `$` patterns in a string.
   const text = html.replace("<style></style>", () => `<style>${style}</style>`)
     .replace('<script type="module"></script>', () => `<script type="module">${script}</script>`);
   const body = new TextEncoder().encode(text);

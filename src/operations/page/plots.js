@@ -1,11 +1,12 @@
-// Small plots of the broker's history. All of them show the value at the time that the pointer is on.
+// Draws small plots of the broker's history. Pointing at a time in one plot shows the values at
+// that time in all of them.
 import { h } from "./dom.js";
 import { bytes, clockTime, count, rate } from "./figures.js";
 import { change, feed, place, setQuery, state, withQuery } from "./state.js";
 
 const PLOT_WIDTH = 1_000;
 const PLOT_HEIGHT = 100;
-/** A young history is stretched over the width, but no further than this. */
+/** The shortest time span of a plot. A longer history is stretched to fill the width. */
 const SHORTEST_SPAN_MS = 300_000;
 
 const SERIES = {
@@ -34,7 +35,10 @@ export function statusFeed() {
   return feed("status", "overview/status");
 }
 
-/** @param kinds keys of `SERIES` */
+/**
+ * Draws the History section.
+ * @param kinds the keys of `SERIES` to plot
+ */
 export function plotSection(kinds) {
   const hours = place().query.get("hours") ?? "24";
   const { body, error } = feed(
@@ -65,7 +69,10 @@ export function plotSection(kinds) {
     );
 }
 
-/** The status is newer than the history's last point. */
+/**
+ * Returns the current value of a series from the status route, which is newer than the last point
+ * of the history.
+ */
 function presentValue(name) {
   const { body, before } = statusFeed();
   const ms = body?.uptime_ms - before?.uptime_ms;
@@ -74,7 +81,7 @@ function presentValue(name) {
     : body?.gauges[name];
 }
 
-/** A round figure at or above `most`. */
+/** Returns a round number at or above `most`, for the top of the vertical axis. */
 function scaleTop(most, as) {
   if (most <= 0 || most < 1 && as !== rate) return 1;
   const unit = as === bytes ? 1024 ** Math.floor(Math.log2(most) / 10) : 1;
@@ -82,7 +89,10 @@ function scaleTop(most, as) {
   return power * [1, 2, 3, 4, 6, 8, 10].find((step) => step * power >= most);
 }
 
-/** Runs of points; the line is broken where the broker did not run. */
+/**
+ * Splits a series into runs of consecutive points, so that the line has a gap where the broker was
+ * not running.
+ */
 function runsOf({ times, step_ms: step }, values) {
   const runs = [];
   times.forEach((time, i) => {
@@ -95,7 +105,10 @@ function runsOf({ times, step_ms: step }, values) {
 
 const curves = new WeakMap();
 
-/** Made once for each answer, since the pointer has the page drawn many times a second. */
+/**
+ * Returns the SVG paths of a series. They are cached for each response, because moving the pointer
+ * redraws the page many times a second.
+ */
 function curveOf(history, values, as) {
   if (curves.has(values)) return curves.get(values);
   const { times } = history;
@@ -113,7 +126,7 @@ function curveOf(history, values, as) {
   return curves.get(values);
 }
 
-/** The sample that stands for a time; undefined in a gap. */
+/** Returns the index of the sample nearest to `time`, or undefined if `time` is in a gap. */
 function sampleAt({ times, step_ms: step }, values, time) {
   let [best, distance] = [undefined, step];
   times.forEach((each, i) => {

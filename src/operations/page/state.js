@@ -1,16 +1,17 @@
-// What the page knows: where the reader is, which stands in the address, and what the routes answered.
+// The state of the page: the current view, which is kept in the URL, and the latest responses of
+// the routes.
 import { restAfter } from "./figures.js";
 
 const EVERY_MS = 2_000;
 
 export const state = {
   paused: false,
-  /** The answer of `me`, and the error while there is none. */
+  /** The response of the `me` route. `gone` holds the error while that route fails. */
   me: undefined,
   gone: undefined,
-  /** The time under the pointer in the plots. */
+  /** The time that the pointer is on in the plots. */
   pointedAt: undefined,
-  /** Describes the open dialog. */
+  /** A function that describes the open dialog, or undefined if none is open. */
   dialog: undefined,
   notice: undefined,
   draw: () => {},
@@ -49,7 +50,10 @@ export function setQuery(fields) {
 
 // --------------------------------------------------------------------------------------- routes
 
-/** Rejects with the broker's reason and `status`, or without a status when no broker answered. */
+/**
+ * Fetches a route and returns its JSON body. Rejects with the broker's reason and `status`, or
+ * without `status` if the broker did not respond.
+ */
 export async function ask(route, options) {
   let response, text;
   try {
@@ -69,15 +73,15 @@ export async function ask(route, options) {
 const feeds = new Map();
 
 /**
- * The latest `{ body, error }` of a route, which is read again for as long as something is drawn from it.
- * When the query changes, the old body stays until the new one is there.
+ * Returns the latest `{ body, error }` of a route, and keeps polling the route as long as the page
+ * displays it. When the query changes, the old body stays until the new one arrives.
  */
 export function feed(key, route, { everyMs = EVERY_MS, patienceMs = 30_000 } = {}) {
   if (!feeds.has(key)) feeds.set(key, {});
   return Object.assign(feeds.get(key), { route, everyMs, patienceMs, drawn: true });
 }
 
-/** After each drawing. */
+/** Stops polling the routes that the last redraw did not use. Call it after each redraw. */
 export function dropUndrawn() {
   for (const [key, each] of feeds) {
     if (!each.drawn) feeds.delete(key);
@@ -108,7 +112,7 @@ async function read(each) {
     each.dueAt = performance.now() +
       Math.max(each.everyMs, body.loading ? 0 : restAfter(body.took_ms));
   } catch (error) {
-    // A refusal is a line in the broker's log each time.
+    // Retry slowly after a refusal, because the broker logs each one.
     const refused = error.status === 401 || error.status === 403;
     Object.assign(each, { error, dueAt: performance.now() + (refused ? 60_000 : EVERY_MS) });
     if (error.status < 500) each.body = undefined;

@@ -1,12 +1,14 @@
-// A list of the broker's. The broker filters, sorts and cuts it into pages; the page shows one of these.
+// Draws a list as a table. The broker filters, sorts and paginates the rows, and this file shows
+// one page of them.
 import { showDetails } from "./dialogs.js";
 import { h } from "./dom.js";
 import { count, duration, exact } from "./figures.js";
 import { feed, phone, place, setQuery, state, withQuery } from "./state.js";
 
 /**
- * Columns. `on` is "phone" for the few that a phone has room for, and "details" for those that only a
- * row's dialog shows. `tone` answers "warn" or "bad".
+ * Defines a text column. In `more`, `on: "phone"` also shows the column on a narrow screen, and
+ * `on: "details"` shows it only in the row's dialog. `tone` returns "warn" or "bad" to highlight a
+ * cell.
  */
 export function words(field, label, more) {
   return { field, label, kind: "words", show: (row) => row[field] ?? "", ...more };
@@ -20,7 +22,9 @@ export function badge(text, tone) {
   return h("span.badge", { class: tone }, text);
 }
 
-/** By the broker's clock, which may differ from the reader's. */
+/**
+ * Shows how long ago `time` was. It uses the broker's clock, which may differ from the browser's.
+ */
 export function ago(time) {
   if (!time) return "–";
   const seconds = (state.me.now_ms - new Date(time)) / 1_000;
@@ -31,7 +35,7 @@ export function ago(time) {
   );
 }
 
-/** Filter, sort and page of a list, as the address has them. */
+/** Returns the filter, sort order and page number of a list, from the URL. */
 export function settingsOf(id) {
   const get = (name) => place().query.get(`${id}.${name}`) ?? undefined;
   return {
@@ -47,8 +51,10 @@ function setListing(id, name, value) {
 }
 
 /**
- * `list`: `id`, `title`, `route` with `query`, `columns`, `key` of a row and `empty`; optionally `about`,
- * `actions` of a row, `all` for buttons above, `more` for a row's dialog, and `rows` to draw them otherwise.
+ * Draws a list with its title, controls and pager. `list` needs `id`, `title`, `route`, `columns`,
+ * `key` (identifies a row) and `empty` (the text for no rows). It may have `query`, `about`,
+ * `actions` (the buttons of a row), `all` (the buttons for all rows), `more` (extra content of a
+ * row's dialog) and `rows` (a custom row renderer).
  */
 export function listSection(list) {
   const { id, title, route, query, about } = list;
@@ -71,7 +77,8 @@ export function listSection(list) {
         title,
         body && h("span.count", null, filtered && `${exact(body.matched)} of `, exact(body.total)),
       ),
-      // Beside a filter, "all" would be read as all that it shows.
+      // Hide the "all" buttons while a filter is set, because they would seem to apply only to the
+      // matching rows.
       h("div.buttons", null, body?.total > 0 && !filtered && list.all?.(body.total)),
       (filtered || body?.total > 1) && controls(list, settings),
     ),

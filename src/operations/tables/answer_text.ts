@@ -1,4 +1,4 @@
-/** The answer to a question as JSON or CSV. */
+/** Formats the result of an ingest query as JSON or CSV. */
 import { Buffer } from "node:buffer";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ColumnType } from "../../config/ingest_table.ts";
@@ -7,7 +7,7 @@ import { EARLIEST, LATEST, type Zone } from "../../platform/buckets.ts";
 import type { Cell } from "../../storage/ingest.ts";
 import type { HttpResponse } from "../http/message.ts";
 
-/** Written in one turn of the event loop. */
+/** The number of characters that are formatted before yielding to the event loop. */
 const CHARACTERS_A_TURN = 64 * 1024;
 
 export interface Presentation {
@@ -54,8 +54,9 @@ export async function answerResponse(
 }
 
 /**
- * An apostrophe keeps a spreadsheet from taking text for a formula. One that divides at semicolons or tabs
- * heeds no quotes in the middle of its line, so a cell may begin after each of those too.
+ * Formats one CSV cell. A leading apostrophe stops a spreadsheet from running text as a formula. A
+ * spreadsheet that splits at semicolons or tabs ignores quotes in the middle of a line, so text
+ * after those characters is escaped too.
  */
 function csvCell(cell: Cell): string {
   if (typeof cell !== "string") return String(cell ?? "");

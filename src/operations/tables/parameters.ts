@@ -1,4 +1,7 @@
-/** Reads what a request says of a table. Names are looked up in the configuration, and values stay values. */
+/**
+ * Parses the query parameters of a request for an ingest table. Column names are checked against
+ * the configuration, and values never become SQL text.
+ */
 import {
   columnsOf,
   type ColumnType,
@@ -14,7 +17,7 @@ import { readMoment } from "../../platform/moment.ts";
 import type { IngestCondition, RowChoice } from "../../storage/ingest.ts";
 import { filterFault } from "../../topics/filter.ts";
 
-/** Its message is the sentence that the request is answered with. */
+/** An invalid query parameter. The error message is sent to the client as the response body. */
 export class BadParameter extends Error {}
 
 export const MOST_CONDITIONS = 32;
@@ -32,7 +35,10 @@ const OF_SERIES = [...OF_LAST, "every", "figures"];
 
 const SPAN_MS: Readonly<Record<string, number>> = { s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
 
-/** @param now epoch ms */
+/**
+ * Parses the parameters of a `last` or `series` request.
+ * @param now the current Unix time in milliseconds
+ */
 export function readTableQuery(
   kind: TableQuery["kind"],
   place: number,
@@ -90,7 +96,10 @@ export function readTableQuery(
   };
 }
 
-/** @param others the parameters that are no conditions */
+/**
+ * Parses the parameters that select rows: the topic filter and the conditions on columns.
+ * @param others the names of the parameters that are not conditions
+ */
 export function readChoice(
   table: IngestTable,
   parameters: URLSearchParams,
@@ -114,7 +123,8 @@ export function readChoice(
 }
 
 export function readFilter(parameters: URLSearchParams): string | undefined {
-  // A query string turns + into a blank, and nobody means a level that is one blank.
+  // URL decoding turns + into a space. A level that is a single space is therefore read as the +
+  // wildcard.
   const filter = single(parameters, "topic")?.replace(/(?<=^|\/) (?=\/|$)/g, "+");
   const fault = filter === undefined ? undefined : filterFault(filter);
   if (fault !== undefined) throw new BadParameter(`topic is no topic filter: ${fault}`);
@@ -150,7 +160,7 @@ function names<T extends string>(
   return [...new Set(written)];
 }
 
-/** `value.gte=25`, or `value=25`. */
+/** Parses one condition on a column, such as `value.gte=25` or `value=25`. */
 export function conditionOf(
   name: string,
   text: string,
@@ -174,7 +184,10 @@ export function conditionOf(
   return { column, is, value: (type === "TIMESTAMP" ? momentOf : numberOf)(column, text) };
 }
 
-/** Whole numbers keep their digits as far as a database does. */
+/**
+ * Parses a number. A large integer becomes a bigint if it fits in 64 bits, so that it loses no
+ * digits.
+ */
 function numberOf(name: string, text: string): number | bigint {
   if (!/^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text)) {
     throw new BadParameter(`${name} is compared with a number`);
@@ -185,7 +198,7 @@ function numberOf(name: string, text: string): number | bigint {
   return BigInt.asIntN(64, whole) === whole ? whole : value;
 }
 
-/** Epoch ms of a parameter. */
+/** Parses a time parameter into Unix milliseconds. */
 function momentOf(name: string, text: string, otherForms = "or epoch ms"): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);
   const at = readMoment(text.replace(" ", "+"));
@@ -193,7 +206,10 @@ function momentOf(name: string, text: string, otherForms = "or epoch ms"): numbe
   throw new BadParameter(`${name} is no moment; write 2026-01-02T03:04:05Z, ${otherForms}`);
 }
 
-/** A moment, a span before now such as `-24h`, or the beginning of a day in the zone. */
+/**
+ * Parses one end of a time range into Unix milliseconds. Accepts a timestamp, a relative time such
+ * as `-24h`, or a date, which means the start of that day in `zone`.
+ */
 export function boundOf(name: string, text: string, zone: Zone, now: number): number {
   const [, count, unit] = /^-(\d{1,6})([smhdw])$/.exec(text) ?? [];
   if (unit !== undefined) return now - Number(count) * SPAN_MS[unit];

@@ -1,4 +1,4 @@
-/** The routes that read ingest tables, and those that delete what a device has left. */
+/** The routes that read ingest tables, and the routes that delete the stored data of a device. */
 import { unescape } from "node:querystring";
 import type { Broker } from "../../broker/broker.ts";
 import { eraseTopics } from "../../broker/channels/erasing.ts";
@@ -22,11 +22,11 @@ import { BadParameter, readChoice, readFilter, readTableQuery, single } from "./
 import { readQuery, rowsResponse } from "./rows.ts";
 import type { TopicsRoute } from "../topics/route.ts";
 
-/** A deletion that takes longer goes on after its request is answered. */
+/** A deletion that takes longer than this is answered with 202 and continues in the background. */
 const ANSWER_WITHIN_MS = 20_000;
 
 export class TableRoutes {
-  /** @param ingest undefined where none is configured */
+  /** @param ingest undefined if ingest is not configured */
   constructor(
     private readonly broker: Broker,
     private readonly ingest: Ingest | undefined,
@@ -34,7 +34,7 @@ export class TableRoutes {
     private readonly topics: TopicsRoute | undefined,
   ) {}
 
-  /** `<table>`, `<table>/last` and `<table>/series`. */
+  /** The route for the paths `<table>`, `<table>/last` and `<table>/series`. */
   readonly tables: HttpRoute = {
     methods: ["GET", "DELETE"],
     nested: true,

@@ -1,6 +1,6 @@
 /**
- * `ingest/<table>`: rows of an ingest table, the newest first. No SQL comes in: a request names
- * columns of the configuration and values, and the values are bound.
+ * The route `ingest/<table>`, which returns rows of an ingest table, newest first. A request
+ * contains no SQL: it names configured columns, and its values are passed as bound parameters.
  */
 import { columnName } from "../../config/ingest_names.ts";
 import { Zone } from "../../platform/buckets.ts";
@@ -55,7 +55,10 @@ export function readQuery(
   };
 }
 
-/** A column of numbers may hold text, which to SQLite is more than any number: it is left out. */
+/**
+ * Adds conditions that exclude text from `>` and `>=` comparisons on numeric columns. Such a column
+ * can hold text, and SQLite sorts text above every number.
+ */
 function bound(conditions: IngestCondition[], types: ReadonlyMap<string, ColumnType>): void {
   const open = new Set<string>();
   for (const { column, is } of conditions) {
@@ -70,7 +73,10 @@ function placeOf(text: string): IngestPlace {
   return { receivedAt: Number(receivedAt), id: Number(id) };
 }
 
-/** Documents stand there as they are stored: parsing them would round what JSON does not. */
+/**
+ * Builds the JSON response. Stored documents are inserted as text, because parsing them would round
+ * large numbers.
+ */
 export function rowsResponse(table: string, { rows, next }: IngestAnswer): HttpResponse {
   const list = rows.map(rowOf).join(",");
   const where = next === undefined ? null : `${next.receivedAt}.${next.id}`;
@@ -93,7 +99,10 @@ function rowOf({ id, topic, receivedAt, messageId, doc, isJson }: IngestedRow): 
   return `${head.slice(0, -1)},"doc":${isJson ? doc : JSON.stringify(doc)}}`;
 }
 
-/** With milliseconds, since that is what a row has. A number where no date says it. */
+/**
+ * Formats a time as ISO 8601 with milliseconds, the precision of a row. Returns the number itself
+ * if it is outside the range of `Date`.
+ */
 function momentText(ms: number): string | number {
   const date = new Date(ms);
   return Number.isNaN(date.getTime()) ? ms : date.toISOString();

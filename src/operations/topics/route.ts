@@ -1,4 +1,6 @@
-/** `topics`: one level of the tree, or every topic that a filter finds. */
+/**
+ * The `topics` route, which returns one level of the topic tree, or all topics that match a filter.
+ */
 import type { Broker } from "../../broker/broker.ts";
 import { ageOf, toMilliseconds } from "../../platform/clock.ts";
 import { Pace } from "../../platform/pace.ts";
@@ -16,14 +18,17 @@ const SHAPE = {
   order: ["topic"],
 };
 
-/** Stored values of one read, and the newest records of a log that are looked at. */
+/**
+ * The number of stored values in one read. It is also the number of newest records that are read
+ * from each append channel.
+ */
 const BATCH = 128;
 const BATCH_BYTES = 256 * 1024;
 
-/** How long the first answer waits for stored values. */
+/** How long the first request waits for the stored values to load. */
 const PATIENCE_MS = 50;
 
-/** A topic, summed with those below it. */
+/** The statistics of a topic, summed with those of all topics below it. */
 class TopicBranch {
   below = 0;
   per_minute = 0;
@@ -47,7 +52,7 @@ export class TopicsRoute {
   readonly #seen: SeenTopics;
   #stored: "unread" | "reading" | "read" | Error = "unread";
 
-  /** From now on every accepted publish is noted. */
+  /** Starts recording every accepted publish. */
   constructor(private readonly broker: Broker) {
     broker.publisher.onPublish = this.#seen = new SeenTopics(broker.context);
   }
@@ -75,7 +80,7 @@ export class TopicsRoute {
     }));
   }
 
-  /** Their data was deleted on request. */
+  /** Removes the topics that match `filter`, after an operator has deleted their data. */
   forget(filter: string): Promise<void> {
     return this.#seen.drop(({ topic }) => matches(filter, topic));
   }
@@ -105,7 +110,10 @@ export class TopicsRoute {
     await visitAll(branches.values(), clock, (branch) => listing.keep(branch));
   }
 
-  /** What earlier runs stored is read when somebody first asks. A failure is told once, and then retried. */
+  /**
+   * Starts loading the stored messages at the first request. If loading fails, one request gets the
+   * error and the next one retries.
+   */
   async #beginReading(): Promise<void> {
     const state = this.#stored;
     if (typeof state === "object") {

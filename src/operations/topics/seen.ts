@@ -3,30 +3,42 @@ import type { Timers } from "../../platform/timers.ts";
 import { visitAll } from "../lists/listing.ts";
 import { PREVIEW_BYTES } from "../lists/payload.ts";
 
-/** Clients choose how many topics there are. This holds about 150,000 with short values. */
+/**
+ * The memory limit of the topic list, which is needed because clients create the topics. It holds
+ * about 150,000 topics with short payloads.
+ */
 const MOST_BYTES = 64 * 1024 * 1024;
-/** What the objects of one topic take, about. */
+/** The estimated memory overhead of one topic, in bytes. */
 const TOPIC_BYTES = 320;
 
-/** When there is no room, topics that were silent for so many seconds make some. */
+/** When the list is full, topics without a message for this many seconds are evicted. */
 const SILENT_SECONDS = 600;
 
 const NO_BYTES = new Uint8Array(0);
 
 export class SeenTopic {
-  /** Monotonic seconds of its last message; one of an earlier run lies before the start. */
+  /**
+   * The monotonic time of the topic's last message, in seconds. For a message of an earlier run it
+   * is before the start of the process.
+   */
   at = -(2 ** 30);
-  /** Of the last payload, which `buffer` begins with as far as it has room. */
+  /** The full length of the last payload. `buffer` holds as much of that payload as fits. */
   bytes = 0;
   buffer = NO_BYTES;
-  /** Messages since the start, in the minute of `at`, and in the minute before. */
+  /**
+   * The next three fields count messages since the start, in the minute that contains `at`, and in
+   * the minute before that.
+   */
   messages = 0;
   inMinute = 0;
   inMinuteBefore = 0;
 
   constructor(readonly topic: string) {}
 
-  /** Messages of the last 60 seconds, taking those of a minute that is partly over as evenly spread. */
+  /**
+   * Estimates the number of messages in the last 60 seconds. It assumes that the messages of the
+   * previous minute were evenly spread.
+   */
   perMinute(now: number): number {
     const passed = Math.floor(now / 60) - Math.floor(this.at / 60);
     const share = 1 - now % 60 / 60;
@@ -35,10 +47,13 @@ export class SeenTopic {
   }
 }
 
-/** The last message of each topic. A publish to a known topic allocates nothing and reads no clock. */
+/**
+ * Keeps the last message of each topic. A publish to a known topic normally allocates nothing and
+ * does not read the clock.
+ */
 export class SeenTopics {
   readonly topics = new Map<string, SeenTopic>();
-  /** Some topic found no room. */
+  /** True once a topic was left out because the list was full. */
   overflowed = false;
   #charged = 0;
   #now = -1;
@@ -49,7 +64,10 @@ export class SeenTopics {
     private readonly mostBytes = MOST_BYTES,
   ) {}
 
-  /** Monotonic seconds. The timer runs only while somebody asks. */
+  /**
+   * The monotonic time in seconds, cached for 250 ms. The timer that clears the cache runs only
+   * after a read.
+   */
   get now(): number {
     if (this.#now < 0) {
       this.#now = this.on.clock.monotonic() / 1_000 | 0;
@@ -75,7 +93,10 @@ export class SeenTopics {
     this.#copy(seen, payload);
   }
 
-  /** A message that a store has. It never replaces one of this run. False: there is no room. */
+  /**
+   * Records a message that was loaded from storage, unless the topic has had a publish in this run.
+   * Returns false if the list is full.
+   */
   stored(topic: string, payload: Uint8Array, ageSeconds: number): boolean {
     const seen = this.topics.get(topic) ?? this.#admit(topic);
     if (seen?.messages === 0) {

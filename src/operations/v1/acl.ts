@@ -2,7 +2,10 @@ import type { Acl } from "../../auth/acl/acl.ts";
 import { EVERYTHING_ALLOWED_BODY, explain, explanationBody } from "../../auth/acl/explain.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../http/message.ts";
 
-/** `acl?user=&client_id=&listener=`: what a user may do, and which line of the file says so. */
+/**
+ * Answers `acl?user=&client_id=&listener=` with the rights of a user and the line of the ACL file
+ * that grants each.
+ */
 export function acl(inForce: Acl | undefined, query: URLSearchParams): HttpResponse {
   const user = query.get("user");
   if (user === null) {

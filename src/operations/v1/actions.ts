@@ -1,4 +1,4 @@
-/** `POST /v1/actions/<name>`: what an operator can change. */
+/** The routes `POST /v1/actions/<name>`, with which an operator changes the state of the broker. */
 import { type ActionName, ACTIONS } from "../../auth/scopes.ts";
 import { forgetPosition, forgetSession } from "../../broker/lifecycle/forgetting.ts";
 import { single } from "../../listeners/request_head.ts";
@@ -16,13 +16,16 @@ import { deadLettersOf, jobsOf } from "../lists/messages.ts";
 import type { HttpRoute } from "../router.ts";
 import type { QueueAction } from "../views.ts";
 
-/** The listener would cut a longer request, and a browser then sends it again. */
+/**
+ * An action that takes longer than this is answered with 202 and continues in the background.
+ * Otherwise the listener would close the connection, and a browser would send the request again.
+ */
 const ANSWER_WITHIN_MS = 20_000;
 
 type Body = Readonly<Record<string, unknown>>;
 
 interface Action {
-  /** The keys that its body may have. */
+  /** The keys that the JSON body of the request may contain. */
   readonly keys: readonly string[];
   run(body: Body, done: (count: number) => void): Promise<void>;
 }
@@ -56,7 +59,11 @@ export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Http
   });
 }
 
-/** No form can send this type, and no script of another site may without asking first. */
+/**
+ * Reads and checks the JSON body of an action. Requiring `application/json` protects against
+ * cross-site requests: an HTML form cannot send this type, and a script of another site needs a
+ * CORS preflight.
+ */
 async function bodyOf(request: HttpRequest, keys: readonly string[]): Promise<Body> {
   if (!/^application\/json\s*(;|$)/i.test(single(request.head, "content-type") ?? "")) {
     throw new HttpError(415, "an action takes Content-Type: application/json");
@@ -77,7 +84,10 @@ function textIn(body: Body, key: string): string {
   throw new HttpError(400, `the body needs ${key} as a text`);
 }
 
-/** An action on the one thing that `keys` name. `act` answers false when it is not there. */
+/**
+ * Builds an action on the single object that the body's `keys` identify. `act` returns false if the
+ * object does not exist.
+ */
 function onOne(
   what: string,
   keys: string[],
@@ -94,7 +104,10 @@ function onOne(
   };
 }
 
-/** `all` has to be written, so that a forgotten id empties no queue. */
+/**
+ * Builds an action on one message of a queue, or on all of them. The body must say `"all": true`
+ * explicitly, so that a forgotten id does not empty the queue.
+ */
 function onMessages(queueActionOf: (queue: string) => QueueAction): Action {
   return {
     keys: ["queue", "id", "all"],
@@ -151,7 +164,10 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
   };
 }
 
-/** A reader that is at work would only write its position again. */
+/**
+ * Deletes the stored position of a reader, and returns false if there is none. Refuses an active
+ * reader, because it would store its position again.
+ */
 async function forgetReader(
   { broker, bridges }: DashboardDependencies,
   name: string,

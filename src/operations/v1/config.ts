@@ -1,4 +1,7 @@
-/** `config`: the configuration as it was resolved at the start, without what any file holds. */
+/**
+ * The `config` route, which shows the configuration as resolved at start. It never shows the
+ * contents of the files that the configuration names.
+ */
 import { asJson } from "../../config/kinds.ts";
 import type { Block, Settings } from "../../config/settings.ts";
 import { DEFAULT_MQTT_ADDRESS } from "../../config/table/listeners.ts";
@@ -7,7 +10,7 @@ import { type HttpResponse, jsonResponse, textResponse } from "../http/message.t
 
 type Tree = { readonly [key: string]: unknown };
 
-/** Where each `section` is taken from. */
+/** The path in the configuration tree for each value of the `section` parameter. */
 const SECTIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["bridges", ["bridges"]],
   ["channels", ["channels"]],
@@ -18,7 +21,10 @@ const SECTIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["storage", ["broker", "storage"]],
 ]);
 
-/** Rendered once: neither a later edit of the file nor a reload changes it. */
+/**
+ * Answers the `config` route. The tree is built once, so neither a later edit of the file nor a
+ * reload changes it.
+ */
 export class ConfigRoute {
   readonly #whole: Tree;
 
@@ -42,7 +48,7 @@ export class ConfigRoute {
   }
 }
 
-/** What stands there; an empty mapping where nothing does. */
+/** Returns the value at `path`, or an empty object if there is none. */
 function at(tree: Tree, path: readonly string[]): unknown {
   let found: unknown = tree;
   for (const key of path) {
@@ -51,7 +57,7 @@ function at(tree: Tree, path: readonly string[]): unknown {
   return found;
 }
 
-/** Without a listener written, one is open all the same. */
+/** Adds the default MQTT listener, which the broker opens if the file configures none. */
 function withDefaultListener(tree: Tree): Tree {
   if (Object.keys(at(tree, ["broker", "mqtt", "listen"]) as Tree).length > 0) return tree;
   const broker = at(tree, ["broker"]) as Tree;

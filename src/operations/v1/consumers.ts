@@ -4,7 +4,10 @@ import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 import type { Channel } from "../../broker/channels/channel.ts";
 
-/** `consumers`: every append channel with its stored positions, the furthest behind first. */
+/**
+ * Answers the `consumers` route: every append channel with its stored reader positions, lowest
+ * position first.
+ */
 export async function consumers(channels: readonly Channel[]): Promise<HttpResponse> {
   const rows = [];
   for (const channel of channels) {
@@ -15,7 +18,7 @@ export async function consumers(channels: readonly Channel[]): Promise<HttpRespo
 }
 
 async function ofChannel({ name, store, readerCount }: AppendChannel) {
-  // Nothing is read of a channel that nobody has a position in.
+  // Skip the storage read if the channel has no readers.
   const lowest = readerCount === 0 ? [] : await store.lowestPositions(MOST_ROWS + 1);
   const stored = lowest.filter(({ reader }) => reader !== GROUP_START).slice(0, MOST_ROWS);
   const next = store.next();

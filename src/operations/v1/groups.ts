@@ -2,12 +2,18 @@ import type { Broker } from "../../broker/broker.ts";
 import type { ShareGroup } from "../../broker/share/group.ts";
 import { FirstFew } from "../../storage/first_few.ts";
 
-/** Rows of the route, and series of each metric: clients choose how many groups there are. */
+/**
+ * The maximum number of groups in the route and in each metric. A limit is needed because clients
+ * create the groups.
+ */
 const MOST_GROUPS = 1_000;
 
-/** One group in one append channel; without a channel, what waits for it of other topics. */
+/**
+ * The state of one consumer group in one append channel. A row without a channel describes the
+ * group's backlog of messages that belong to no channel.
+ */
 export interface GroupRow {
-  /** The ShareName. */
+  /** The ShareName of `$share/<ShareName>/<filter>`. */
   readonly group: string;
   readonly filter: string;
   readonly channel: string | null;
@@ -26,7 +32,10 @@ export interface GroupRows {
   readonly returned: number;
 }
 
-/** `groups`: every shared group with its lag, the one whose oldest record has waited longest first. */
+/**
+ * Returns the body of the `groups` route: the shared subscription groups with their lag, longest
+ * wait first.
+ */
 export function groups(broker: Broker): GroupRows {
   const worst = new FirstFew<GroupRow>(
     MOST_GROUPS,

@@ -1,6 +1,6 @@
 /**
- * `overview`: the figures of a scrape as one body, for scripts and for people. Made at most once a
- * second, for everybody who asks.
+ * The `overview` route, which gives the main metrics as one JSON body. The body is built at most
+ * once a second and shared by all requests.
  */
 import { totalOf } from "../../broker/counter_table.ts";
 import type { CountersCopy } from "../../broker/counters.ts";
@@ -12,7 +12,7 @@ import type { ChannelStats, ProviderStats, SessionTotals, StatsCollector } from 
 import { MOST_ROWS } from "./rows.ts";
 import type { AmqpView } from "../views.ts";
 
-/** A page asks every few seconds, and there may be many. */
+/** How long a body is cached. Many clients may poll this route every few seconds. */
 const INTERVAL_MS = 1_000;
 
 export interface OverviewOptions {
@@ -20,11 +20,11 @@ export interface OverviewOptions {
   readonly brokerId: string;
   readonly version: string;
   readonly clock: Clock;
-  /** Monotonic ms. */
+  /** The monotonic time at which the process started, in milliseconds. */
   readonly startedAt: number;
-  /** What AMQP adds, where it is configured. */
+  /** The state of AMQP, or undefined if AMQP is not configured. */
   readonly amqp?: AmqpView;
-  /** One row for each bridge; undefined where there is none. */
+  /** Returns one row for each bridge. Undefined if no bridge is configured. */
   readonly bridges?: () => readonly object[];
 }
 
@@ -54,7 +54,8 @@ export class Overview {
         id: brokerId,
         version,
         uptime_seconds: Math.floor((stats.takenAt - startedAt) / 1_000),
-        // For rates: what two bodies differ by, over the time between them.
+        // Clients compute a rate by dividing the difference of two counters by the difference of
+        // this time.
         taken_at_ms: Math.round(stats.takenAt - startedAt),
       },
       sessions: sessionsBody(stats.sessions),
@@ -76,11 +77,14 @@ export class Overview {
   }
 }
 
-/** Connections, and the queues in which most messages are. */
+/**
+ * Returns the AMQP part of the overview: the connection counts, and the queues with the most
+ * messages.
+ */
 function amqpBody(amqp: AmqpView) {
   const { connections, channels, published } = amqp.counters;
   const all = [...amqp.queues()].sort((a, b) => b.ready + b.unacked - a.ready - a.unacked);
-  // A queue that has missed nothing has no such field.
+  // The field `missed` is left out when it is zero.
   const queues = all.slice(0, MOST_ROWS).map((row) => ({
     ...row,
     missed: row.missed || undefined,
@@ -109,7 +113,7 @@ function sessionsBody(totals: SessionTotals) {
   };
 }
 
-/** Since the start. */
+/** Returns the `totals` object of the overview, which counts since the broker started. */
 export function totalsBody(counters: CountersCopy) {
   return {
     connections: counters.connections,
@@ -127,14 +131,17 @@ export function totalsBody(counters: CountersCopy) {
   };
 }
 
-/** What is owed to somebody: records that the reader furthest behind has not had, or jobs. */
+/**
+ * Returns the backlog of a channel: the number of jobs in a queue, or the number of records that
+ * the slowest reader of an append channel has not read.
+ */
 export function owed(channel: ChannelStats): number {
   if (channel.type === "queue") return channel.depth;
   if (channel.type === "latest" || channel.consumers === 0) return 0;
   return channel.next - channel.lowestPosition;
 }
 
-/** Readers are losing records. */
+/** Returns true if retention has deleted records that a reader of the channel has not read yet. */
 export function isLosing(channel: ChannelStats): boolean {
   return channel.type === "append" && channel.consumers > 0 &&
     channel.floor > channel.lowestPosition;

@@ -3,7 +3,10 @@ import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
-/** `position-lost`: readers that retention passed, those that lost most first. */
+/**
+ * Answers the `position-lost` route: the readers that lost records to retention, largest loss
+ * first.
+ */
 export function positionLost(losses: PositionLosses): HttpResponse {
   const most = new FirstFew<PositionLoss>(MOST_ROWS, (a, b) => b.recordsMissed - a.recordsMissed);
   for (const loss of losses.values()) most.add(loss);

@@ -5,7 +5,7 @@ import type { JobSketch } from "../../storage/contract.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
-/** `queues/<channel>`: unresolved jobs, most attempts first, then the oldest. */
+/** Answers `queues/<channel>` with the unresolved jobs, sorted by most attempts and then by age. */
 export async function queue(channel: QueueChannel, clock: Clock): Promise<HttpResponse> {
   const jobs = await channel.store.worst(MOST_ROWS);
   const held = new Map<number, LeasedJob>();
@@ -32,7 +32,7 @@ function row(job: JobSketch, held: LeasedJob | undefined, clock: Clock) {
 
 function whereabouts(held: LeasedJob | undefined, clock: Clock) {
   if (held === undefined) return { state: "waiting" };
-  // Sent, and no PUBACK yet: the visibility timeout has not begun.
+  // The job was sent but its PUBACK has not arrived, so the visibility timeout has not started.
   if (!held.acknowledged) return { state: "delivering" };
   const left = fromMilliseconds(held.until - clock.monotonic());
   return {

@@ -4,7 +4,10 @@ import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS, timestamp } from "./rows.ts";
 
-/** `refused`: who was refused connections and publishes, most often first, and the last refusals. */
+/**
+ * Answers the `refused` route: the clients whose connections or publishes were refused most often,
+ * and the most recent refusals.
+ */
 export function refused(
   { refusedClients, refusedPublishers, recentRefusals }: Counters,
 ): HttpResponse {

@@ -1,10 +1,10 @@
-/** What the bodies under `/v1` have in common. */
+/** Limits and formats that the responses under `/v1` share. */
 import { adjustForClockStep, type Nanoseconds, NANOSECONDS_PER_MS } from "../../platform/clock.ts";
 
-/** Rows of one list; how many there are in all stands beside it. */
+/** The maximum number of rows in one list. The response also gives the total number. */
 export const MOST_ROWS = 100;
 
-/** RFC 3339, UTC, whole seconds. */
+/** Formats a time as RFC 3339 in UTC, in whole seconds. */
 export function timestamp(at: Nanoseconds): string {
   const seconds = adjustForClockStep(at) / (1_000n * NANOSECONDS_PER_MS);
   return new Date(Number(seconds) * 1_000).toISOString().replace(/\.\d+Z$/, "Z");

@@ -3,7 +3,10 @@ import { FirstFew } from "../../storage/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 import { MOST_ROWS } from "./rows.ts";
 
-/** `sessions`: those without a connection first, and of those who is away for longest. */
+/**
+ * Answers the `sessions` route. Offline sessions come first, starting with the one that has been
+ * offline longest.
+ */
 export function sessions(held: Iterable<Session>): HttpResponse {
   const first = new FirstFew<Session>(MOST_ROWS, inOrder);
   let total = 0;
@@ -45,7 +48,8 @@ function row(session: Session) {
     client_id: clientId,
     connected: session.link !== undefined,
     user,
-    // A store keeps no protocol: of a session that came back and was not seen since, nobody knows it.
+    // The protocol version is not stored, so it is unknown for a restored session whose client has
+    // not reconnected.
     protocol: lastConnection.listener === "" ? 0 : level,
     listener: lastConnection.listener,
     remote: lastConnection.address,

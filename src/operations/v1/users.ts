@@ -3,10 +3,10 @@ import type { Configuration, MqttListenerConfiguration } from "../../config/conf
 import { type HttpResponse, jsonResponse } from "../http/message.ts";
 
 /**
- * `users`: names that may connect by MQTT, from the files as they were read last. Never an
- * operator, a hash, or who holds a certificate.
+ * Answers the `users` route with the user names that may connect over MQTT, from the password files
+ * as last loaded. It never lists operators, password hashes or certificate holders.
  *
- * @param listeners what is in force at each MQTT listener, by its name
+ * @param access the current access settings of each MQTT listener, by listener name
  */
 export function users(
   { mqtt }: Configuration,
@@ -21,7 +21,7 @@ export function users(
   return jsonResponse(200, {
     users: [...all].sort(),
     anonymous_allowed: listeners.some(([, { anonymous_allowed }]) => anonymous_allowed),
-    // Made of entries: a listener may be called anything.
+    // `Object.fromEntries` is safe for any listener name, even `__proto__`.
     listeners: Object.fromEntries(listeners),
   });
 }

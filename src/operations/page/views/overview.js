@@ -4,7 +4,9 @@ import { plotSection, statusFeed } from "../plots.js";
 import { state, withQuery } from "../state.js";
 import { badge, figure, listSection, words } from "../table.js";
 
-/** The view in which a problem is mended, and the query that leads to its subject. */
+/**
+ * Returns the view in which a problem can be fixed, and the query that selects the affected item.
+ */
 export function remedyOf({ kind, subject }) {
   const name = subject || undefined;
   return {
@@ -104,7 +106,10 @@ export function waited(seconds) {
   return seconds < 1 ? "–" : duration(seconds);
 }
 
-/** A value that a newer one replaced is no loss. */
+/**
+ * Lists the messages that a bridge dropped, by cause. A value that was replaced by a newer one does
+ * not count as lost.
+ */
 function bridgeDrops({ unsent, unstored }) {
   return [unsent, unstored].flatMap(Object.entries)
     .filter(([cause, number]) => number > 0 && cause !== "superseded")

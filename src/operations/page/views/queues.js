@@ -76,7 +76,7 @@ const SUSPENDED_BINDINGS = {
   ],
 };
 
-/** The list is left out while it is empty, which it nearly always is. */
+/** Draws the list of suspended bindings, but only if there are any, which is rare. */
 function suspendedSection() {
   const { body } = feed("suspended-count", SUSPENDED_BINDINGS.route);
   return body?.total > 0 && listSection(SUSPENDED_BINDINGS);
@@ -102,7 +102,9 @@ function wholeMessage(route, query, row) {
   ];
 }
 
-/** The buttons for one message, or without a row for all `total` of them. */
+/**
+ * Returns the action buttons for one message, or for all `total` messages if `row` is undefined.
+ */
 function messageButtons({ noun, retry, purge }, queue, row, total) {
   const body = row ? { queue, id: row.id } : { queue, all: true };
   const one = row && `${noun} ${row.id} (${row.topic}) of ${queue}`;

@@ -14,10 +14,10 @@ import {
 } from "../table.js";
 import { whyNoPayloads } from "./queues.js";
 
-/** The branches that are open, with the page that each shows. */
+/** The expanded branches of the topic tree, with the page number that each shows. */
 const openBranches = new Map();
 
-/** Deeper levels would leave no room for their names. */
+/** The maximum indentation level. More would leave no space for the topic names. */
 const DEEPEST_INDENT = 8;
 
 const TOPICS = {
