@@ -34,7 +34,7 @@ export const AMQP_COUNTERS = {
   }),
   published: counter({
     metric: "saguin_amqp_published_total",
-    help: "AMQP publishes received whole.",
+    help: "AMQP publishes that were received completely.",
     after: "saguin_amqp_queue_dropped_total",
     plot: "publishes",
   }),
@@ -64,12 +64,12 @@ export const AMQP_COUNTERS = {
   }),
   died: labelled<DeathReason>({
     metric: "saguin_amqp_died_total",
-    help: "Messages that left an AMQP queue unacknowledged, as dead letters or for good.",
+    help: "Messages that left an AMQP queue unacknowledged and were dead-lettered or discarded.",
     label: "reason",
   }),
   deadLettersDropped: counter({
     metric: "saguin_amqp_dead_letters_dropped_total",
-    help: "Dead letters that no queue took.",
+    help: "Dead letters that were dropped because no queue accepted them.",
     after: "saguin_amqp_dead_letters_waiting",
   }),
   propertiesLeftOut: counter({

@@ -21,11 +21,11 @@ export const BROKER_COUNTERS = {
   }),
   sessionsRestored: counter({
     metric: "saguin_sessions_restored_total",
-    help: "Sessions brought back at start.",
+    help: "Sessions restored from storage at start.",
   }),
   sessionsDropped: labelled({
     metric: "saguin_sessions_dropped_total",
-    help: "Sessions the store did not keep.",
+    help: "Persistent sessions that were discarded, by cause.",
     label: "cause",
     values: ["expired_while_stopped", "storage_full", "subscription_refused"],
   }),
@@ -37,11 +37,11 @@ export const BROKER_COUNTERS = {
   }),
   willsCancelled: counter({
     metric: "saguin_wills_cancelled_total",
-    help: "Wills withdrawn by a client resuming within its delay.",
+    help: "Wills cancelled because the client reconnected within the Will delay.",
   }),
   qos2Abandoned: counter({
     metric: "saguin_qos2_abandoned_total",
-    help: "Exactly-once publishes taken and never released.",
+    help: "QoS 2 publishes that were received but never released with PUBREL.",
     after: "saguin_qos2_held",
   }),
   packetsReceived: counter({ help: "MQTT packets of every type that were received." }),
@@ -73,7 +73,7 @@ export const BROKER_COUNTERS = {
   // The label values of the next two rows come from `refusalName`.
   connectionsRefused: labelled<string>({
     metric: "saguin_connections_refused_total",
-    help: "Connections refused or ended by a refusal, by reason.",
+    help: "Connections that the broker refused or closed with an error, by reason.",
     label: "reason",
     after: "saguin_published_total",
   }),
@@ -94,7 +94,7 @@ export const BROKER_COUNTERS = {
   }),
   deliveriesDropped: counter({
     metric: "saguin_deliveries_dropped_total",
-    help: "QoS 0 broadcast deliveries shed at a full outbound queue.",
+    help: "QoS 0 broadcast deliveries dropped because the outbound queue was full.",
     plot: "dropped",
   }),
   deliveriesExpired: counter({
@@ -103,19 +103,19 @@ export const BROKER_COUNTERS = {
   }),
   deliveriesEvicted: counter({
     metric: "saguin_deliveries_evicted_total",
-    help: "Deliveries whose stored broadcast was removed to make room at a provider's max_bytes.",
+    help: "Deliveries whose stored broadcast was evicted because its provider reached max_bytes.",
   }),
   sharesHeld: counter({
     metric: "saguin_shares_held_total",
-    help: "Deliveries placed on shared groups' lists.",
+    help: "Messages added to the backlogs of shared subscriptions.",
   }),
   sharesDrained: counter({
     metric: "saguin_shares_drained_total",
-    help: "Deliveries shared groups handed to members.",
+    help: "Messages sent from the backlogs of shared subscriptions to their members.",
   }),
   sharesDropped: labelled({
     metric: "saguin_shares_dropped_total",
-    help: "Deliveries shared groups dropped.",
+    help: "Messages dropped from the backlogs of shared subscriptions, by cause.",
     label: "cause",
     values: [
       "backlog_full",
@@ -129,7 +129,7 @@ export const BROKER_COUNTERS = {
   }),
   sessionDeliveriesDropped: labelled({
     metric: "saguin_session_deliveries_dropped_total",
-    help: "Deliveries sessions never received.",
+    help: "Messages for a session that were dropped before delivery, by cause.",
     label: "cause",
     values: [
       "no_shared_member",

@@ -129,7 +129,7 @@ function* ofStats({ channels, groups, counters }: BrokerStats): Iterable<Problem
       yield critical(
         "reader_passed",
         name,
-        `Retention of ${name} has passed a reader: it loses records`,
+        `Retention of ${name} is deleting records that a reader has not read`,
       );
     }
     if (channel.type !== "queue") continue;
@@ -174,7 +174,7 @@ function* ofAmqp(amqp: AmqpView): Iterable<Problem> {
     yield warning(
       "suspended_binding",
       destination,
-      `The binding of AMQP ${type} “${destination}” to “${exchange}” is suspended: its user lacks the right`,
+      `The binding of AMQP ${type} “${destination}” to “${exchange}” is suspended: its user lacks the permission`,
     );
   }
   for (const { queue, ready, consumers, missed } of amqp.queues()) {

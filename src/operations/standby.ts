@@ -6,7 +6,7 @@ import type { HttpRoute, HttpRoutes } from "./router.ts";
 const methods = ["GET", "HEAD"] as const;
 
 const METRICS =
-  `# HELP saguin_standby There, and 1, while the broker waits for storage that another one holds.
+  `# HELP saguin_standby 1 while the broker waits for storage that another broker holds; otherwise absent.
 # TYPE saguin_standby gauge
 saguin_standby 1
 `;

@@ -44,7 +44,7 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
       "queue_dropped_total",
       "counter",
       "cause",
-      "Messages that the length limit of an AMQP queue has pushed out.",
+      "Messages that the length limit of an AMQP queue has dropped.",
       [["bound", (queue) => queue.dropped]],
       () => counters.droppedByGone,
     ),
@@ -58,7 +58,7 @@ export function amqpFamilies({ host }: Amqp): readonly Family<Scrape>[] {
       name: "saguin_crossing_skipped_total",
       type: "counter",
       labels: ["direction", "cause"],
-      help: "Messages that did not cross between amq.topic and MQTT.",
+      help: "Messages that were not passed between amq.topic and MQTT.",
       samples: (_scrape, add) => {
         for (
           const [direction, skipped] of [

@@ -16,14 +16,14 @@ type BridgeMetric = readonly [
 const METRICS: readonly BridgeMetric[] = [
   ["info", "Constant 1 naming a bridge's peer.", (b) => ({ [b.peer]: 1 }), "peer"],
   ["connected", "1 while the link is up.", (b) => b.connected],
-  ["stopped", "1 if the bridge halted itself and needs a person.", (b) => b.state === "stopped"],
-  ["held", "1 while the peer or a store refuses what a rule carries.", (b) => b.held],
-  ["lag_records", "Records that wait to be sent, at most.", (b) => b.lag_records],
+  ["stopped", "1 if the bridge has stopped and needs an operator.", (b) => b.state === "stopped"],
+  ["held", "1 while the peer or local storage refuses the messages of a rule.", (b) => b.held],
+  ["lag_records", "Upper estimate of the records that wait to be sent.", (b) => b.lag_records],
   ["lag_seconds", "Age of the oldest record that waits to be sent.", (b) => b.lag_seconds],
   ["sent_total", "Records forwarded to the peer.", (b) => b.sent],
   [
     "loops_skipped_total",
-    "Records not forwarded because a bridge brought them.",
+    "Records not forwarded because they arrived over a bridge.",
     (b) => b.loops_skipped,
   ],
   ["unsent_total", "Records outbound rules did not send.", (b) => b.unsent, "cause"],

@@ -7,7 +7,7 @@ import { errorText, type Log } from "../platform/log.ts";
 const SPARE = 160;
 
 /**
- * The check opens at most this many descriptors, which is the limit in the systemd unit. An
+ * The check opens at most this many descriptors, roughly the limit in the systemd unit. An
  * operator with a higher limit has set it deliberately.
  */
 const MOST_TRIED = 66_000;

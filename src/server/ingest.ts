@@ -45,7 +45,7 @@ export class IngestService {
       name: "saguin_ingest_rows_total",
       type: "counter",
       labels: ["table"],
-      help: "Rows that publishes became, by table.",
+      help: "Rows inserted from publishes, by table.",
       samples: (_scrape, add) => {
         for (const { name, rows } of tables) add(rows, name);
       },

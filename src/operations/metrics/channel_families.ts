@@ -104,7 +104,7 @@ export const CHANNEL_FAMILIES: readonly Family<Scrape>[] = [
   perChannel(
     "saguin_channel_position_lost_total",
     "counter",
-    "Times retention passed a stored position.",
+    "Times that retention deleted records which a reader had not read.",
     isAny,
     (channel) => channel.type === "append" ? channel.positionsLost : 0,
   ),
@@ -120,7 +120,7 @@ export const CHANNEL_FAMILIES: readonly Family<Scrape>[] = [
     type: "gauge",
     labels: ["channel", "reader"],
     help:
-      "Records that retention took from the reader furthest behind; absent while it has passed none.",
+      "Records that retention deleted before the slowest reader read them; absent if there are none.",
     samples: ({ stats }, add) => {
       for (
         const { name, floor, lowestPosition, passedReader } of stats.channels.filter(isAppend)
@@ -144,7 +144,7 @@ export const QUEUE_FAMILIES: readonly Family<Scrape>[] = [
   perChannel(
     "saguin_queue_dead_letters",
     "gauge",
-    "Dead letters that are kept and that no operator has offered again or purged.",
+    "Stored dead letters that no operator has retried or purged.",
     isQueue,
     ({ unresolvedDeadLetters }) => unresolvedDeadLetters,
   ),
@@ -152,7 +152,7 @@ export const QUEUE_FAMILIES: readonly Family<Scrape>[] = [
   perQueue(
     "saguin_queue_inflight",
     "gauge",
-    "Jobs out with a worker.",
+    "Jobs that a worker currently holds.",
     ({ inFlight }) => inFlight,
   ),
   perQueue(
@@ -188,7 +188,7 @@ export const QUEUE_FAMILIES: readonly Family<Scrape>[] = [
   perQueue(
     "saguin_queue_expired_total",
     "counter",
-    "Jobs that aged out unresolved.",
+    "Jobs that expired before a worker resolved them.",
     ({ expired }) => expired,
   ),
   perQueue(

@@ -39,7 +39,7 @@ export const PROVIDER_FAMILIES: readonly Family<Scrape>[] = [
   perProvider(
     "saguin_provider_bytes",
     "gauge",
-    "Everything a provider holds.",
+    "Bytes of all data that a provider holds.",
     ({ statistics }) => statistics.bytes,
   ),
   perProvider(
@@ -51,7 +51,7 @@ export const PROVIDER_FAMILIES: readonly Family<Scrape>[] = [
   perProvider(
     "saguin_provider_max_bytes",
     "gauge",
-    "Configured provider bound.",
+    "Configured max_bytes of a provider; 0 means no limit.",
     ({ maxBytes }) => maxBytes ?? 0,
   ),
   perProvider(
@@ -64,7 +64,7 @@ export const PROVIDER_FAMILIES: readonly Family<Scrape>[] = [
     name: "saguin_storage_commits_total",
     type: "counter",
     labels: ["provider", "closed_by"],
-    help: "Publish transactions, by what closed them.",
+    help: "Publish transactions, by the trigger of their commit.",
     samples: ({ stats }, add) => {
       for (const { name, statistics: { file } } of stats.providers) {
         if (file === undefined) continue;
@@ -75,7 +75,7 @@ export const PROVIDER_FAMILIES: readonly Family<Scrape>[] = [
   perProvider(
     "saguin_storage_committed_records_total",
     "counter",
-    "Records those transactions stored.",
+    "Records stored by publish transactions.",
     ({ statistics }) => statistics.file?.publishRecords,
   ),
   perProvider(

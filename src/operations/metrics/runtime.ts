@@ -73,7 +73,7 @@ export const RUNTIME_FAMILIES: readonly Family<RuntimeFigures>[] = [
   one(
     "saguin_runtime_heap_limit_bytes",
     "gauge",
-    "Size of the main heap at which the process ends.",
+    "Size limit of the main heap; the process exits when it is reached.",
     ({ heapLimit }) => heapLimit,
   ),
   one(
@@ -107,7 +107,7 @@ export const RUNTIME_FAMILIES: readonly Family<RuntimeFigures>[] = [
   one(
     "saguin_runtime_event_loop_lag_seconds",
     "gauge",
-    "Seconds that this computation waited for a turn of the event loop.",
+    "Seconds that this scrape waited for a turn of the event loop.",
     ({ lag }) => lag,
   ),
   one(
@@ -119,7 +119,7 @@ export const RUNTIME_FAMILIES: readonly Family<RuntimeFigures>[] = [
   one(
     "saguin_runtime_timers_late_seconds_total",
     "counter",
-    "Seconds by which those timers fired late, added up.",
+    "Total seconds by which the broker's timers fired late.",
     ({ timersLate }) => timersLate,
   ),
 ];

@@ -38,13 +38,13 @@ export const SESSION_FAMILIES: readonly Family<Scrape>[] = [
   single(
     "saguin_sessions_offline",
     "gauge",
-    "Sessions held with no connection behind them.",
+    "Sessions whose client is offline.",
     ({ stats }) => stats.sessions.offline,
   ),
   single(
     "saguin_subscriptions",
     "gauge",
-    "Subscriptions held, of every kind.",
+    "Current subscriptions of every kind.",
     ({ stats }) => stats.sessions.subscriptions,
   ),
   single(
@@ -62,13 +62,13 @@ export const SESSION_FAMILIES: readonly Family<Scrape>[] = [
   single(
     "saguin_session_queue_bytes",
     "gauge",
-    "Memory charged for those deliveries.",
+    "Bytes of memory counted for the unacknowledged deliveries of all sessions.",
     ({ stats }) => stats.sessions.queuedBytes,
   ),
   single(
     "saguin_wills_waiting",
     "gauge",
-    "Wills waiting out their delay.",
+    "Wills that are waiting for their delay to end.",
     ({ stats }) => stats.willsWaiting,
   ),
   single(
@@ -80,13 +80,13 @@ export const SESSION_FAMILIES: readonly Family<Scrape>[] = [
   single(
     "saguin_qos2_held",
     "gauge",
-    "Exactly-once publishes taken and not yet released.",
+    "QoS 2 publishes that were received and are waiting for PUBREL.",
     ({ stats }) => stats.sessions.held,
   ),
   single(
     "saguin_qos2_max_inflight_per_client",
     "gauge",
-    "Configured unreleased exactly-once limit per client.",
+    "Configured limit of QoS 2 publishes per client that may wait for PUBREL.",
     ({ configuration }) => configuration.qos2.maxInflightPerClient,
   ),
 ];

@@ -6,7 +6,7 @@ export const TRAFFIC_FAMILIES: readonly Family<Scrape>[] = [
   single(
     "saguin_deliveries_refused_total",
     "counter",
-    "Broadcast deliveries not sent for lack of session room or packet ids.",
+    "Broadcast deliveries not sent because the session queue was full or no packet id was free.",
     ({ stats: { counters: { sessionDeliveriesDropped } } }) =>
       (sessionDeliveriesDropped.get("session_queue_full") ?? 0) +
       (sessionDeliveriesDropped.get("packet_ids_exhausted") ?? 0),

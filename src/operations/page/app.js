@@ -114,7 +114,7 @@ function draw() {
       "p",
       { id: "gone", role: "alert" },
       h("strong", null, `${gone.message}. `),
-      me && `What stands below is from ${clockTime(heardAt)}. `,
+      me && `The data below is from ${clockTime(heardAt)}. `,
       "The page keeps trying.",
     ),
     h("main", { key: view, class: gone && "stale" }, me && VIEWS.get(view)()),

@@ -75,7 +75,7 @@ function askFirst({ name, label, body, question, consequence, done, danger }) {
       if (state.dialog === dialog) state.dialog = undefined;
       notify(
         answer.running
-          ? `${exact(answer.done)} done so far; the broker goes on with it.`
+          ? `${exact(answer.done)} done so far. The broker continues in the background.`
           : done(answer.done),
       );
     } catch (error) {
@@ -91,7 +91,7 @@ function askFirst({ name, label, body, question, consequence, done, danger }) {
 
 function failureText({ status, done, message }) {
   if (status === undefined || status >= 500 && done === undefined) {
-    return `${message}. The action may have been done or may still run; look before you repeat it.`;
+    return `${message}. The action may have been done or may still be running. Check before you repeat it.`;
   }
   return done > 0
     ? `Done for ${exact(done)}, but not for the rest: ${message}.`

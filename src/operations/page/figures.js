@@ -28,7 +28,7 @@ export function bytes(value) {
 }
 
 export function duration(seconds) {
-  if (seconds >= 0xffff_ffff) return "for ever";
+  if (seconds >= 0xffff_ffff) return "forever";
   for (const [unit, size] of [["d", 86_400], ["h", 3_600], ["min", 60]]) {
     if (seconds >= size * 2) return `${exact(Math.floor(seconds / size))} ${unit}`;
   }

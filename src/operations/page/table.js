@@ -99,7 +99,7 @@ export function listSection(list) {
 function caveat({ complete, searched, loading, overflowed }) {
   if (complete === false) return `Time ran out after the first ${exact(searched)} messages.`;
   if (loading) return "Stored values are still being read.";
-  return overflowed && "There are more topics than this list has room for, so some are missing.";
+  return overflowed && "The list of topics is full, so some are missing.";
 }
 
 function firstOrder({ field, kind }) {

@@ -20,7 +20,7 @@ const CHANNELS = {
     }),
     words("filter", "Topics"),
     words("provider", "Storage", { on: "details" }),
-    figure("per_second", "Publishes a second", { on: "phone", as: rate }),
+    figure("per_second", "Publishes per second", { on: "phone", as: rate }),
     figure("records", "Records", { on: "phone" }),
     figure("bytes", "Size", { as: bytes }),
     figure("floor_offset", "Oldest record", {
@@ -36,7 +36,7 @@ const CHANNELS = {
           ? h("a", { href: withQuery("#readers", { "readers.filter": channel }) }, count(consumers))
           : count(consumers),
     }),
-    figure("behind", "Furthest behind", { tone: (row) => row.losing && "bad" }),
+    figure("behind", "Largest reader lag", { tone: (row) => row.losing && "bad" }),
   ],
 };
 
@@ -62,7 +62,7 @@ const READERS = {
   title: "Readers",
   route: "consumers/list",
   key: (row) => `${row.channel} ${row.reader}`,
-  empty: "Nobody reads an append channel.",
+  empty: "No append channel has a reader.",
   columns: [
     words("reader", "Reader"),
     words("channel", "Channel"),
@@ -83,7 +83,7 @@ const GROUPS = {
   title: "Consumer groups",
   route: "overview/groups",
   key: (row) => `${row.channel} ${row.group}/${row.filter}`,
-  empty: "Nobody subscribes with $share.",
+  empty: "No client has a $share subscription.",
   columns: [
     words("group", "Group"),
     words("filter", "Topics"),
@@ -105,16 +105,16 @@ const GROUPS = {
 
 const LOST = {
   id: "lost",
-  title: "Gaps that readers have met",
+  title: "Records lost to retention",
   route: "position-lost/list",
   key: (row) => `${row.channel} ${row.reader}`,
-  empty: "No reader has come back to a gap since the start.",
+  empty: "No returning reader has lost records since the start.",
   columns: [
     words("reader", "Reader"),
     words("channel", "Channel"),
     figure("records_missed", "Records lost", { on: "phone" }),
     figure("count", "Times"),
-    figure("reported", "Was told", { as: (told) => told ? "yes" : "no" }),
+    figure("reported", "Notified", { as: (told) => told ? "yes" : "no" }),
     figure("last_seen", "Last", { on: "phone", as: ago }),
   ],
 };

@@ -80,7 +80,7 @@ const AMQP_CLIENTS = {
       body: { connection },
       question: `Disconnect ${connection}?`,
       consequence:
-        "What it has not acknowledged returns to its queues. Its exclusive queues are deleted.",
+        "Its unacknowledged messages return to their queues. Its exclusive queues are deleted.",
       done: () => `${connection} was disconnected.`,
     }),
 };
@@ -99,7 +99,7 @@ const REFUSED = {
   about: "The last hundred refusals. Repeats are counted in one row.",
   route: "refused/list",
   key: (row) => JSON.stringify([row.client_id, row.user, row.what, row.topic, row.reason]),
-  empty: "Nobody was refused since the start.",
+  empty: "No client was refused since the start.",
   columns: [
     words("client_id", "Client"),
     words("user", "User", { width: "narrow" }),

@@ -28,7 +28,11 @@ export function remedyOf({ kind, subject }) {
 function problemLines() {
   const { body, error } = statusFeed();
   if (state.gone) {
-    return h("li.empty", null, "What needs attention is not known without the broker.");
+    return h(
+      "li.empty",
+      null,
+      "What needs attention is not known while the broker does not answer.",
+    );
   }
   if (error || !body) return h("li.empty", null, error?.message ?? "Reading…");
   if (body.problems.length === 0) return h("li.well", null, "Nothing needs attention.");
@@ -90,7 +94,7 @@ const PROVIDERS = {
     figure("disk_free", "Disk left", { on: "phone", as: bytes }),
     figure("commits", "Commits"),
     figure("waiting", "Waiting to be written"),
-    figure("unflushed_seconds", "Not on disk for", {
+    figure("unflushed_seconds", "Unflushed for", {
       as: (age) => age ? `${age.toFixed(2)} s` : "–",
       tone: (row) => row.flush_failing && "bad",
     }),

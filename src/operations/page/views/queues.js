@@ -19,7 +19,7 @@ const QUEUES = {
   columns: [
     words("channel", "Queue"),
     words("filter", "Topics"),
-    figure("per_second", "Publishes a second", { as: rate }),
+    figure("per_second", "Publishes per second", { as: rate }),
     figure("depth", "Jobs", {
       on: "phone",
       tone: (row) => row.depth > 0 && row.workers === 0 && "warn",
@@ -65,8 +65,8 @@ const SUSPENDED_BINDINGS = {
   title: "Suspended AMQP bindings",
   route: "overview/amqp-suspended-bindings",
   key: (row) => row.id,
-  about: "These route nothing, because their user was removed or lost the right. " +
-    "A user with the right takes one over by binding it again.",
+  about: "These bindings route nothing, because their user was removed or lost the permission. " +
+    "To restore one, bind it again as a user who has the permission.",
   empty: "No binding is suspended.",
   columns: [
     words("destination", "Destination"),
@@ -163,7 +163,8 @@ const DEAD_LETTERS = {
   labels: { state: "Reason", at: "Failed" },
   retry: {
     name: "retry-dead-letters",
-    consequence: "A dead letter becomes a new job at the end of the queue, with all its attempts.",
+    consequence:
+      "A dead letter becomes a new job at the end of the queue, and its attempts are reset.",
   },
   purge: { name: "purge-dead-letters", consequence: "This cannot be undone." },
 };

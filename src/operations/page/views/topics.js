@@ -39,7 +39,7 @@ const TOPICS = {
     }),
     words(undefined, "Channel", { width: "narrow", show: (row) => row.channel ?? "" }),
     figure(undefined, "Size", { on: "details", show: (row) => bytes(row.bytes) }),
-    figure("per_minute", "Messages a minute", { as: rate }),
+    figure("per_minute", "Messages per minute", { as: rate }),
     figure("messages", "Since the start", { as: count }),
     figure("at", "Last", { as: ago }),
   ],
