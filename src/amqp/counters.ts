@@ -50,7 +50,6 @@ export const AMQP_COUNTERS = {
     metric: "saguin_amqp_refused_total",
     help: "Channels and connections closed with an exception, by reply code.",
     label: "code",
-    plot: "refused",
   }),
   queueFull: counter({
     metric: "saguin_amqp_queue_full_total",

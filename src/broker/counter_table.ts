@@ -24,15 +24,7 @@ export class LabelledCounter<Label extends LabelValue> {
 }
 
 /** The plots of the page that show the rate of a sum of counters. */
-export const PLOTS = [
-  "publishes",
-  "deliveries",
-  "bytes_in",
-  "bytes_out",
-  "refused",
-  "dropped",
-] as const;
-export type Plot = typeof PLOTS[number];
+export type Plot = "publishes" | "deliveries" | "bytes_in" | "bytes_out" | "dropped";
 
 interface CounterRow {
   /** The name in `/metrics`, which is permanent. A row without one has no metric of its own. */

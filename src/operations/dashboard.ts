@@ -3,7 +3,7 @@
  * history.
  */
 import type { Broker } from "../broker/broker.ts";
-import { type Plot, PLOTS, plotTotal } from "../broker/counter_table.ts";
+import { type Plot, plotTotal } from "../broker/counter_table.ts";
 import { BROKER_COUNTERS } from "../broker/counters.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Pace } from "../platform/pace.ts";
@@ -107,14 +107,22 @@ export class Dashboard {
   }
 
   async reading(): Promise<HistorySample> {
-    const { amqp } = this.deps;
+    const { broker, amqp } = this.deps;
     const stats = await this.stats();
     const { sessions, channels } = stats;
     const queues = channels.filter((channel) => channel.type === "queue");
     const logs = channels.filter((channel) => channel.type === "append");
     return {
       takenAt: stats.takenAt,
-      counters: Object.fromEntries(PLOTS.map((plot) => [plot, this.#total(plot, stats)])),
+      counters: {
+        publishes: this.#total("publishes", stats),
+        deliveries: this.#total("deliveries", stats),
+        bytes_in: this.#total("bytes_in", stats),
+        bytes_out: this.#total("bytes_out", stats),
+        // The list of recent refusals already covers both protocols.
+        refused: broker.context.counters.recentRefusals.total,
+        dropped: this.#total("dropped", stats),
+      },
       gauges: {
         connected: sessions.connected.v5 + sessions.connected.v311 +
           (amqp?.counters.connections ?? 0),
@@ -135,9 +143,8 @@ export class Dashboard {
 
   /** Returns the count since the start from which the rate of `plot` is computed, over both protocols. */
   #total(plot: Plot, { counters, amqpCounters }: BrokerStats): number {
-    const { broker, amqp } = this.deps;
-    const mqtt = plot === "refused" ? broker.context.counters.recentRefusals.total : 0;
-    return mqtt + plotTotal(plot, BROKER_COUNTERS, counters) +
+    const { amqp } = this.deps;
+    return plotTotal(plot, BROKER_COUNTERS, counters) +
       (amqp && amqpCounters ? plotTotal(plot, amqp.counterTable, amqpCounters) : 0);
   }
 

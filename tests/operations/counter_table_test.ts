@@ -116,10 +116,8 @@ Deno.test("the plots of the page count the deliveries, bytes and refusals of AMQ
   await client.send(amqp.queueDeclare(1, "missing", { passive: true }));
   await client.expectChannelClose(404);
 
-  await until(
-    "stats that include the refusal",
-    async () => (await read()).refused > before.refused,
-  );
+  // The stats are cached for a second, so the last deliveries may not be in them yet.
+  await until("newer stats", async () => (await read()).bytes_out - before.bytes_out > 30_000);
   const counters = await read();
   for (const name in counters) counters[name] -= before[name];
   const { bytes_in: received, bytes_out: sent, ...counts } = counters;

@@ -105,8 +105,11 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
       context.outboundHighWater,
       {
         room: () => this.channels.wake(),
-        // Heartbeats cannot be read during this pause, so a completed write counts as one.
-        taken: () => this.#waitsForRoom && this.#heartbeats?.heard(),
+        taken: (bytes) => {
+          host.counters.bytesSent += bytes;
+          // Heartbeats cannot be read during this pause, so a completed write counts as one.
+          if (this.#waitsForRoom) this.#heartbeats?.heard();
+        },
         failed: () => this.cut(),
       },
     );

@@ -16,8 +16,8 @@ export interface OutboundEvents {
    * congested.
    */
   room(): void;
-  /** Called after the socket has accepted a write. */
-  taken(): void;
+  /** Called after the socket has accepted a write of `bytes` bytes. */
+  taken(bytes: number): void;
   /** Called once, when a write to the socket has failed. */
   failed(): void;
 }
@@ -116,11 +116,11 @@ export class Outbound implements WriteEvents {
     this.lastWriteAt = this.clock.monotonic();
   }
 
-  afterWrite(): void {
+  afterWrite(bytes: number): void {
     if (this.#stopped) return;
     const { written } = this.#socket;
     for (const item of this.#unwritten.upTo(written)) item.source.acknowledged(item);
-    this.events.taken();
+    this.events.taken(bytes);
     if (!this.#starved || this.#socket.buffered >= this.highWater) return;
     this.#starved = false;
     this.#wake();
