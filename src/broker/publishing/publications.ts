@@ -188,7 +188,7 @@ abstract class LoggedPublication {
     this.#pending = 1;
     this.#release = release;
     let logged = logRow === undefined;
-    for (const part of this.#requiredDependencies(release)) {
+    for (const part of this.#requiredRows(release)) {
       const logs = part.home === logHome;
       logged ||= logs;
       const enter = () => this.#write(part, logs ? logRow : undefined);
@@ -215,7 +215,7 @@ abstract class LoggedPublication {
   }
 
   /** Returns the rows that must be stored for the publish to succeed, grouped by provider. */
-  #requiredDependencies(release: Release | undefined): readonly ProviderRows[] {
+  #requiredRows(release: Release | undefined): readonly ProviderRows[] {
     const { required, copies, publisher } = this;
     const parts: ProviderRows[] = release === undefined
       ? []

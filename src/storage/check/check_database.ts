@@ -3,7 +3,7 @@ import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { BROADCAST_LOG, RETAINED, type StoreKind } from "../contract.ts";
 import { sqliteCode } from "../lock.ts";
 import type { Offset } from "../record.ts";
-import { openToLook } from "../sqlite/workers/connection.ts";
+import { openToInspect } from "../sqlite/workers/connection.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";
 import { type SizedRow, storedSize } from "../sqlite/workers/opening.ts";
 import { rangesColumn, schemaFault, schemaVersion, tableNames } from "../sqlite/workers/schema.ts";
@@ -36,7 +36,7 @@ const TABLES: Record<StoreKind, string> = {
  * @throws Error when there is no file that can be opened
  */
 export function checkDatabase(path: string, report: CheckReport): CheckedCounts {
-  const database = openToLook(path);
+  const database = openToInspect(path);
   try {
     return new DatabaseCheck(database, path, report).run();
   } catch (error) {

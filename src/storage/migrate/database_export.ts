@@ -16,7 +16,7 @@ import { FIRST_OFFSET, type Offset, type StoredRecord } from "../record.ts";
 import { withoutSessionCursors } from "../readers.ts";
 import { type ChannelsFile, channelsFiles, LOG_FILE } from "../snapshot/file_names.ts";
 import { STORE_KINDS } from "../snapshot/format.ts";
-import { arraysOf, openToLook } from "../sqlite/workers/connection.ts";
+import { arraysOf, openToInspect } from "../sqlite/workers/connection.ts";
 import {
   FLAGS_SQL,
   messageColumns,
@@ -96,7 +96,7 @@ export class DatabaseExport implements StorageExport {
       .filter((beside) => lookAt(beside) === undefined);
     let database: DatabaseSync | undefined;
     try {
-      database = openToLook(path);
+      database = openToInspect(path);
       const fault = schemaFault(database);
       if (fault !== undefined && fault !== "new") throw new Error(fault);
       database.prepare("BEGIN").run();

@@ -24,7 +24,7 @@ import {
 } from "../postgresql/tables/schema.ts";
 import { isMadeHere } from "../sqlite/tables/column_sql.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
-import { arraysOf, openCopy, openForWriting, openToLook } from "../sqlite/workers/connection.ts";
+import { arraysOf, openCopy, openForWriting, openToInspect } from "../sqlite/workers/connection.ts";
 import {
   SCHEMA_VERSION,
   schemaFault,
@@ -88,7 +88,7 @@ export async function sqliteToPostgresql(
 /** The file, or an upgraded copy of an older one. The copy has no name, so that it goes with the process. */
 function openNewest(path: string, report: TableReport): DatabaseSync {
   try {
-    const file = openToLook(path);
+    const file = openToInspect(path);
     const fault = schemaFault(file) ?? partFault(file, AMQP_TABLES);
     const [version, amqp] = [schemaVersion(file), partVersion(file, AMQP_TABLES) || Infinity];
     if (

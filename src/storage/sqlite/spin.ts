@@ -6,7 +6,7 @@ const LONGEST_MS = navigator.hardwareConcurrency > 1 ? 0.25 : 0;
 /** The maximum number of waits that skip spinning after spins have timed out. */
 const MOST_SKIPPED = 64;
 /** How often to poll the shared memory between two reads of the clock. */
-const LOOKS = 32;
+const POLLS = 32;
 
 /**
  * Busy-waits briefly on a word of shared memory, because sleeping and waking take longer than a
@@ -28,7 +28,7 @@ export class Spin {
   while(words: Int32Array, word: number, value: number): void {
     const until = performance.now() + this.longestMs;
     do {
-      for (let look = 0; look < LOOKS; look++) {
+      for (let poll = 0; poll < POLLS; poll++) {
         if (Atomics.load(words, word) !== value) {
           this.#misses >>= 1;
           return;

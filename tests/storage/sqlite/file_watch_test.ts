@@ -30,7 +30,7 @@ function takeAway(filePath: string): void {
 Deno.test("S6 a database that goes with its log in the middle of a look is the file that is named", () =>
   inTempDir(async (file) => {
     using watch = watched(file, 1, () => takeAway(file));
-    const failure = await watch.look();
+    const failure = await watch.check();
     assert.equal(failure?.message, `storage ${file}: there is no file at ${file} any more`);
   }));
 
@@ -38,8 +38,8 @@ Deno.test("S6 the late answer to an earlier look does not bring a missing databa
   inTempDir(async (file) => {
     using watch = watched(file, 2, (watch) => {
       takeAway(file);
-      return watch.look();
+      return watch.check();
     });
-    assert.notEqual(await watch.look(), undefined);
+    assert.notEqual(await watch.check(), undefined);
     assert.ok(watch.missing);
   }));

@@ -222,7 +222,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     }
     await writer.pubrel(2);
     await writer.expectPubcomp(2);
-    assert.equal((await taken(member, "log/d5.13", "c")).qos, 1);
+    assert.equal((await taken(member, "log/d5.13", "c")).qos, 2);
     kept.close();
   },
 

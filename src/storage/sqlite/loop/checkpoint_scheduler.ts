@@ -62,7 +62,7 @@ export class CheckpointScheduler {
     this.#resetAfterFrames = RESET_AFTER_BYTES / options.pageSize;
   }
 
-  looked({ logFrames }: Sizes): void {
+  measured({ logFrames }: Sizes): void {
     this.#frames = logFrames;
     if (logFrames < this.#copiedAtFrames) this.#started();
     const beyond = (logFrames - this.#resetAfterFrames) * this.options.pageSize;

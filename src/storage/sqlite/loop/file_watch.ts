@@ -4,7 +4,7 @@ import { StorageFailure } from "../../contract.ts";
 import type { SyncedFile } from "./log_flusher.ts";
 
 /** The interval between checks of the files. Every flush also checks them. */
-const LOOK_EVERY_MS = 1000;
+const CHECK_EVERY_MS = 1000;
 
 export interface FileWatchOptions {
   readonly provider: string;
@@ -32,12 +32,12 @@ export class FileWatch {
   #failure: StorageFailure | undefined;
   #timer: Timer | undefined;
   #closed = false;
-  #looksBegun = 0;
+  #checksBegun = 0;
   /**
    * The number of the newest check that has finished. Checks can finish out of order, and the
    * result of an older one is ignored.
    */
-  #latestLook = 0;
+  #latestCheck = 0;
 
   /**
    * Records the device and inode of both files. They exist, because the writer has just opened
@@ -60,15 +60,15 @@ export class FileWatch {
   /**
    * Checks the files now. Returns a failure if the commits so far would be lost, or else undefined.
    */
-  async look(): Promise<StorageFailure | undefined> {
-    const look = ++this.#looksBegun;
+  async check(): Promise<StorageFailure | undefined> {
+    const check = ++this.#checksBegun;
     const [database, log] = this.#opened;
     // The database is checked last, so that the error names it if both files disappear between the
     // two checks.
     const logMissing = await whyNot(log);
     const missing = await whyNot(database) ?? logMissing;
-    if (!this.#closed && look > this.#latestLook) {
-      this.#latestLook = look;
+    if (!this.#closed && check > this.#latestCheck) {
+      this.#latestCheck = check;
       this.#found(missing);
     }
     return this.#failure;
@@ -80,7 +80,7 @@ export class FileWatch {
       syncData: async () => {
         // The flush and the check both begin after the commits that they cover, so they can run in
         // parallel.
-        const [, failure] = await Promise.all([file.syncData(), this.look()]);
+        const [, failure] = await Promise.all([file.syncData(), this.check()]);
         if (failure !== undefined) throw failure;
       },
       close: () => file.close(),
@@ -107,8 +107,8 @@ export class FileWatch {
   }
 
   #arm(): void {
-    this.#timer = this.options.timers.after(LOOK_EVERY_MS, () => {
-      this.look().then(() => {
+    this.#timer = this.options.timers.after(CHECK_EVERY_MS, () => {
+      this.check().then(() => {
         if (!this.#closed) this.#arm();
       });
     });

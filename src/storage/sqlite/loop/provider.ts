@@ -237,7 +237,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       timers,
       log,
       recover: async (done) => {
-        if (await watch.look() !== undefined) return done(false);
+        if (await watch.check() !== undefined) return done(false);
         resetLog((answer) =>
           done(
             answer !== undefined && "value" in answer &&
@@ -274,7 +274,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         : undefined,
       looked: (sizes) => {
         this.#pages = sizes.pages;
-        checkpoints.looked(sizes);
+        checkpoints.measured(sizes);
       },
       thrown: (error) => this.untold(error),
     });

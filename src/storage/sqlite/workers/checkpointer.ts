@@ -1,5 +1,5 @@
 import type { DatabaseSync } from "node:sqlite";
-import { failureOf, openForKeeping, pragma } from "./connection.ts";
+import { failureOf, openForCheckpoints, pragma } from "./connection.ts";
 import type { WorkerReply } from "../../database/messages.ts";
 import type { CheckpointerRequest, Copied } from "../file_messages.ts";
 
@@ -27,7 +27,7 @@ export class Checkpointer {
       }
       case "open":
         this.#filePath = request.filePath;
-        this.#database = openForKeeping(request.filePath);
+        this.#database = openForCheckpoints(request.filePath);
         return undefined;
       case "close":
         this.#database?.close();

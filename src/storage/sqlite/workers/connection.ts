@@ -90,7 +90,7 @@ export function openForReading(filePath: string): DatabaseSync {
  * checkpoint the log. If none exists, SQLite removes its temporary `-wal` and `-shm` files at
  * close.
  */
-export function openToLook(path: string): DatabaseSync {
+export function openToInspect(path: string): DatabaseSync {
   const filePath = behindLinks(path);
   const database = openInPlace(filePath);
   if (!isReadOnly(firstReadFailure(database))) return database;
@@ -163,7 +163,7 @@ export function sizeOf(path: string): number {
 }
 
 /** Opens the checkpointer's connection, which only copies the write-ahead log into the database. */
-export function openForKeeping(filePath: string): DatabaseSync {
+export function openForCheckpoints(filePath: string): DatabaseSync {
   const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
   pragma(database, "synchronous=NORMAL");
   pragma(database, "wal_autocheckpoint=0");

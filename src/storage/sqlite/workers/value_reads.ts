@@ -89,17 +89,17 @@ export class ValueReads {
 
   /**
    * Runs one step of a scan over topic ranges.
-   * @param look reads one range, and returns the topic to continue from if it stops early
+   * @param readRange reads one range, and returns the topic to continue from if it stops early
    * @return the ranges that remain to be read
    */
   #step(
     channel: string,
     { ranges, rows }: ValueScanStep,
-    look: (start: string, end: string | Uint8Array) => string | undefined,
+    readRange: (start: string, end: string | Uint8Array) => string | undefined,
   ): TopicRange[] {
     for (const [at, [start, end]] of ranges.entries()) {
       const cut = this.#nth.get(channel, start, boundOf(end), rows)?.topic as string | undefined;
-      const stop = look(start, boundOf(cut ?? end)) ?? cut;
+      const stop = readRange(start, boundOf(cut ?? end)) ?? cut;
       if (stop !== undefined) return [[stop, end], ...ranges.slice(at + 1)];
     }
     return [];

@@ -66,7 +66,7 @@ const RESET_TIMEOUT_MS = 50;
  * The number of transactions between two measurements of the sizes of the database and its
  * write-ahead log.
  */
-const TRANSACTIONS_PER_LOOK = 16;
+const TRANSACTIONS_PER_MEASURE = 16;
 
 /**
  * A publish batch below this size stays in SQLite's cache until it commits, so only its commit can
@@ -124,7 +124,7 @@ export class SqliteWriter {
   #pageSize = 0;
   /** The offsets that the current request has evicted from the broadcast log to make space. */
   #evicted: number[] = [];
-  #untilLook = 0;
+  #untilMeasure = 0;
 
   /** @param now returns a monotonic time in milliseconds */
   constructor(
@@ -228,7 +228,7 @@ export class SqliteWriter {
         }
         this.#rows.flush();
         this.#commit(touched, bytes);
-        return { offsets, counters: countersOf(touched), sizes: this.#look() };
+        return { offsets, counters: countersOf(touched), sizes: this.#sizesIfDue() };
       } catch (error) {
         const fault = this.#fail(error, bytes);
         const { failure } = fault;
@@ -371,7 +371,7 @@ export class SqliteWriter {
   #write({ writes, yields }: WriteGroup): WriteAnswer {
     const touched = new Set<StoredChannel>();
     const outcomes = this.#together(writes, yields, true, touched);
-    return { outcomes, counters: countersOf(touched), sizes: this.#look() };
+    return { outcomes, counters: countersOf(touched), sizes: this.#sizesIfDue() };
   }
 
   /**
@@ -440,9 +440,9 @@ export class SqliteWriter {
 
   // ------------------------------------------------------------------------------- file and log
 
-  #look(): Sizes | undefined {
-    if (--this.#untilLook > 0) return undefined;
-    this.#untilLook = TRANSACTIONS_PER_LOOK;
+  #sizesIfDue(): Sizes | undefined {
+    if (--this.#untilMeasure > 0) return undefined;
+    this.#untilMeasure = TRANSACTIONS_PER_MEASURE;
     return this.#sizes();
   }
 
