@@ -1,5 +1,5 @@
 import type { AccessControl } from "../auth/acl/access.ts";
-import type { AmqpGrant } from "../auth/acl/amqp_rules.ts";
+import { type AmqpGrant, isTopicGrant } from "../auth/acl/amqp_rules.ts";
 import type { ClientRules } from "../auth/acl/client_rules.ts";
 import type { AmqpVerb } from "../auth/acl/document.ts";
 import type { Routes } from "../broker/routes.ts";
@@ -73,8 +73,9 @@ export class AmqpPermissions {
     if (login === undefined) {
       if (this.#logins.size >= KNOWN_LOGINS) this.#logins.clear();
       const [entry, rules] = [acl.entry(user), this.access.rules(user, undefined)];
-      const subscriber = acl.amqp.bindsEveryTopic(entry) ? undefined : rules;
-      login = { rules, subscriber, may: acl.amqp.grant(entry, user) };
+      const limit = this.access.implicitLimits.of(user);
+      const subscriber = acl.amqp.bindsEveryTopic(entry, limit) ? undefined : rules;
+      login = { rules, subscriber, may: acl.amqp.grant(entry, user, limit) };
       this.#logins.set(user, login);
     }
     return login;
@@ -104,6 +105,20 @@ export class AmqpPermissions {
   /** Whether the user has the right to publish to an MQTT topic. */
   mayPublishTo(user: string | null, topic: string, empty = false): boolean {
     return this.rulesOf(user)?.mayPublish(topic, this.routes.holder(topic)?.name, empty) ?? true;
+  }
+
+  /** Whether no rule of the user grants writing to any topic or channel. */
+  writesNoTopic(user: string | null): boolean {
+    if (this.#login(user) === undefined) return false;
+    return !this.access.acl!.entry(user!)?.roles.some(({ rules }) =>
+      rules.some((rule) => isTopicGrant(rule) && rule.verbs.includes("write"))
+    );
+  }
+
+  /** Whether a grant of the ACL file names the branch of the topic tree that `topic` is in. */
+  namesBranchOf(topic: string): boolean {
+    return this.routes.holder(topic) !== undefined ||
+      (this.access.acl?.amqp.namesBranchOf(topic) ?? false);
   }
 
   /** Publishing to a queue through the default exchange. */

@@ -25,7 +25,7 @@ import { readArguments } from "./arguments.ts";
 import { helpText } from "./flags.ts";
 import { missingFolders } from "../server/folders.ts";
 import { type Input, TerminalInput } from "./input.ts";
-import { rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
+import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 import { bindingWarnings } from "../auth/acl/binding_warnings.ts";
 
 export interface Dependencies {
@@ -211,6 +211,12 @@ function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
           everyTopic ? ", and read every topic through amq.topic" : ""
         }; ` +
         `to keep that, add to the role: ${write}\n`,
+    );
+  }
+  for (const role of configuration.amqp && credentials.acl?.amqp.implicitBesideRules || []) {
+    on.stderr(
+      `warning: role ${plain(role)} has implicit AMQP rights while other users have rules; ` +
+        `${IMPLICIT_RIGHTS_HINT}\n`,
     );
   }
   for (const sentence of bindingWarnings(configuration, credentials.acl)) {

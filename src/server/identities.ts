@@ -18,7 +18,7 @@ import { DOCUMENT_WORKER } from "../config/worker_name.ts";
 import { type Lapse, lapseOf, passwordMark, USER_REMOVED } from "../auth/login.ts";
 import type { Login } from "../storage/contract.ts";
 import type { MqttListener } from "../mqtt/listeners/listener.ts";
-import { rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
+import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 
 /**
  * Holds the current users and permissions, from the password and ACL files as last loaded. The
@@ -73,11 +73,7 @@ export class Identities {
     return this.#credentials;
   }
 
-  /**
-   * Warns about roles that get every AMQP queue and exchange because the ACL file has no `amqp`
-   * rule. It also runs after a reload, because a user who loses the last topic rule gains every
-   * topic over AMQP.
-   */
+  /** Logs the AMQP rights that users have because a rule is missing, at the start and after a reload. */
   #warnOfSilence(log: Log): void {
     const roles = rolesWithEveryAmqpName(this.configuration, this.access.acl);
     for (const { role, everyTopic, write } of roles) {
@@ -87,6 +83,21 @@ export class Identities {
         every_topic: everyTopic,
       });
     }
+    const { acl, implicitLimits } = this.access;
+    if (acl === undefined || this.configuration.amqp === undefined) return;
+    for (const role of acl.amqp.implicitBesideRules) {
+      log.warn("a role has implicit AMQP rights while other users have rules", {
+        role,
+        hint: IMPLICIT_RIGHTS_HINT,
+      });
+    }
+    const limited = implicitLimits.limitedIn(acl);
+    if (limited.length === 0) return;
+    log.warn("a reload does not give implicit AMQP rights to users who had rules", {
+      user: limited[0],
+      users: limited.length,
+      hint: `the next start gives them; ${IMPLICIT_RIGHTS_HINT}`,
+    });
   }
 
   /** Logs warnings about rights that the ACL file grants implicitly. */

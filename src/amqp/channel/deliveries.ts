@@ -200,7 +200,7 @@ export class Deliveries {
       consumer.unacked++;
       this.#consumed++;
     }
-    this.responseTopics.delivered(this.link.user, item.message!);
+    this.responseTopics.delivered(this.link.user, item.message!, item.restored);
     this.link.deliver(consumer.tag, tag, item.redelivered, asDelivered(item));
     if (consumer.noAck) this.#settleUnasked(item);
   }
@@ -224,7 +224,7 @@ export class Deliveries {
   got(item: QueueItem, noAck: boolean, written: (deliveryTag: number) => void): void {
     const tag = ++this.#tag;
     if (!noAck) this.#unacked.set(tag, { item, consumer: undefined, promised: false });
-    this.responseTopics.delivered(this.link.user, item.message!);
+    this.responseTopics.delivered(this.link.user, item.message!, item.restored);
     written(tag);
     if (noAck) this.#settleUnasked(item);
   }

@@ -10,13 +10,14 @@ import { InOrder } from "../../platform/in_order.ts";
 import { Reason, type Refusal } from "../../broker/refusals/reason.ts";
 import { type Message, NO_HEADERS, utf8Length } from "../../storage/record.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
-import { route } from "../exchanges/router.ts";
+import { deadLettersNeedTopic, route, RouteTrace } from "../exchanges/router.ts";
 import { isServerNamed } from "../permissions.ts";
 import {
   behindSuspendedBindings,
   isReadersBoundedQueue,
   type Routing,
 } from "../publishing/missed_copies.ts";
+import { withTopic } from "../publishing/origin.ts";
 import { Publication, reportFull } from "../publishing/publication.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import type { VirtualHost } from "../virtual_host.ts";
@@ -104,10 +105,14 @@ export class FromMqtt implements Copying {
     if (qos > 0) properties.delivery_mode = PERSISTENT_MODE;
     const exchange = answers ? DEFAULT_EXCHANGE : CROSSING_EXCHANGE;
     const message = composeMessage({ exchange, routingKey }, properties, published.payload);
-    const publication = new Publication(message, notesOf(message), host);
     const guard = this.#guard(published, rights);
     const routing = { message, keys: [routingKey], topic, guard };
-    const queues = route(host, message, routing.keys, guard);
+    const trace = new RouteTrace();
+    const queues = route(host, message, routing.keys, guard, undefined, trace);
+    const needsTopic = guard !== undefined && topic.includes(".") &&
+      deadLettersNeedTopic(host, queues, message, guard);
+    const queued = needsTopic ? withTopic(message, topic) : message;
+    const publication = new Publication(queued, notesOf(queued), host);
     guard?.report(host);
     const promised = qos > 0 && !answers && host.settings.whenFull === "refuse";
     const mayMiss = promised ? this.#fullReadersQueues(published, routing, queues) : undefined;
@@ -117,7 +122,7 @@ export class FromMqtt implements Copying {
       else publication.offer(queue);
     }
     if (publication.full) publication.skipFull(() => true);
-    if (host.suspendedBindings.size > 0) {
+    if (trace.skipped) {
       for (const queue of behindSuspendedBindings(host, routing, queues)) {
         publication.miss(queue, "binding_suspended");
       }

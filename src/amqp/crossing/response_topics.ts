@@ -1,8 +1,10 @@
 import { levels } from "../../topics/filter.ts";
+import { CROSSING_EXCHANGE } from "../exchanges/exchange.ts";
 import type { AmqpMessage } from "../message.ts";
+import { isServerNamed } from "../permissions.ts";
 import { hasProperty, propertiesOf } from "../wire/properties.ts";
 import { wholeText } from "../wire/text.ts";
-import { keyOf } from "./names.ts";
+import { isTopic, keyOf, topicOf } from "./names.ts";
 
 /** One requester has at most this many Response Topics remembered, and all together twice as many. */
 const REMEMBERED = 16_384;
@@ -19,7 +21,12 @@ export interface ResponseTopic {
   readonly requester: RequestingUser;
   /** The AMQP users who were handed a message with it as `reply_to`. */
   readonly receivers: Set<string | null>;
+  /** The routing key of the request, if the topic was learned from a message that waited over a restart. */
+  readonly restoredKey: string | undefined;
 }
+
+/** A stored message does not record its publisher. */
+const UNKNOWN_REQUESTER: RequestingUser = { name: "", reads: undefined };
 
 /**
  * The Response Topics of requests that crossed lately. A server written for RabbitMQ answers through the
@@ -33,7 +40,12 @@ export class ResponseTopics {
   /** The key and the correlation id of the latest requests. */
   readonly #correlations = new Set<string>();
 
-  remember(topic: string, requester: RequestingUser, correlation: Uint8Array | undefined): void {
+  remember(
+    topic: string,
+    requester: RequestingUser,
+    correlation: Uint8Array | undefined,
+    restoredKey?: string,
+  ): void {
     const key = keyOf(topic);
     if (correlation !== undefined) {
       this.#correlations.add(correlated(key, correlation));
@@ -42,7 +54,8 @@ export class ResponseTopics {
       }
     }
     const known = this.#byKey.get(key);
-    const named = { topic, requester, receivers: known?.receivers ?? new Set<string | null>() };
+    const receivers = known?.receivers ?? new Set<string | null>();
+    const named = { topic, requester, receivers, restoredKey };
     const kept = known !== undefined && outranks(known, named) ? known : named;
     this.#forget(key);
     const keys = this.#keysOf.get(kept.requester.name) ?? new Set<string>();
@@ -61,11 +74,19 @@ export class ResponseTopics {
     if (keys.delete(key) && keys.size === 0) this.#keysOf.delete(name);
   }
 
-  /** Notes that `user` was handed a message. It may be a request itself, or one that a server passed on. */
-  delivered(user: string | null, message: AmqpMessage): void {
-    if (this.#byKey.size === 0 || !hasProperty(message, "reply_to")) return;
-    const key = wholeText(propertiesOf(message).reply_to!);
-    if (key !== undefined) this.#byKey.get(key)?.receivers.add(user);
+  /**
+   * Records that `user` received a message. It may be a request itself, or one that a server passed on.
+   * @param restored the message was stored before the start, so its Response Topic has to be learned again
+   */
+  delivered(user: string | null, message: AmqpMessage, restored = false): void {
+    if (this.#byKey.size === 0 && !restored || !hasProperty(message, "reply_to")) return;
+    const { reply_to: replyTo, correlation_id: correlation } = propertiesOf(message);
+    const key = wholeText(replyTo!);
+    if (key === undefined) return;
+    if (restored && message.exchange === CROSSING_EXCHANGE && isTopic(key) && !isServerNamed(key)) {
+      this.remember(topicOf(key), UNKNOWN_REQUESTER, correlation, message.routingKey);
+    }
+    this.#byKey.get(key)?.receivers.add(user);
   }
 
   /** What a publish to the default exchange answers: a request that its user got, or whose correlation id it has. */
@@ -73,8 +94,13 @@ export class ResponseTopics {
     const { routingKey: key } = message;
     const named = this.#byKey.size === 0 ? undefined : this.#byKey.get(key);
     if (named === undefined || named.receivers.has(user)) return named;
-    const { correlation_id: correlation } = propertiesOf(message);
-    return correlation && this.#correlations.has(correlated(key, correlation)) ? named : undefined;
+    return this.isCorrelated(message) ? named : undefined;
+  }
+
+  /** Whether a publish has the correlation id of a request whose `reply_to` is its routing key. */
+  isCorrelated(message: AmqpMessage): boolean {
+    const { correlation_id: id } = propertiesOf(message);
+    return id !== undefined && this.#correlations.has(correlated(message.routingKey, id));
   }
 }
 
@@ -83,8 +109,9 @@ export class ResponseTopics {
  * topic, and among equals with the topic that has fewer dots.
  */
 function outranks(known: ResponseTopic, named: ResponseTopic): boolean {
-  const trust = ({ requester: { reads } }: ResponseTopic) =>
-    reads ? 2 : reads === undefined ? 1 : 0;
+  // A restored request ranks below a job, because it has lost the dots within the levels of its topic.
+  const trust = ({ requester: { reads }, restoredKey }: ResponseTopic) =>
+    reads ? 3 : reads === false ? 0 : restoredKey === undefined ? 2 : 1;
   return (trust(known) - trust(named) || levels(known.topic) - levels(named.topic)) > 0;
 }
 

@@ -68,7 +68,7 @@ export class ToMqtt implements Elsewhere {
   #topicRefusal(topic: string, { message, user }: AcceptedPublish): AmqpRefusal | undefined {
     const { host: { permissions }, publisher } = this;
     const crosses = this.#skipCause(topic) === undefined;
-    const refusal = crosses
+    const refusal = crosses || message.exchange === DEFAULT_EXCHANGE
       ? undefined
       : permissions.to(user, "write", "exchange", CROSSING_EXCHANGE);
     if (refusal !== undefined) return refusal;
@@ -95,7 +95,7 @@ export class ToMqtt implements Elsewhere {
     const { message, notes } = publication;
     const topic = this.#topic({ message, user });
     if (topic === undefined) {
-      if (message.exchange === DEFAULT_EXCHANGE) this.#replies.sentToQueue({ message, user });
+      if (message.exchange === DEFAULT_EXCHANGE) this.#replies.stayedInAmqp({ message, user });
       return;
     }
     const cause = this.#tooLarge(message) ? "too_large" : this.#skipCause(topic);

@@ -1,12 +1,15 @@
 /** queue.declare, queue.purge and queue.delete, and why they are refused. */
-import { DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
+import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
+import { route } from "../exchanges/router.ts";
 import { GENERATED_PREFIX, REPLY_PREFIX } from "../permissions.ts";
 import { invalidArgument, policyOf, QUEUE_ARGUMENTS } from "../queues/arguments.ts";
+import type { AmqpQueue } from "../queues/queue.ts";
 import type { ConsumerSource } from "../queues/source.ts";
 import { type AmqpRefusal, notFound, placeOf, refuse, Reply } from "../reply.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import type { Arguments } from "../wire/methods.ts";
-import { DIRECT_REPLY } from "../wire/properties.ts";
+import { composeMessage, DIRECT_REPLY } from "../wire/properties.ts";
+import { NO_BYTES } from "../wire/reader.ts";
 import {
   canonicalTable,
   EMPTY_TABLE,
@@ -126,15 +129,28 @@ async function takeOver(host: VirtualHost, name: string, { user }: Asker) {
   const found = host.queues.get(name);
   if (found === undefined || found.declaredBy === user) return undefined;
   const { id, autoDelete, args, declaredBy, policy } = found;
-  if (!host.permissions.isAbandoned(declaredBy, policy.deadLetterExchange, policy.deadLetterKey)) {
-    return undefined;
-  }
+  const passes =
+    host.permissions.isAbandoned(declaredBy, policy.deadLetterExchange, policy.deadLetterKey) ||
+    deadLettersLackTopic(host, found, declaredBy) && !deadLettersLackTopic(host, found, user);
+  if (!passes) return undefined;
   const queue = { id, name, autoDelete, args: encodeTable(args), declaredBy: user };
   const failure = await store(
     found.stored ? [() => host.store.change({ change: "declare-queue", queue })] : [],
   );
   if (failure === undefined) found.declaredBy = user;
   return failure;
+}
+
+/** Whether the rules about topics would keep all dead letters of `queue` out of `amq.topic` if `user` had it. */
+function deadLettersLackTopic(host: VirtualHost, queue: AmqpQueue, user: string | null): boolean {
+  const { deadLetterExchange: exchange, deadLetterKey: key } = queue.policy;
+  const { permissions } = host;
+  const guard = permissions.guardOf({ user, rules: permissions.rulesOf(user) }, false);
+  if (exchange === undefined || guard === undefined) return false;
+  if (key === undefined) return exchange === CROSSING_EXCHANGE && permissions.writesNoTopic(user);
+  if (exchange === CROSSING_EXCHANGE) return !guard.entersTopics(user, [key], exchange);
+  route(host, composeMessage({ exchange, routingKey: key }, {}, NO_BYTES), [key], guard);
+  return guard.withheld?.some((copy) => copy.destination === CROSSING_EXCHANGE) ?? false;
 }
 
 function difference(host: VirtualHost, name: string, request: Declare, asker: Asker) {

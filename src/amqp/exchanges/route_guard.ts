@@ -1,7 +1,7 @@
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { EVERY_LEVEL, type WholeLevels } from "../../auth/acl/key_patterns.ts";
 import type { Log } from "../../platform/log.ts";
-import { topicOf } from "../crossing/names.ts";
+import { keyOf, topicOf } from "../crossing/names.ts";
 import type { AmqpCounters, WithheldCause } from "../counters.ts";
 import type { AmqpPermissions } from "../permissions.ts";
 import type { Binding } from "./exchange.ts";
@@ -15,6 +15,14 @@ export interface Author {
   /** The topic and the client id, if the message was published by MQTT. */
   readonly topic?: string;
   readonly clientId?: string;
+}
+
+/** The part of a dead letter's history that the rules about topics apply to. */
+export interface DeadLetterOrigin {
+  /** The MQTT topic, if it has dots within a level and was recorded with the message. */
+  readonly topic: string | undefined;
+  /** Whether the message came through `amq.topic` under a routing key that `matches` accepts. */
+  crossedUnder(matches: (key: string) => boolean): boolean;
 }
 
 /** A copy that a queue or an exchange did not get. */
@@ -40,11 +48,17 @@ export class RouteGuard {
     private readonly permissions: AmqpPermissions,
     private readonly author: Author,
     private readonly empty: boolean,
+    private readonly origin?: DeadLetterOrigin,
   ) {}
 
   /** Returns a guard for the same message that has withheld nothing yet. */
   fresh(): RouteGuard {
-    return new RouteGuard(this.permissions, this.author, this.empty);
+    return new RouteGuard(this.permissions, this.author, this.empty, this.origin);
+  }
+
+  /** Returns a guard for a dead letter, which also applies the rules of the message's first route. */
+  withOrigin(origin: DeadLetterOrigin): RouteGuard {
+    return new RouteGuard(this.permissions, this.author, this.empty, origin);
   }
 
   /**
@@ -79,10 +93,34 @@ export class RouteGuard {
     return this.permissions.rulesOf(boundBy)?.deniesReading(topic) ?? false;
   }
 
+  /** Whether the user of a binding is denied the topic that a dead letter had in `amq.topic`. */
+  deniesOrigin({ boundBy }: Binding): boolean {
+    const { origin } = this;
+    const rules = origin && this.permissions.rulesOf(boundBy);
+    if (origin === undefined || rules === undefined) return false;
+    if (origin.topic !== undefined && rules.deniesReading(origin.topic)) return true;
+    return origin.crossedUnder((key) => rules.deniesReadingKey(topicOf(key)));
+  }
+
+  /**
+   * Applies the rule about dots to a dead letter. Its publisher is unknown by now, so a binding that matches
+   * only because of the dots has to spell out every level that contains one.
+   */
+  #deadLetterPassesDots({ exchange, routingKey, destination }: Binding, key: string): boolean {
+    const topic = this.origin?.topic;
+    if (topic === undefined || exchange.type !== "topic" || keyOf(topic) !== key) return true;
+    const spelled = this.permissions.dottedLevels.spelledOut(routingKey, topic);
+    return spelled === undefined ||
+      topic.split("/").every((level, i) => spelled[i] || !level.includes(".")) ||
+      this.withhold({ cause: "dotted_level", destination: destination.name, key, user: null });
+  }
+
   /** Whether a binding that matches `key` gets its copy, although dots in the topic may be why it matches. */
-  passesDots({ exchange: { type }, routingKey, destination }: Binding, key: string): boolean {
+  passesDots(binding: Binding, key: string): boolean {
     const { topic } = this.author;
-    if (topic === undefined || !topic.includes(".")) return true;
+    if (topic === undefined) return this.#deadLetterPassesDots(binding, key);
+    if (!topic.includes(".")) return true;
+    const { exchange: { type }, routingKey, destination } = binding;
     if (type === "direct") return this.passesByName(key, destination.name);
     const spelled = type === "topic"
       ? this.permissions.dottedLevels.spelledOut(routingKey, topic)
@@ -115,19 +153,31 @@ export class RouteGuard {
   }
 
   /** Counts and logs what was withheld. A route that was only tried out is not reported. */
-  report({ counters, log }: { readonly counters: AmqpCounters; readonly log: Log }): void {
+  report(host: Reporting): void {
     if (this.withheld === undefined) return;
-    const { clientId, topic } = this.author;
-    for (const { cause, destination, key, user } of this.withheld) {
-      counters.withheld.add(cause);
-      log.warn("withheld an AMQP copy whose routing key a user may not write", {
-        client: clientId,
-        user: user ?? "",
-        topic,
-        key,
-        destination,
-        reason: cause,
-      });
-    }
+    const { clientId, topic = this.origin?.topic } = this.author;
+    for (const copy of this.withheld) reportWithheld(host, copy, { clientId, topic });
   }
+}
+
+interface Reporting {
+  readonly counters: AmqpCounters;
+  readonly log: Log;
+}
+
+/** Counts and logs one withheld copy. */
+export function reportWithheld(
+  { counters, log }: Reporting,
+  { cause, destination, key, user }: WithheldCopy,
+  { clientId, topic }: Pick<Author, "clientId" | "topic">,
+): void {
+  counters.withheld.add(cause);
+  log.warn("withheld an AMQP copy whose routing key a user may not write", {
+    client: clientId,
+    user: user ?? "",
+    topic,
+    key,
+    destination,
+    reason: cause,
+  });
 }

@@ -15,6 +15,12 @@ export interface Topology {
   readonly permissions: Pick<AmqpPermissions, "passesOn">;
 }
 
+/** Collects what routing met on its way, besides the queues. */
+export class RouteTrace {
+  /** True if a suspended binding, or an alternate exchange that its user may not write, was skipped. */
+  skipped = false;
+}
+
 const NO_QUEUES: readonly AmqpQueue[] = [];
 
 /**
@@ -32,8 +38,9 @@ export function route(
   keys: readonly string[],
   guard: RouteGuard | undefined,
   follows?: (binding: Binding) => boolean,
+  trace?: RouteTrace,
 ): readonly AmqpQueue[] {
-  const queues = walk(topology, message, keys, guard, follows);
+  const queues = walk(topology, message, keys, guard, follows, trace);
   if (guard === undefined || !queues.some(deadLettersKeepKeys) || !guard.deniesAny(keys)) {
     return queues;
   }
@@ -47,10 +54,57 @@ export function routeDeadLetter(
   message: AmqpMessage,
   keys: readonly string[],
   guard: RouteGuard | undefined,
+  trace?: RouteTrace,
 ): readonly AmqpQueue[] {
   return mayGoOn(topology, message.exchange, queue.declaredBy, keys, guard)
-    ? route(topology, message, keys, guard)
+    ? route(topology, message, keys, guard, undefined, trace)
     : NO_QUEUES;
+}
+
+/**
+ * Whether the dead letters of `queues` could reach a binding that the MQTT topic of the message rules out:
+ * by the dots in a level, or by a denial of reading. The routing key alone does not show where the dots were.
+ */
+export function deadLettersNeedTopic(
+  topology: Topology,
+  queues: readonly AmqpQueue[],
+  message: AmqpMessage,
+  guard: RouteGuard,
+): boolean {
+  if (!queues.some(({ policy }) => policy.deadLetterExchange !== undefined)) return false;
+  const trial = guard.fresh();
+  let denied = false;
+  const follows = (binding: Binding) => {
+    denied ||= trial.deniesReading(binding, message.routingKey);
+    return true;
+  };
+  // Maps each queue to the key with which the message enters it. The map grows while it is walked.
+  const keys = new Map(queues.map((queue) => [queue, message.routingKey]));
+  for (const [{ policy }, enteredWith] of keys) {
+    const { deadLetterExchange: exchange, deadLetterKey: key = enteredWith } = policy;
+    if (exchange === undefined) continue;
+    const keyGuard = key === message.routingKey ? trial : undefined;
+    for (const next of walk(topology, { ...message, exchange }, [key], keyGuard, follows)) {
+      if (!keys.has(next)) keys.set(next, key);
+    }
+  }
+  return denied || trial.withheld !== undefined;
+}
+
+/** Whether a message that is published to `exchange` under `key` passes through `amq.topic`. */
+export function passesTopics(
+  topology: Topology,
+  message: AmqpMessage,
+  exchange: string,
+  key: string,
+): boolean {
+  let passes = exchange === CROSSING_EXCHANGE;
+  if (passes) return true;
+  walk(topology, { ...message, exchange }, [key], undefined, (binding) => {
+    passes ||= binding.exchange.name === CROSSING_EXCHANGE;
+    return true;
+  });
+  return passes;
 }
 
 function deadLettersKeepKeys({ policy }: AmqpQueue): boolean {
@@ -105,6 +159,7 @@ function walk(
   keys: readonly string[],
   guard: RouteGuard | undefined,
   follows?: (binding: Binding) => boolean,
+  trace?: RouteTrace,
 ): readonly AmqpQueue[] {
   if (keys.length === 1 && message.exchange === DEFAULT_EXCHANGE) {
     const queue = topology.addressed(keys[0]);
@@ -137,13 +192,14 @@ function walk(
         ? exchange.byHeaders(headers ??= comparable(headersOf(message)))
         : exchange.byKey(key);
       for (const binding of bindings) {
+        if (binding.suspended && trace !== undefined) trace.skipped = true;
         if (follows === undefined ? binding.suspended : !follows(binding)) continue;
         // A copy that is withheld does not go to the alternate exchange instead.
         taken = true;
         if (guard !== undefined && !binding.suspended) {
           if (name === CROSSING_EXCHANGE && !guard.reads(binding, key)) continue;
           if (asked?.get(name) && guard.deniesReading(binding, key)) continue;
-          if (!guard.passesDots(binding, key)) continue;
+          if (guard.deniesOrigin(binding) || !guard.passesDots(binding, key)) continue;
         }
         const { destination, suspended, boundBy } = binding;
         if (destination instanceof Exchange) {
@@ -155,6 +211,7 @@ function walk(
     const { alternate, declaredBy } = exchange;
     if (taken || alternate === undefined) continue;
     if (topology.permissions.passesOn(declaredBy, alternate)) goOnTo(alternate, name, declaredBy);
+    else if (trace !== undefined) trace.skipped = true;
   }
   return queues.length > 1 ? [...new Set(queues)] : queues;
 }

@@ -60,7 +60,7 @@ export async function getMessages(
   let bytes = 0;
   for await (const item of LOOKING.includes(mode) ? queue.peek(count) : taken(queue, count)) {
     const message = asDelivered(item);
-    host.responseTopics.delivered(OPERATOR.user, message);
+    host.responseTopics.delivered(OPERATOR.user, message, item.restored);
     if (mode === "ack_requeue_false") queue.acknowledged(item);
     if (mode === "reject_requeue_false") queue.discarded(item);
     const payload = bodyOf(message).subarray(0, truncate);

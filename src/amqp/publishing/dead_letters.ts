@@ -6,8 +6,7 @@ import type { AmqpStore } from "../../storage/amqp.ts";
 import { Unstorable } from "../../storage/contract.ts";
 import type { Alarm } from "../alarm.ts";
 import type { DeathReason } from "../counters.ts";
-import type { Binding } from "../exchanges/exchange.ts";
-import { routeDeadLetter, type Topology } from "../exchanges/router.ts";
+import { routeDeadLetter, RouteTrace, type Topology } from "../exchanges/router.ts";
 import type { AmqpPermissions } from "../permissions.ts";
 import { fitsBatch } from "../queues/contents.ts";
 import type { QueueEntry } from "../queues/entry.ts";
@@ -15,6 +14,7 @@ import { type AmqpQueue, fateOf } from "../queues/queue.ts";
 import { notesOf } from "../wire/properties.ts";
 import { deadLetterOf } from "./death.ts";
 import { behindSuspendedBindings } from "./missed_copies.ts";
+import { originOf } from "./origin.ts";
 import { Publication, type PublicationHost } from "./publication.ts";
 
 const LONGEST_RETRY_MS = 60_000;
@@ -33,7 +33,6 @@ export interface DeadLetterHost extends PublicationHost, Topology {
   readonly store: AmqpStore;
   readonly timers: Timers;
   readonly alarm: Alarm;
-  readonly suspendedBindings: ReadonlyMap<Binding, string>;
 }
 
 interface PendingDeadLetter {
@@ -205,9 +204,13 @@ class DeadLetterBacklog {
     const { message, keys, circle } = deadLetterOf(entry.message!, queue, reason, now);
     const notes = notesOf(message);
     notes.persistent ||= entry.durable;
-    const guard = host.permissions.guard(queue.declaredBy, message);
-    const routed = routeDeadLetter(host, queue, message, keys, guard);
-    const missing = host.suspendedBindings.size === 0 || guard?.withheld !== undefined
+    const guard = host.permissions.guard(queue.declaredBy, message)
+      ?.withOrigin(originOf(host, message));
+    const trace = new RouteTrace();
+    const routed = routeDeadLetter(host, queue, message, keys, guard, trace);
+    // A copy that is withheld for its dots is dropped, since no later grant would let it through.
+    const unauthorized = guard?.withheld?.find(({ cause }) => cause === "not_authorized");
+    const missing = !trace.skipped || unauthorized !== undefined
       ? []
       : behindSuspendedBindings(host, { message, keys, guard }, routed);
     const targets = routed.filter(({ name }) => !circle.includes(name));
@@ -217,12 +220,12 @@ class DeadLetterBacklog {
     const { keepsDeadLetters, deadLetterKey } = queue.policy;
     const permitted =
       host.permissions.passesOn(queue.declaredBy, message.exchange, deadLetterKey) &&
-      (routed.length > 0 || guard?.withheld === undefined);
+      (routed.length > 0 || unauthorized === undefined);
     const fields = {
       queue: queue.name,
       exchange: message.exchange,
-      key: guard?.withheld?.[0].key,
-      ...!permitted && { no_grant_for: guard?.withheld?.[0].user ?? queue.declaredBy! },
+      key: unauthorized?.key,
+      ...!permitted && { no_grant_for: unauthorized?.user ?? queue.declaredBy! },
     };
     if (
       !permitted || (keepsDeadLetters || missing.length > 0) && routed.length === 0 ||

@@ -2,7 +2,7 @@ import type { AmqpDropRow } from "../../storage/amqp.ts";
 import type { StorageFailure } from "../../storage/contract.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
 import type { WithheldCopy } from "../exchanges/route_guard.ts";
-import { route } from "../exchanges/router.ts";
+import { route, RouteTrace } from "../exchanges/router.ts";
 import { type AmqpMessage, bodyOf } from "../message.ts";
 import { LONGEST_TTL_MS } from "../queues/arguments.ts";
 import { type AmqpRefusal, isRefusal, notFound, placeOf, refuse, Reply } from "../reply.ts";
@@ -103,15 +103,14 @@ export class Publishing {
     const { host, elsewhere } = this;
     const publication = new Publication(message, notes, host);
     const guard = host.permissions.guard(user, message);
-    const queues = route(host, message, keys, guard);
+    const trace = new RouteTrace();
+    const queues = route(host, message, keys, guard, undefined, trace);
     for (const queue of queues) publication.offer(queue);
     elsewhere.claim(publication, user);
     if (publication.full && (publication.entered || elsewhere.hasDestination(publication, user))) {
       publication.skipFull((queue) => isReadersBoundedQueue(host, { message, keys, guard }, queue));
     }
-    // The right to an alternate exchange is asked of each message, so no list shows that it is lost.
-    const mayLackAlternate = !publication.routed && host.permissions.hasAclFile;
-    if (host.suspendedBindings.size > 0 || mayLackAlternate) {
+    if (trace.skipped) {
       const missing = behindSuspendedBindings(host, { message, keys, guard }, queues);
       for (const queue of missing) publication.miss(queue, "binding_suspended");
       // A subscriber that lost its right must not stop the publishers of a topic.

@@ -16,6 +16,7 @@ export type EntryState = "pending" | "ready" | "out" | "dying" | "gone";
 export class QueueEntry<Queue extends ConsumerSource = ConsumerSource> implements QueueItem {
   state: EntryState = "pending";
   redelivered = false;
+  restored = false;
   /** Undefined while the store alone has it. */
   message: AmqpMessage | undefined = undefined;
   /** Counted by quorum queues only. */

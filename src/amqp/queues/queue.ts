@@ -237,7 +237,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
 
   /** A message found in the store; what it holds is read when its turn comes. */
   restore(entry: QueueEntry): void {
-    entry.redelivered = true;
+    entry.redelivered = entry.restored = true;
     entry.state = "ready";
     this.#ready.push(entry);
     this.#expiry.watch(entry);

@@ -40,6 +40,8 @@ export interface ConsumerSource {
 
 /** One message in one queue, while it is out. */
 export interface QueueItem {
+  /** True if the message was read from the store at the start of the broker. */
+  readonly restored?: boolean;
   readonly source: ConsumerSource;
   /** There when it is delivered, and no longer than that has to be. */
   readonly message: AmqpMessage | undefined;

@@ -2,12 +2,14 @@
 import type { PublishRates } from "../publish_rates.ts";
 import { type Acl, broadRates, channelsByName } from "./acl.ts";
 import { type ClientRules, EverythingAllowed } from "./client_rules.ts";
+import { ImplicitLimits } from "./implicit_rights.ts";
 import type { AclContext } from "./read.ts";
 import type { Lapse } from "../login.ts";
 import type { Login } from "../../storage/contract.ts";
 
 /** One for the whole broker. */
 export class AccessControl {
+  readonly implicitLimits = new ImplicitLimits();
   #acl: Acl | undefined;
   #version = 0;
   readonly #open: ClientRules;
@@ -40,6 +42,7 @@ export class AccessControl {
 
   /** Puts a re-read file in force for every client, connected or not, from its next question on. */
   replace(acl: Acl): void {
+    if (this.#acl !== undefined) this.implicitLimits.record(this.#acl);
     this.#acl = acl;
     this.#version++;
     for (const heard of this.#onReplaced) heard();

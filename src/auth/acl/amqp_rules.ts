@@ -1,6 +1,16 @@
 /** What an ACL file says of AMQP queues and exchanges, by their names. */
 import type { Configuration } from "../../config/configuration.ts";
-import type { AclDocument, AmqpRule, AmqpVerb, Role, UserEntry } from "./document.ts";
+import type {
+  AclDocument,
+  AmqpRule,
+  AmqpVerb,
+  ChannelRule,
+  Role,
+  Rule,
+  TopicRule,
+  UserEntry,
+} from "./document.ts";
+import { Implicit } from "./implicit_rights.ts";
 import { Pattern } from "./pattern.ts";
 
 /** The rule that says aloud what a file without any `amqp:` rule grants. */
@@ -16,14 +26,23 @@ export type AmqpGrant = (verb: AmqpVerb, name: string, own: boolean) => boolean;
  */
 export class AmqpRules {
   readonly #silent: boolean;
+  /** The `amqp` rules of each role. Many users may share one large role, which is searched only once. */
+  readonly #byRole: ReadonlyMap<Role, readonly AmqpRule[]>;
+  readonly #rolesWithTopics: ReadonlySet<Role>;
+  readonly #hasAmqpRule: boolean;
+  /** The first levels of the filters that grants name; computed at the first use. */
+  #branches: ReadonlySet<string> | undefined;
   /** Whoever declared one of these names first would otherwise read what others send there. */
   readonly #claimed: readonly Pattern[];
 
   constructor(private readonly document: AclDocument) {
-    // Many users may have one large role, which is looked through once.
-    const byRole = new Map(document.roles.values().map((role) => [role, rulesOf([role])]));
-    this.#silent = document.implicitAmqpRights &&
-      byRole.values().every((rules) => rules.length === 0);
+    const roles = [...document.roles.values()];
+    const byRole = this.#byRole = new Map(roles.map((role) => [role, rulesOf([role])]));
+    this.#rolesWithTopics = new Set(
+      roles.filter(({ rules }) => rules.some((rule) => "filters" in rule)),
+    );
+    this.#hasAmqpRule = byRole.values().some((rules) => rules.length > 0);
+    this.#silent = document.implicitAmqpRights && !this.#hasAmqpRule;
     const names = document.entries.flatMap(({ roles, pattern }) =>
       roles.flatMap((role) => byRole.get(role)!).map((rule) => amqpNames(rule, pattern.text))
     );
@@ -44,11 +63,48 @@ export class AmqpRules {
     }));
   }
 
-  /** In a file without `amqp:` rules, so does a user who may connect and has no rule about any topic. */
-  bindsEveryTopic(entry: UserEntry | undefined): boolean {
-    return this.#silent && entry !== undefined &&
-      !entry.roles.some(({ rules }) => rules.some((rule) => "filters" in rule)) &&
-      entry.roles.some(connects);
+  /** The roles whose users have implicit rights, although other AMQP users are restricted by rules. */
+  get implicitBesideRules(): string[] {
+    if (!this.document.implicitAmqpRights) return [];
+    const entries = this.document.entries.filter(({ roles }) => roles.some(connects));
+    const highest = this.#hasAmqpRule ? Implicit.OwnNames : Implicit.EveryTopic;
+    const implicit = entries.filter((entry) => this.implicitLevel(entry) === highest);
+    if (implicit.length === entries.length) return [];
+    return [...new Set(implicit.map(({ roles }) => roles.find(connects)!.name))];
+  }
+
+  /** Returns the implicit rights that follow from the rules, whatever `implicit_amqp_rights` is set to. */
+  implicitLevel({ roles }: UserEntry): Implicit {
+    if (roles.some((role) => this.#byRole.get(role)?.length)) return Implicit.Nothing;
+    if (this.#hasAmqpRule) return Implicit.OwnNames;
+    return roles.some((role) => this.#rolesWithTopics.has(role))
+      ? Implicit.EveryName
+      : Implicit.EveryTopic;
+  }
+
+  /** Whether the entry may log in to AMQP and would have implicit rights above `limit`. */
+  exceeds(entry: UserEntry, limit: Implicit): boolean {
+    return this.implicitLevel(entry) > limit && entry.roles.some(connects);
+  }
+
+  /** Whether the user may bind every topic, because it has no topic rule and the file has no `amqp` rule. */
+  bindsEveryTopic(entry: UserEntry | undefined, limit: Implicit = Implicit.EveryTopic): boolean {
+    return this.#silent && entry !== undefined && limit === Implicit.EveryTopic &&
+      this.exceeds(entry, Implicit.EveryName);
+  }
+
+  /**
+   * Whether `topic` has several levels and a grant names its first level, as `replies/%u` and `%u/reply` do
+   * for `replies/d1` and `d1/reply`. A filter that begins with a wildcard names no branch.
+   */
+  namesBranchOf(topic: string): boolean {
+    const levels = topic.split("/");
+    this.#branches ??= new Set(
+      [...this.document.roles.values()].flatMap(({ rules }) => rules.filter(isTopicGrant))
+        .flatMap(({ filters }) => filters.map(branchOf)),
+    );
+    return levels.length > 1 &&
+      (this.#branches.has(levels[0]) || this.#branches.has(`%/${levels[1]}`));
   }
 
   /** Whether some user has a rule other than `*` that covers `name`. */
@@ -56,11 +112,16 @@ export class AmqpRules {
     return this.#claimed.some((names) => names.matches(name));
   }
 
-  grant(entry: UserEntry | undefined, user: string): AmqpGrant {
-    if (this.#silent) return () => true;
-    if (entry === undefined) return () => false;
-    const rules = rulesOf(entry.roles);
-    if (rules.length === 0 && this.document.implicitAmqpRights) {
+  /** Returns the rights of a user on names. `limit` caps the rights that come from having no rule. */
+  grant(
+    entry: UserEntry | undefined,
+    user: string,
+    limit: Implicit = Implicit.EveryTopic,
+  ): AmqpGrant {
+    if (this.#silent && limit >= Implicit.EveryName) return () => true;
+    if (entry === undefined && !this.#silent) return () => false;
+    const rules = rulesOf(entry?.roles ?? []);
+    if (rules.length === 0 && this.document.implicitAmqpRights && limit >= Implicit.OwnNames) {
       return (_verb, name, own) => own && !this.claims(name);
     }
     const granted = rules.filter((rule) => !amqpRuleWithheld(rule, user))
@@ -84,6 +145,21 @@ export function rolesWithEveryAmqpName(
     everyTopic &&= amqp.crossing;
     return { role, everyTopic, write: [EVERY_AMQP_NAME, ...everyTopic ? reading : []].join(", ") };
   });
+}
+
+/** The advice in the warnings about implicit rights. */
+export const IMPLICIT_RIGHTS_HINT =
+  "write the rules that these users need, and set implicit_amqp_rights: refuse in the ACL file";
+
+/** Whether a rule grants something on topics or on a channel. */
+export function isTopicGrant(rule: Rule): rule is ChannelRule | TopicRule {
+  return rule.kind === "channel" || rule.kind === "topic" && !rule.deny;
+}
+
+/** Returns the first level of a filter, or `%/` and the second level if the first is a user or a client id. */
+function branchOf(filter: string): string {
+  const [first, second] = filter.split("/");
+  return /%[uc]/.test(first) ? `%/${second}` : first;
 }
 
 /** Whether the role lets its users log in to AMQP. */

@@ -22,6 +22,8 @@ export interface ClientRules {
   /** Whether a denial of writing matches the routing key of `topic`. */
   deniesKey(topic: string): boolean;
   deniesReading(topic: string): boolean;
+  /** Whether a denial of reading matches the routing key of `topic`. */
+  deniesReadingKey(topic: string): boolean;
   /**
    * A filter that passed every structural rule: an ordinary one, the inner one of a shared
    * subscription, `$saguin/queue/<queue>`, or a seek reply. Granted whole or not at all, unless
@@ -77,6 +79,10 @@ export class EverythingAllowed implements ClientRules {
   }
 
   deniesReading(): boolean {
+    return false;
+  }
+
+  deniesReadingKey(): boolean {
     return false;
   }
 
@@ -151,6 +157,10 @@ export class GrantedRules implements ClientRules {
 
   deniesReading(topic: string): boolean {
     return this.grants?.deniesReading(topic) ?? false;
+  }
+
+  deniesReadingKey(topic: string): boolean {
+    return this.grants?.deniesReadingKey(topic) ?? false;
   }
 
   maySubscribe(filter: string): boolean {

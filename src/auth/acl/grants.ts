@@ -140,6 +140,11 @@ export class Grants {
     return this.#denied.some((denied) => denied.get("read")?.includes(topic));
   }
 
+  /** Whether a denial of reading, read as a pattern of routing keys, matches the key of `topic`. */
+  deniesReadingKey(topic: string): boolean {
+    return this.#denied.some((denied) => denied.get("read")?.includesKey(topic, EVERY_LEVEL));
+  }
+
   /** Whether a denial of writing, read as a pattern of routing keys, matches the key of `topic`. */
   deniesKey(topic: string): boolean {
     return this.#denied.some((denied) => denied.get("write")?.includesKey(topic, EVERY_LEVEL));

@@ -1,5 +1,6 @@
 /** Copies that a full queue or a suspended binding costs: who is refused, and what is counted. */
 import assert from "node:assert/strict";
+import { Exchange } from "../../../src/amqp/exchanges/exchange.ts";
 import { acl } from "../../auth/support.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 import type { AmqpClient } from "../support/client.ts";
@@ -240,4 +241,28 @@ Deno.test("A74 A75 a dead letter waits for a suspended binding, which a new bind
   using plant = await confirming(house, "plant");
   assert.equal(await byAmqp(plant, "amq.fanout", ""), "ack");
   assert.deepEqual(figures(house, "failed"), { ready: 2, missed: 0 });
+});
+
+Deno.test("a publish that meets no suspended binding is routed only once", async () => {
+  await using house = await open();
+  await declareAll(await house.client({ user: "setup" }), { q: {} });
+  await bind(await house.client({ user: "setup" }), "q", "amq.fanout");
+  const client = await confirming(house, "plant");
+  const { byKey } = Exchange.prototype;
+  let lookups = 0;
+  Exchange.prototype.byKey = function (key) {
+    lookups++;
+    return byKey.call(this, key);
+  };
+  try {
+    assert.equal(await byAmqp(client, "amq.direct", "nowhere"), "ack");
+    assert.equal(lookups, 1, "unrouted");
+    await bind(client, "q", "amq.direct", "k");
+    grant(house, "setup");
+    lookups = 0;
+    assert.equal(await byAmqp(client, "amq.direct", "k"), "ack");
+    assert.equal(lookups, 1, "beside a suspended binding");
+  } finally {
+    Exchange.prototype.byKey = byKey;
+  }
 });

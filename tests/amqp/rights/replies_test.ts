@@ -100,3 +100,70 @@ Deno.test("R17 a requester that names very many Response Topics pushes out only 
   }
   assert.deepEqual(["replies.d1", "t.0", "t.39999"].map(isKnown), [true, false, true]);
 });
+
+Deno.test("R17 a queue keeps what a server sends it after a request that names the queue", async () => {
+  await using site = await started();
+  await site.does("bare", amqp.queueDeclare(1, "audit"), amqp.queueDeclare(1, "audit.log"));
+  for (const [topic, queue] of [["audit", "audit"], ["audit/log", "audit.log"]]) {
+    await ask(site, "curious", topic);
+    await site.does("server", send(queue, "1"), send(queue, "2", { correlationId: "another" }));
+    await ask(site, "curious", topic, "clerk");
+    await site.does("clerk", send(queue, "3"), send(queue, "4", { correlationId: "id-1" }));
+    assert.deepEqual(await site.drain("bare", queue), ["1", "2", "3", "4"]);
+  }
+});
+
+Deno.test("R17 an answer to a topic that its user may not write is unroutable, and is counted", async () => {
+  await using site = await started();
+  await ask(site, "curious", "other/x", "clerk");
+  assert.equal(await site.attempt("clerk", send("other.x", "no grant")), "returned");
+  await site.broker.line(/withheld an AMQP copy.* user=clerk .*key=other.x/);
+  const metrics = await site.metrics();
+  assert.equal(metrics.get("saguin_crossing_withheld_total", { cause: "not_authorized" }), 1);
+});
+
+Deno.test("R17 a request that waited over a restart is answered at its Response Topic", async () => {
+  await using site = await started();
+  await site.does("bare", amqp.queueDeclare(1, "replies.d1", { durable: true }));
+  await site.publish("d1", { topic: "ask", properties: { responseTopic: "replies/d1" } });
+  await site.crash();
+  using device = await site.connect("d1");
+  await subscribed(device, "replies/d1");
+  assert.deepEqual(await site.drain("server", "requests"), ["ask"]);
+  await site.does("server", send("replies.d1", "token"));
+  assert.deepEqual(await site.drain("bare", "replies.d1"), []);
+  await taken(device, "replies/d1", "token");
+});
+
+Deno.test("R17 an AMQP request that waited over a restart is answered in its reply queue", async () => {
+  const caller = [ALL_NAMES, { topic: "ask", allow: ["write"] }];
+  await using site = await Site.start({ ...RULES, caller }, {
+    channels: "jobs: {type: queue, filter: jobs}",
+  });
+  await site.does("server", ...boundQueue("requests", "ask"));
+  const properties = { replyTo: "replies.app", correlationId: "7", deliveryMode: 2 };
+  await site.does(
+    "caller",
+    amqp.queueDeclare(1, "replies.app", { durable: true }),
+    amqp.publish(1, "amq.topic", "ask", "ask", { properties }),
+    amqp.queueDeclare(1, "requests", { passive: true }),
+  );
+  await site.crash();
+  using listener = await site.connect("curious");
+  await subscribed(listener, "replies/#");
+  assert.deepEqual(await site.drain("server", "requests"), ["ask"]);
+  await site.does("server", send("replies.app", "token", { correlationId: "7" }));
+  assert.deepEqual(await site.drain("caller", "replies.app"), ["token"]);
+});
+
+Deno.test("R17 the correlation id marks an answer although the server has used the queue", async () => {
+  await using site = await started();
+  using device = await site.connect("d1");
+  await subscribed(device, "replies/d1");
+  await site.does("bare", amqp.queueDeclare(1, "replies.d1"));
+  await site.does("server", send("replies.d1", "before"));
+  await ask(site, "d1", "replies/d1");
+  await site.does("server", send("replies.d1", "token", { correlationId: "id-1" }));
+  assert.deepEqual(await site.drain("bare", "replies.d1"), ["before"]);
+  await taken(device, "replies/d1", "token");
+});
