@@ -74,7 +74,7 @@ for (const [declarer, binder] of [["dash", "dash"], ["dash", "plant"], ["plant",
     using first = await house.client({ user: declarer });
     using second = await house.client({ user: binder });
     using plant = await confirming(house, "plant");
-    await declareAll(first, { dashboard: BOUNDED });
+    await declareAll(first, { board: BOUNDED });
     await bind(second, "board");
     for (const qos of [1, 1, 2] as const) assert.equal(await byMqtt(house, "plant/a", qos), 0);
     assert.equal(await byAmqp(plant, "amq.topic", "plant.a"), "ack");
@@ -92,7 +92,7 @@ Deno.test("A72 a reader's full queue refuses a publish that no other destination
   await using house = await open();
   using dash = await house.client({ user: "dash" });
   using plant = await confirming(house, "plant");
-  await declareAll(dash, { dashboard: BOUNDED, other: {} });
+  await declareAll(dash, { board: BOUNDED, other: {} });
   await dash.call(amqp.exchangeBind(1, "amq.fanout", "amq.topic", "#"), "exchange.bind-ok");
   await bind(dash, "board", "amq.fanout");
   await bind(dash, "other", "amq.topic", "queued");
@@ -134,7 +134,7 @@ Deno.test("A72 a writer's queue, a queue at max_ready and a queue of another exc
 Deno.test("A72 a QoS 2 publish enters a reader's queue that filled since its PUBREC, if nothing else takes it", async () => {
   await using house = await open();
   using dash = await house.client({ user: "dash" });
-  await declareAll(dash, { dashboard: BOUNDED });
+  await declareAll(dash, { board: BOUNDED });
   await bind(dash, "board");
   using device = await house.house.client();
   await device.publish({ topic: "alone", payload: "promised", qos: 2, packetId: 1 });
@@ -190,7 +190,7 @@ Deno.test("A74 the same holds for a way into amq.topic, and for an alternate exc
   await using house = await open();
   using setup = await house.client({ user: "setup" });
   using plant = await confirming(house, "plant");
-  await declareAll(plant, { rest: {}, dashboard: {} });
+  await declareAll(plant, { rest: {}, board: {} });
   await bind(plant, "rest", "amq.fanout");
   await bind(plant, "board");
   const args = { "alternate-exchange": "amq.fanout" };
@@ -210,7 +210,7 @@ Deno.test("A74 a suspended binding to amq.topic refuses nobody, and what it miss
   await using house = await open();
   using setup = await house.client({ user: "setup" });
   using plant = await confirming(house, "plant");
-  await declareAll(setup, { dashboard: {} });
+  await declareAll(setup, { board: {} });
   await bind(setup, "board");
   grant(house, "setup");
   assert.equal(await byMqtt(house, "alone"), 0);
