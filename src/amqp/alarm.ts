@@ -3,21 +3,24 @@ import type { Timer, Timers } from "../platform/timers.ts";
 import type { AmqpStore } from "../storage/amqp.ts";
 import { type StorageFailure, Unstorable } from "../storage/contract.ts";
 
-/** How often a store that refused is asked whether it takes publishes again. */
+/** The interval between test writes while the store refuses publishes. */
 const PROBE_MS = 1_000;
 
-/** What a probe writes: enough that success means more than the last free page. */
+/**
+ * The size of a test write. It is large enough that one remaining free page does not clear the
+ * alarm.
+ */
 const PROBE_BYTES = 64 * 1024;
 
-/** Hears when publishes stop and when they go on. */
+/** Receives a call when publishes are blocked and when they are unblocked. */
 export interface AlarmListener {
   alarmRaised(reason: string): void;
   alarmCleared(): void;
 }
 
 /**
- * Whether the provider of AMQP refuses publishes. Raised by the publish that finds out, cleared
- * by a probe.
+ * Tracks whether AMQP's storage provider refuses publishes. A failed publish raises the alarm, and
+ * a successful test write clears it.
  */
 export class Alarm {
   readonly #listeners = new Set<AlarmListener>();
@@ -31,7 +34,7 @@ export class Alarm {
     private readonly log: Log,
   ) {}
 
-  /** Why publishes are not read; undefined when they are. */
+  /** The reason why publishers are blocked, or undefined if they are not. */
   get reason(): string | undefined {
     return this.#reason;
   }
@@ -57,7 +60,7 @@ export class Alarm {
     this.#arm(PROBE_MS);
   }
 
-  /** Room was made: worth asking sooner. */
+  /** Runs the next test write at once, because space was freed. */
   roomMade(): void {
     if (this.#reason !== undefined) this.#arm(0);
   }

@@ -16,7 +16,7 @@ import { VirtualHost } from "./virtual_host.ts";
 import type { Channel } from "../broker/channels/channel.ts";
 import { Refusals } from "./refusals.ts";
 
-/** What AMQP needs of the broker core. */
+/** The parts of the broker core that AMQP uses. */
 export interface BrokerDependencies {
   readonly publisher: Publisher;
   readonly access: AccessControl;
@@ -24,7 +24,10 @@ export interface BrokerDependencies {
   readonly channels: readonly Channel[];
 }
 
-/** Everything of AMQP but its listeners: made once, before the first listener serves. */
+/**
+ * The broker's AMQP service without its listeners. It is created once, before the first listener
+ * accepts connections.
+ */
 export class Amqp {
   readonly host: VirtualHost;
   readonly publishing: Publishing;
@@ -61,7 +64,9 @@ export class Amqp {
   }
 
   /**
-   * Brings back what is stored, and joins what MQTT publishes and works on. @throws StorageFailure
+   * Restores the stored queues, exchanges and messages, and connects AMQP to the broker's topics
+   * and `queue` channels.
+   * @throws StorageFailure
    */
   static async open(
     configuration: AmqpConfiguration,
@@ -88,7 +93,7 @@ export class Amqp {
     return this.configuration.handshakeTimeoutMs;
   }
 
-  /** What the connections of a listener are given. */
+  /** Returns the settings and dependencies for the connections of one listener. */
   connectionContext(listener: string, access: Access): AmqpConnectionContext {
     const { configuration, context, host, publishing } = this;
     return {
@@ -111,7 +116,10 @@ export class Amqp {
     };
   }
 
-  /** Stores what is settled. Every connection is gone, the providers are open still. */
+  /**
+   * Stores the pending acknowledgements. Call it after all connections have closed and before the
+   * providers close.
+   */
   stop(): Promise<void> {
     return this.host.stop();
   }

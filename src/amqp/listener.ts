@@ -10,38 +10,50 @@ import type { Amqp } from "./amqp.ts";
 import { AmqpConnection } from "./connection/connection.ts";
 import type { Access } from "./connection/login.ts";
 
-/** One AMQP listener, AMQPS where it has a `tls` block, and the connections that came in by it. */
+/** One AMQP listener and its connections. It uses TLS if it has a `tls` block. */
 export class AmqpListener {
   readonly #listener: Listener;
   #handshakes: Handshakes | undefined;
   readonly #connections = new Set<AmqpConnection>();
-  /** Of each connection, why it would not be let in now. */
+  /**
+   * Maps each connection to a function that returns why its login is no longer valid, if that is
+   * the case.
+   */
   readonly #lapses = new WeakMap<AmqpConnection, () => string | undefined>();
 
-  /** @throws Error with one sentence naming the listener, the key and the file */
+  /** @throws Error with one sentence that names the listener, the configuration key and the file */
   constructor(readonly configuration: TcpListenerConfiguration, private readonly access: Access) {
     this.#listener = new Listener(configuration);
   }
 
-  /** Opens the address. @throws Error with one sentence naming the listener and its address */
+  /**
+   * Binds the listening socket.
+   * @throws Error with one sentence that names the listener and its address
+   */
   bind(): void {
     this.#listener.bind();
   }
 
-  /** As bound. */
+  /** The address that the socket is bound to. */
   get address(): string {
     return this.#listener.address;
   }
 
-  /** Reads the certificate files again. @throws as the listener's own */
+  /**
+   * Reloads the certificate files.
+   * @throws the errors of `Listener.renew`
+   */
   renew(): Renewal {
     return this.#listener.renew();
   }
 
-  /** Accepts connections from now on; they count with all others against `max_connections`. */
+  /**
+   * Starts accepting connections. They count towards `max_connections` together with those of other
+   * listeners.
+   */
   serve(amqp: Amqp, context: Context, admission: Admission): void {
     const { limits, clock, log, timers, counters } = context;
-    // The TLS handshake counts against the time the AMQP handshake has.
+    // The TLS handshake counts towards the timeout of the AMQP handshake.
     const handshakes = this.#handshakes = new Handshakes(
       this.#listener.layers,
       {
@@ -101,7 +113,7 @@ export class AmqpListener {
     }
   }
 
-  /** Closes every connection whose login a reload has withdrawn, and says how many there were. */
+  /** Closes the connections whose credentials a reload has revoked. Returns their number. */
   endLapsed(): number {
     let ended = 0;
     for (const connection of this.#connections) {
@@ -114,13 +126,15 @@ export class AmqpListener {
     return ended;
   }
 
-  /** No new connections from now on. Idempotent. */
+  /** Stops accepting connections. Calling it again has no effect. */
   stopAccepting(): void {
     this.#listener.close();
     this.#handshakes?.cut();
   }
 
-  /** Tells every client, waits for its answer a moment, then cuts. */
+  /**
+   * Sends connection.close to every client, and closes the sockets that remain after `deadlineMs`.
+   */
   async drain(deadlineMs: number): Promise<void> {
     await this.#listener.ended();
     const connections = [...this.#connections];

@@ -1,14 +1,19 @@
 /**
- * A message as it was published: address, properties and body, none of which changes on the way to a
- * consumer. One object for all the queues it is in.
+ * A published message with its address, properties and body. It is immutable, and all queues that
+ * hold the message share one object.
  */
 export interface AmqpMessage {
-  /** As the publisher named it; at most 255 bytes of UTF-8, like the routing key. */
+  /**
+   * The exchange that the publisher named. Like the routing key, it has at most 255 bytes of UTF-8.
+   */
   readonly exchange: string;
   readonly routingKey: string;
-  /** The flags word and property list as on the wire, then the body. Shared, never written to. */
+  /**
+   * The property flags and properties in wire format, followed by the body. The bytes are shared
+   * and must not be changed.
+   */
   readonly content: Uint8Array;
-  /** Where the body begins in `content`. */
+  /** The offset in `content` at which the body begins. */
   readonly propertyBytes: number;
 }
 

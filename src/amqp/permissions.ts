@@ -19,13 +19,18 @@ import { DIRECT_REPLY } from "./wire/properties.ts";
 export const GENERATED_PREFIX = "amq.gen-";
 export const REPLY_PREFIX = `${DIRECT_REPLY}.`;
 
-/** The default exchange where an empty name cannot stand: in rules and in paths. */
+/**
+ * The name of the default exchange in ACL rules and URL paths, where an empty name is not possible.
+ */
 export const DEFAULT_EXCHANGE_ALIAS = "amq.default";
 
-/** Logins whose permissions are kept at hand. */
+/** The maximum number of users whose permissions are cached. */
 const KNOWN_LOGINS = 16_384;
 
-/** Such a name cannot be guessed, so whoever was told it may send there. */
+/**
+ * Whether the broker generated this name. Such a name cannot be guessed, so any user who knows it
+ * may send to it.
+ */
 export function isServerNamed(name: string): boolean {
   return name.startsWith(GENERATED_PREFIX) || name.startsWith(REPLY_PREFIX);
 }
@@ -35,7 +40,10 @@ type DeclaredObjects = ReadonlyMap<string, { readonly declaredBy: string | null 
 interface UserRules {
   readonly rules: ClientRules;
   readonly may: AmqpGrant;
-  /** What its bindings to `amq.topic` are held to; undefined for nothing. */
+  /**
+   * The rules that restrict the user's bindings to `amq.topic`. It is undefined if the user may
+   * bind every topic.
+   */
   readonly subscriber: ClientRules | undefined;
 }
 
@@ -47,8 +55,9 @@ interface Objects {
 }
 
 /**
- * What the ACL file lets a login do with queues and exchanges. A method `to...` answers why not, or
- * undefined. The user null is nobody whom the file is about, and is asked nothing.
+ * Checks a user's permissions on queues and exchanges against the ACL file. Each `to...` method
+ * returns a refusal, or undefined if the action is allowed. The user null is not subject to the
+ * file and may do everything.
  */
 export class AmqpPermissions {
   readonly dottedLevels = new DottedLevels();
@@ -81,7 +90,10 @@ export class AmqpPermissions {
     return login;
   }
 
-  /** Its rules about topics and channels; undefined where nothing is asked. */
+  /**
+   * Returns the user's rules about topics and channels, or undefined if no ACL file applies to the
+   * user.
+   */
   rulesOf(user: string | null): ClientRules | undefined {
     return this.#login(user)?.rules;
   }
@@ -121,21 +133,27 @@ export class AmqpPermissions {
       (this.access.acl?.amqp.namesBranchOf(topic) ?? false);
   }
 
-  /** Publishing to a queue through the default exchange. */
+  /** Checks the permission to publish to a queue through the default exchange. */
   toSendTo(user: string | null, queue: string): AmqpRefusal | undefined {
     const refusal = this.to(user, "write", "queue", queue);
     if (refusal === undefined || isServerNamed(queue)) return undefined;
     return this.to(user, "write", "exchange", DEFAULT_EXCHANGE) && refusal;
   }
 
-  /** Naming a dead-letter or alternate exchange, with the key that messages get there if it is fixed. */
+  /**
+   * Checks the permission to use a dead-letter or alternate exchange. `key` is the fixed
+   * dead-letter routing key, if there is one.
+   */
   toPassOn(user: string | null, exchange: string, key?: string): AmqpRefusal | undefined {
     return exchange === DEFAULT_EXCHANGE && key !== undefined
       ? this.toSendTo(user, key)
       : this.to(user, "write", "exchange", exchange);
   }
 
-  /** Asked again of each message, since a name that was free may be somebody else's by now. */
+  /**
+   * Whether a message may go on to a dead-letter or alternate exchange. This is checked for each
+   * message, because another user may have declared that name since.
+   */
   passesOn(declaredBy: string | null, exchange: string, key?: string): boolean {
     return this.toPassOn(declaredBy, exchange, key) === undefined;
   }
@@ -154,7 +172,10 @@ export class AmqpPermissions {
     return beyondGrants || this.mayPublishTo(user, topic, empty);
   }
 
-  /** The guard of a message that an AMQP user publishes or dead-letters; undefined where none is needed. */
+  /**
+   * Returns the guard for a message that an AMQP user publishes or dead-letters, or undefined if
+   * none is needed.
+   */
   guard(user: string | null, message: AmqpMessage): RouteGuard | undefined {
     if (!this.hasAclFile) return undefined;
     return this.guardOf({ user, rules: this.rulesOf(user) }, bodyBytes(message) === 0);
@@ -167,8 +188,8 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether a queue that is named like a Response Topic may take what is sent under that name. It may not if
-   * its user merely chose the name, which no rule spells out, and may not read the topic.
+   * Whether a queue that is named like a Response Topic may take the answers. It may if its user
+   * can read the topic, if an `amqp` rule names the queue, or if the broker generated the name.
    */
   mayShadow(
     queue: { readonly name: string; readonly declaredBy: string | null },
@@ -181,8 +202,9 @@ export class AmqpPermissions {
   }
 
   /**
-   * Whether a dead-letter or alternate exchange passes to the next user who declares its source again: the
-   * first is gone from the ACL file, or may no longer write there.
+   * Whether the next user who declares a queue or an exchange takes it over. That is the case if it
+   * has a dead-letter or alternate exchange, and its owner is no longer in the ACL file or may not
+   * write there.
    */
   isAbandoned(declaredBy: string | null, exchange: string | undefined, key?: string): boolean {
     return exchange !== undefined &&
@@ -198,7 +220,9 @@ export class AmqpPermissions {
     );
   }
 
-  /** Learning how much a queue holds, which takes any right on it. */
+  /**
+   * Checks the permission to see a queue's message count. Any permission on the queue is enough.
+   */
   toCount(user: string | null, name: string): AmqpRefusal | undefined {
     if (this.objects.jobQueues.has(name)) {
       return this.rulesOf(user)?.verbs(name).length === 0 ? this.toConsume(user, name) : undefined;
@@ -207,13 +231,16 @@ export class AmqpPermissions {
       this.to(user, "read", "queue", name);
   }
 
-  /** Changing what flows into a queue or an exchange. */
+  /** Checks the permission to change the bindings that lead to a queue or an exchange. */
   toUnbind({ destination, boundBy }: Binding): AmqpRefusal | undefined {
     const kind = destination instanceof Exchange ? "exchange" : "queue";
     return this.to(boundBy, "write", kind, destination.name);
   }
 
-  /** A binding to `amq.topic` is asked as the MQTT subscription that it amounts to. */
+  /**
+   * Checks the permission to create a binding. A binding to `amq.topic` is checked like the
+   * equivalent MQTT subscription.
+   */
   toBind(binding: Binding): AmqpRefusal | undefined {
     const { exchange: { name }, routingKey, boundBy: user } = binding;
     const { settings } = this.objects;
@@ -231,7 +258,10 @@ export class AmqpPermissions {
     );
   }
 
-  /** Asked of each message, since `a.#` takes the topic `a.b/c` too, which `a/#` does not grant. */
+  /**
+   * Whether the binding's user may read `topic`. This is checked for each message, because the key
+   * `a.#` also matches the topic `a.b/c`, which `a/#` does not grant.
+   */
   hears({ boundBy }: Binding, topic: string): boolean {
     const rules = this.#login(boundBy)?.subscriber;
     if (rules === undefined) return true;

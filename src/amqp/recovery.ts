@@ -8,18 +8,20 @@ import type { VirtualHost } from "./virtual_host.ts";
 import { readerOf } from "./wire/reader.ts";
 import { readTable } from "./wire/table.ts";
 
-/** Stored messages looked at in one read. */
+/** The number of stored messages whose metadata is read in one query. */
 const INDEX_PAGE = 20_000;
 
-/** What a start found. */
+/** The counts of the objects that were restored at the start. */
 export interface Recovered {
   readonly queues: number;
   readonly messages: number;
-  /** Messages whose queue was missing. */
+  /** The number of stored messages whose queue was missing. */
   readonly orphans: number;
 }
 
-/** Brings back what was declared and stored, before a listener opens. */
+/**
+ * Restores the stored exchanges, queues, bindings and messages. It runs before any listener opens.
+ */
 export async function recover(host: VirtualHost): Promise<Recovered> {
   const stored = await host.store.load();
   for (const { name, type, args, ...rest } of stored.exchanges) {
@@ -47,7 +49,7 @@ export async function recover(host: VirtualHost): Promise<Recovered> {
   for (const { destination: to, ...binding } of stored.bindings) {
     const exchange = host.exchanges.get(binding.exchange);
     const destination = typeof to === "number" ? byId.get(to) : host.exchanges.get(to);
-    // A binding never outlives either end.
+    // Skip a binding whose source or destination no longer exists.
     if (exchange === undefined || destination === undefined) continue;
     const args = readTable(readerOf(binding.args));
     host.addBinding({ ...binding, exchange, destination, args, suspended: false });
@@ -63,7 +65,7 @@ export async function recover(host: VirtualHost): Promise<Recovered> {
   return { queues: byId.size, messages, orphans: stored.orphans };
 }
 
-/** What orders messages only: what one holds is read when its turn comes. */
+/** Restores only the metadata of the stored messages. Their contents are loaded on demand. */
 async function recoverMessages(host: VirtualHost, byId: Map<number, AmqpQueue>): Promise<void> {
   const now = host.clock.monotonic();
   const wallMs = toMilliseconds(host.clock.wall());
@@ -75,7 +77,7 @@ async function recoverMessages(host: VirtualHost, byId: Map<number, AmqpQueue>):
       const queue = byId.get(id);
       if (queue === undefined) continue;
       const entry = new QueueEntry(queue, seq, bytes, true, priority);
-      // A time ahead of the clock says that the clock is behind, and counts as now.
+      // An enqueue time in the future means that the clock is behind, and counts as now.
       if (ttlMs >= 0) entry.expiresAt = now + ttlMs - Math.max(0, wallMs - enqueuedMs);
       if (queue.policy.quorum) entry.deliveryCount = deliveries;
       queue.restore(entry);

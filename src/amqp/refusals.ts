@@ -1,4 +1,4 @@
-/** What AMQP clients are refused, among the recent refusals of the broker. */
+/** Adds the refusals of AMQP clients to the broker's list of recent refusals. */
 import type { Context } from "../broker/context.ts";
 import type { RefusalTrace } from "../broker/refusals/recent_refusals.ts";
 import { keepRefusal } from "../broker/refusals/refusing.ts";
@@ -12,19 +12,22 @@ interface Client {
 }
 
 export class Refusals {
-  /** A refused publish may go on to close its channel, which is no second refusal. */
+  /**
+   * The refusals that are already recorded. A refused publish that then closes its channel is
+   * recorded only once.
+   */
   readonly #kept = new WeakSet<AmqpRefusal>();
 
   constructor(private readonly context: Context) {}
 
-  /** `message`: what was published, where that is known. */
+  /** Records a refusal. `message` is the published message, if it is known. */
   add(client: Client, refusal: AmqpRefusal, method?: MethodName, message?: AmqpMessage): void {
     if (refusal.code === Reply.ConnectionForced) return;
     if (message !== undefined) this.skipNext(refusal);
     else if (this.#kept.delete(refusal)) return;
     keepRefusal(this.context, {
       what: refusedBy(method),
-      // Without its port, so that the attempts of one machine are one row.
+      // The port is left out, so that all attempts from one machine share a row.
       clientId: `amqp:${client.address.replace(/:\d+$/, "")}`,
       user: client.claimedUser,
       topic: message ? `${message.exchange} ${message.routingKey}`.trim() : "",
@@ -33,7 +36,7 @@ export class Refusals {
     });
   }
 
-  /** The refusal is kept already. */
+  /** Marks a refusal as already recorded, so that the next `add` ignores it. */
   skipNext(refusal: AmqpRefusal): void {
     this.#kept.add(refusal);
   }

@@ -1,9 +1,8 @@
 import type { StorageFailure } from "../storage/contract.ts";
 
 /**
- * Reply codes of AMQP 0-9-1 (1.2 of the standard's XML), and where each is raised: an exception ends a
- * channel or the whole connection. Three of the standard's codes are not raised by this broker (311,
- * 313, 402) and are not here.
+ * The reply codes of AMQP 0-9-1 (section 1.2 of the standard's XML). This broker never raises 311,
+ * 313 or 402, so they are not listed.
  */
 export const Reply = {
   Success: 200,
@@ -46,17 +45,18 @@ const NAMES: Readonly<Record<ReplyCode, string>> = {
 };
 
 /**
- * What an exception of this code ends where it is raised on an open channel. 540 is a connection error
- * in the standard; on the channel the client's other channels live on.
+ * Whether an exception with this code closes only the channel and not the connection. The standard
+ * makes 540 a connection error, but this broker closes only the channel so that the client's other
+ * channels continue.
  */
 export function endsChannelOnly(code: ReplyCode): boolean {
   return code >= 403 && code <= 406 || code === Reply.NotImplemented;
 }
 
-/** Something asked for and turned away: a value, not an exception. */
+/** The reason why a request was refused. It is returned as a value and not thrown. */
 export interface AmqpRefusal {
   readonly code: ReplyCode;
-  /** What is wrong and what would do, without the code's name. */
+  /** Describes the problem and how to fix it, without the name of the reply code. */
   readonly detail: string;
 }
 
@@ -66,7 +66,10 @@ export function refuse(code: ReplyCode, detail: string): AmqpRefusal {
 
 export type ObjectKind = "queue" | "exchange";
 
-/** How RabbitMQ names an object in a reply, which some clients read. */
+/**
+ * Describes a queue or an exchange in RabbitMQ's wording, because some clients parse the reply
+ * text.
+ */
 export function placeOf(kind: ObjectKind, name: string, vhost: string): string {
   return `${kind} '${name}' in vhost '${vhost}'`;
 }
@@ -84,19 +87,19 @@ export function isRefusal(outcome: unknown): outcome is AmqpRefusal {
     "detail" in outcome;
 }
 
-/** A short string holds no more. */
+/** The maximum length of an AMQP short string. */
 const LONGEST_TEXT_BYTES = 255;
 
 export function replyName(code: ReplyCode): string {
   return NAMES[code];
 }
 
-/** The reply-text of an exception: `NAME - detail`, cut between two characters. */
+/** Returns the reply text of an exception, `NAME - detail`, truncated to fit a short string. */
 export function replyText({ code, detail }: AmqpRefusal): string {
   return cutToShortString(`${NAMES[code]} - ${detail}`);
 }
 
-/** `text` as far as it fits a short string, cut between two characters. */
+/** Truncates `text` at a character boundary so that it fits an AMQP short string. */
 export function cutToShortString(text: string): string {
   const bytes = new TextEncoder().encode(text);
   if (bytes.length <= LONGEST_TEXT_BYTES) return text;

@@ -2,8 +2,9 @@ import { type Binding, CROSSING_EXCHANGE } from "./exchanges/exchange.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 
 /**
- * Asks every consumer and binding for its right again, at a start and after a reload. A consumer that
- * lost it is cancelled. A binding is only suspended, so that a slip in the ACL file deletes nothing.
+ * Rechecks the permissions of all consumers and bindings, at the start and after a reload. A
+ * consumer without permission is cancelled. A binding is only suspended, so that a mistake in the
+ * ACL file deletes nothing.
  */
 export function applyRights(host: VirtualHost): void {
   const { permissions, log } = host;

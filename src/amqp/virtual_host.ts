@@ -27,10 +27,16 @@ import type { ConsumerSource } from "./queues/source.ts";
 import { EMPTY_TABLE, type FieldTable } from "./wire/table.ts";
 import type { Refusals } from "./refusals.ts";
 
-/** Random bytes in the address of direct replies. Knowing it is the permission to send there. */
+/**
+ * The number of random bytes in a direct reply address. Any user who knows the address may send to
+ * it.
+ */
 const REPLY_TOKEN_BYTES = 16;
 
-/** Pre-declared, durable, not stored; the default exchange is none of them. */
+/**
+ * The exchanges that always exist, besides the default exchange. They are durable but need no row
+ * in the store.
+ */
 const PREDECLARED = [
   ["amq.direct", "direct"],
   ["amq.fanout", "fanout"],
@@ -40,7 +46,7 @@ const PREDECLARED = [
 ] as const;
 
 export interface HostSettings {
-  /** `broker.amqp.vhost`. */
+  /** The name of the virtual host, from `broker.amqp.vhost`. */
   readonly name: string;
   readonly maxReady: number;
   readonly maxReadyBytes: number | undefined;
@@ -62,7 +68,7 @@ export interface HostOptions {
   readonly refusals: Refusals;
 }
 
-/** A connection past its handshake, as operators see it. */
+/** The view that operators get of a connection that has completed its handshake. */
 export interface OpenConnection {
   readonly name: string;
   readonly address: string;
@@ -70,17 +76,20 @@ export interface OpenConnection {
   readonly channels: { readonly size: number };
   readonly agreed: TuneOffer;
   readonly clientProperties: FieldTable;
-  /** An alarm holds one of its publishes back. */
+  /** True while a storage alarm blocks one of the connection's publishes. */
   readonly blocked: boolean;
   raise(refusal: AmqpRefusal, method: undefined): void;
 }
 
-/** What the memory has forgotten and the store has to: run in order, in the turn of object changes. */
+/**
+ * A write that applies a change of queues, exchanges or bindings to the store. Such writes run in
+ * order, inside `inTurn`.
+ */
 export type StoredPart = () => Promise<void>;
 
 /**
- * The one virtual host: its exchanges, queues and bindings, as they are in memory. What may be declared
- * and how it is answered is `declaring/`; how a message gets in is `publishing/`.
+ * The broker's only virtual host, which holds the exchanges, queues and bindings in memory.
+ * `declaring/` handles declarations, and `publishing/` handles incoming messages.
  */
 export class VirtualHost implements QueueHost {
   readonly name: string;
@@ -101,13 +110,19 @@ export class VirtualHost implements QueueHost {
   readonly connections = new Set<OpenConnection>();
   readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, AmqpQueue>();
-  /** `queue` channels of the broker under their names; they take the place of an AMQP queue. */
+  /** The broker's `queue` channels by name. Each one hides an AMQP queue of the same name. */
   readonly jobQueues = new Map<string, ConsumerSource>();
-  /** The bindings whose user lacks the right, each with the reason. `revocation.ts` fills it. */
+  /**
+   * The bindings whose user lacks the permission, each with the reason. `revocation.ts` maintains
+   * this map.
+   */
   readonly suspendedBindings = new Map<Binding, string>();
-  /** The queues of direct replies, which can be sent to and nothing else. */
+  /**
+   * The queues for direct replies. Clients can publish to them, but cannot bind, purge or delete
+   * them.
+   */
   readonly #replies = new Map<string, AmqpQueue>();
-  /** The bindings that lead to a queue or an exchange. */
+  /** The incoming bindings of each queue and exchange. */
   readonly #bound = new Map<BindingDestination, Set<Binding>>();
   /** The exclusive queues of each connection. */
   readonly #owned = new Map<object, Set<AmqpQueue>>();
@@ -138,17 +153,17 @@ export class VirtualHost implements QueueHost {
     }
   }
 
-  /** Queues, exchanges and bindings, against `broker.amqp.max_objects`. */
+  /** The number of queues, exchanges and bindings, which `broker.amqp.max_objects` limits. */
   get objectCount(): number {
     return this.queues.size + this.exchanges.size - PREDECLARED.length + this.#bindingCount;
   }
 
-  /** What is read from under this name. */
+  /** Returns the queue or `queue` channel that consumers read under this name. */
   source(name: string): ConsumerSource | undefined {
     return this.jobQueues.get(name) ?? this.queues.get(name);
   }
 
-  /** The queue that the default exchange has under this key. */
+  /** Returns the queue that the default exchange routes this key to. */
   addressed(key: string): AmqpQueue | undefined {
     return this.queues.get(key) ?? this.#replies.get(key);
   }
@@ -161,7 +176,7 @@ export class VirtualHost implements QueueHost {
     for (const exchange of this.exchanges.values()) yield* exchange.bindings();
   }
 
-  /** The position of the next message in whatever queue. */
+  /** Returns the next message sequence number. All queues share one sequence. */
   nextSeq(): number {
     return ++this.#seq;
   }
@@ -170,7 +185,7 @@ export class VirtualHost implements QueueHost {
     return ++this.#queueId;
   }
 
-  /** Where counting goes on after what was found in the store. */
+  /** Continues the message sequence and the queue ids after the highest values in the store. */
   countFrom(seq: number, queueId: number): void {
     this.#seq = seq;
     this.#queueId = queueId;
@@ -189,14 +204,14 @@ export class VirtualHost implements QueueHost {
   }
 
   /**
-   * Runs changes of objects one after another, since some of them wait for the store. One that
-   * needs no waiting runs at once when nobody waits.
+   * Runs changes of queues, exchanges and bindings one at a time, because some wait for the store.
+   * If none is in progress, the change starts at once.
    */
   inTurn<T>(change: () => T | Promise<T>): Promise<T> {
     return this.#changes.run(change);
   }
 
-  /** Resolves when every change so far has ended. */
+  /** Resolves when all changes passed to `inTurn` so far have finished. */
   changed(): Promise<unknown> {
     return this.#changes.ended();
   }
@@ -215,7 +230,7 @@ export class VirtualHost implements QueueHost {
     return queue;
   }
 
-  /** A queue for the direct replies of one channel. It goes with its consumer. */
+  /** Creates the queue for one channel's direct replies. It is deleted when its consumer leaves. */
   addReplyQueue(): AmqpQueue {
     const name = REPLY_PREFIX + this.ids.token(REPLY_TOKEN_BYTES);
     const options = { id: 0, durable: false, autoDelete: true, owner: undefined, declaredBy: null };
@@ -231,9 +246,9 @@ export class VirtualHost implements QueueHost {
     this.#bound.set(destination, (this.#bound.get(destination) ?? new Set<Binding>()).add(binding));
   }
 
-  /** Removes bindings, and with them every auto-delete exchange that is left as the source of none. */
+  /** Removes bindings, and deletes each auto-delete exchange that has no outgoing binding left. */
   removeBindings(first: Iterable<Binding>, stored: StoredPart[]): void {
-    // The set grows while it is walked: a chain of exchanges may be too long for recursion.
+    // The set grows during the loop, because a chain of exchanges may be too long for recursion.
     const bindings = new Set(first);
     for (const binding of bindings) {
       const { exchange, destination } = binding;
@@ -251,20 +266,24 @@ export class VirtualHost implements QueueHost {
     this.removeBindings(this.#forgetExchange(exchange, stored), stored);
   }
 
-  /** Answers the bindings from it and to it. */
+  /**
+   * Deletes an exchange and returns its incoming and outgoing bindings, which the caller removes.
+   */
   #forgetExchange(exchange: Exchange, stored: StoredPart[]): Binding[] {
     const { name } = exchange;
     exchange.deleted = true;
     this.exchanges.delete(name);
     stored.push(async () => {
-      // A declare that waited for its turn ahead of this may have stored another of that name.
+      // A declaration that ran before this write may have stored a new exchange with the same name.
       if (!exchange.durable || this.exchanges.get(name)?.durable) return;
       await this.store.change({ change: "delete-exchange", name });
     });
     return [...exchange.bindings(), ...this.#bound.get(exchange) ?? []];
   }
 
-  /** Removes a queue with its bindings and messages; answers how many were ready. */
+  /**
+   * Removes a queue with its bindings and messages. Returns the number of messages that were ready.
+   */
   removeQueue(queue: AmqpQueue, stored: StoredPart[]): number {
     if (this.queues.get(queue.name) !== queue) return 0;
     this.queues.delete(queue.name);
@@ -276,10 +295,13 @@ export class VirtualHost implements QueueHost {
     return count;
   }
 
-  /** A long queue goes in many transactions, so that publishes go between. */
+  /**
+   * Deletes a queue from the store. A long queue takes many transactions, so that publishes can run
+   * in between.
+   */
   async #deleteStored(queue: AmqpQueue): Promise<void> {
     const { id } = queue;
-    // What died before the queue went still needs its row.
+    // Pending dead letters still need their rows.
     await this.deadLetters.of(queue);
     while (await this.store.clear(id));
     await this.store.change({ change: "delete-queue", id });
@@ -292,7 +314,9 @@ export class VirtualHost implements QueueHost {
     this.runLater(stored);
   }
 
-  /** Stores what nobody waits for: the end of auto-delete and of exclusive queues. */
+  /**
+   * Runs writes that no client waits for, such as the deletion of auto-delete and exclusive queues.
+   */
   runLater(stored: readonly StoredPart[]): void {
     for (const part of stored) {
       this.inTurn(part).catch((error) =>
@@ -303,7 +327,7 @@ export class VirtualHost implements QueueHost {
     }
   }
 
-  /** The exclusive queues of a connection that ended. */
+  /** Deletes the exclusive queues of a closed connection. */
   removeQueuesOf(owner: object): void {
     const stored: StoredPart[] = [];
     for (const queue of this.#owned.get(owner) ?? []) this.removeQueue(queue, stored);
@@ -312,8 +336,9 @@ export class VirtualHost implements QueueHost {
   }
 
   /**
-   * Resolves once the first `mark` removals are stored, with the dead letters that clients caused and
-   * whatever was settled in queue channels; undefined when all is. @throws StorageFailure
+   * Waits until the first `mark` removals, the dead letters that clients caused and the
+   * acknowledgements in `queue` channels are stored. Returns undefined if nothing is pending.
+   * @throws StorageFailure
    */
   settledUpTo(mark: number): Promise<unknown> | undefined {
     const waits = [this.removals.gone(mark), ...this.deadLetters.caused()];
@@ -321,12 +346,17 @@ export class VirtualHost implements QueueHost {
     return waits.some((wait) => wait !== undefined) ? Promise.all(waits) : undefined;
   }
 
-  /** Resolves once everything settled by now is stored. @throws StorageFailure */
+  /**
+   * Resolves once all acknowledgements and rejections so far are stored.
+   * @throws StorageFailure
+   */
   async everythingSettled(): Promise<void> {
     await this.settledUpTo(this.removals.added);
   }
 
-  /** Stores what is settled. Every connection is gone. */
+  /**
+   * Stops the queues and stores the pending acknowledgements. All connections must be closed first.
+   */
   async stop(): Promise<void> {
     this.alarm.stop();
     await this.changed();

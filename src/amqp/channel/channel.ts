@@ -25,26 +25,28 @@ import { Publishes } from "./publishes.ts";
 import { ChannelSteps } from "./steps.ts";
 
 /**
- * - `open`: what is asked for is done
- * - `failing`: a publish was refused; what is before it is finished, what is behind it is not begun
- * - `closing`: channel.close was sent, its answer is waited for
- * - `leaving`: the client closes it
- * - `closed`: its number is free, or its connection is gone
+ * The states of an AMQP channel.
+ *
+ * - `open`: requests are processed
+ * - `failing`: a publish was refused; earlier work finishes and later work does not start
+ * - `closing`: the broker has sent channel.close and waits for the reply
+ * - `leaving`: the client is closing the channel
+ * - `closed`: the channel number is free, or the connection has closed
  */
 type AmqpChannelState = "open" | "failing" | "closing" | "leaving" | "closed";
 
 /**
- * One AMQP channel: its order of work, and how it ends. basic.publish is in `publishes.ts`, the other
- * methods are in `methods.ts`.
+ * One AMQP channel. This class orders the channel's work and closes the channel. `publishes.ts`
+ * handles basic.publish, and `methods.ts` handles the other methods.
  */
 export class AmqpChannel implements DeliveryLink, OpenChannel {
   #state: AmqpChannelState = "open";
-  /** False once something was refused: what arrives is discarded. */
+  /** False after a publish or method was refused. Incoming frames are then discarded. */
   #accepting = true;
   #failed = false;
-  /** The close of the client has crossed ours. */
+  /** True if the client and the broker sent channel.close at the same time. */
   #crossed = false;
-  /** `Removals.added` behind the last message this channel settled. */
+  /** The value of `Removals.added` after this channel last acknowledged or rejected a message. */
   #settled = 0;
   readonly deliveries: Deliveries;
   readonly #content: IncomingContent;
@@ -62,12 +64,15 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
 
   // --------------------------------------------------------------------------------------- frames in
 
-  /** A content is under way on it. */
+  /** True while the channel expects the header or the body of a message. */
   get takesContent(): boolean {
     return this.#content.expected !== "nothing";
   }
 
-  /** A method frame with a payload of `bytes`. @throws WireFault */
+  /**
+   * Handles a method frame whose payload is `bytes` long.
+   * @throws WireFault
+   */
   method(method: Method, bytes: number): void {
     if (!this.#accepting) return this.#discarded(method);
     if (this.#content.expected !== "nothing") {
@@ -78,7 +83,7 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     }
     if (method.method === "basic.publish") return this.#begin(method);
     if (this.#steps.idle && method.method === "basic.ack") {
-      // What workers send most often runs without being added anywhere.
+      // basic.ack is the most frequent method, so it bypasses the work queue.
       return this.#methods.settle(method);
     }
     const waits = !this.#steps.idle;
@@ -88,7 +93,7 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
       run: () => {
         if (waits) this.link.waits(-1, -bytes);
         if (this.#state !== "open") return this.#discarded(method);
-        // What was published before is confirmed before this is answered.
+        // Earlier publishes are confirmed before this method gets its reply.
         this.flushConfirms();
         return this.#methods.run(method);
       },
@@ -104,7 +109,7 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     }
   }
 
-  /** Both sides have closed it, and the client has our close-ok. */
+  /** True if both sides have closed the channel and the broker has sent its close-ok. */
   get answered(): boolean {
     return this.#crossed && this.#state === "closing";
   }
@@ -118,7 +123,10 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     this.#content.begin(publish);
   }
 
-  /** A header frame. @throws WireFault */
+  /**
+   * Handles a content header frame.
+   * @throws WireFault
+   */
   header(reader: FieldReader): void {
     if (!this.#accepting) return;
     if (this.#content.expected !== "header") this.#unexpected("header");
@@ -128,7 +136,10 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     else this.#publishes.add(content);
   }
 
-  /** A body frame. @throws WireFault */
+  /**
+   * Handles a content body frame.
+   * @throws WireFault
+   */
   body(bytes: Uint8Array, start: number, end: number): void {
     if (!this.#accepting) return;
     if (this.#content.expected !== "body") this.#unexpected("body");
@@ -197,7 +208,10 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
 
   // ------------------------------------------------------------------------------------------- ending
 
-  /** An exception that input raises before its turn: what was asked for before it is done first. */
+  /**
+   * Refuses an incoming publish. The exception is raised after the earlier work of the channel has
+   * finished.
+   */
   #refuseInput(refusal: AmqpRefusal): void {
     this.#accepting = false;
     this.#content.drop();
@@ -243,7 +257,8 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   }
 
   /**
-   * Consumers leave and what is out goes back; publishes that were read whole go on.
+   * Cancels the consumers and requeues the unacknowledged messages. Publishes that were read
+   * completely continue.
    */
   end(): void {
     this.#publishes.end();
@@ -252,7 +267,7 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     this.#content.drop();
   }
 
-  /** Resolves when every publish so far is settled and every method so far was run. */
+  /** Resolves when all publishes and methods received so far have finished. */
   finished(): Promise<void> {
     if (this.#steps.idle) return Promise.resolve();
     return new Promise((resolve) => this.#steps.add({ kind: "method", run: resolve }));

@@ -6,7 +6,7 @@ import { WireFault } from "../wire/fault.ts";
 /** The open channels of one connection, by number. */
 export class AmqpChannels {
   readonly #open = new Map<number, AmqpChannel>();
-  /** The highest number; known after tuning. */
+  /** The highest allowed channel number. It is set after connection tuning. */
   most = 0;
 
   constructor(private readonly link: ChannelLink) {}
@@ -15,9 +15,14 @@ export class AmqpChannels {
     return this.#open.size;
   }
 
-  /** @throws WireFault 504 when it is open already, 530 above `channel_max` */
+  /**
+   * Opens a channel.
+   * @throws WireFault 504 if the channel is already open, or 530 if its number is above
+   *   `channel_max`
+   */
   open(number: number): void {
-    // A client that opens it again after two closes crossed will send no close-ok any more.
+    // If both sides closed the channel at once and the client reopens it, the client's close-ok
+    // will not come.
     if (this.#open.get(number)?.answered) this.closed(number);
     if (this.#open.has(number)) {
       throw new WireFault(Reply.ChannelError, `channel ${number} is open already`);
@@ -34,7 +39,10 @@ export class AmqpChannels {
     channel.write("channel.open-ok", {});
   }
 
-  /** @throws WireFault 504 when no such channel is open */
+  /**
+   * Returns an open channel.
+   * @throws WireFault 504 if no channel with this number is open
+   */
   get(number: number, what: string): AmqpChannel {
     const channel = this.#open.get(number);
     if (channel === undefined) {
@@ -43,12 +51,14 @@ export class AmqpChannels {
     return channel;
   }
 
-  /** The number of a channel is free again. */
+  /** Forgets a closed channel, so that its number can be used again. */
   closed(number: number): void {
     if (this.#open.delete(number)) this.link.host.counters.channels--;
   }
 
-  /** Resolves when everything that was read whole on any channel is done. */
+  /**
+   * Resolves when every channel has finished all publishes and methods that were read completely.
+   */
   async finished(): Promise<void> {
     await Promise.all([...this.#open.values()].map((channel) => channel.finished()));
   }
@@ -57,18 +67,21 @@ export class AmqpChannels {
     for (const channel of this.#open.values()) channel.flushConfirms();
   }
 
-  /** Consumers may have capacity again. */
+  /** Resumes delivery on all channels, because their consumers may have capacity again. */
   wake(): void {
     for (const channel of this.#open.values()) channel.deliveries.wakeAll();
   }
 
-  /** The connection ends: what is out on any channel goes back, and its exclusive queues go. */
+  /**
+   * Requeues the unacknowledged messages of all channels and deletes the connection's exclusive
+   * queues. Called when the connection closes.
+   */
   end(): void {
     for (const channel of this.#open.values()) channel.end();
     this.link.host.removeQueuesOf(this.link);
   }
 
-  /** The connection is gone, its channels with it. */
+  /** Forgets all channels after the connection has closed. */
   clear(): void {
     this.link.host.counters.channels -= this.#open.size;
     this.#open.clear();

@@ -1,19 +1,19 @@
-/** Writes one confirm towards a publisher: basic.ack for `stored`, else basic.nack. */
+/** Writes one publisher confirm: basic.ack if `stored` is true, and basic.nack otherwise. */
 export type WriteConfirm = (stored: boolean, deliveryTag: number, multiple: boolean) => void;
 
 /**
- * Publisher confirms of one channel: tags come in order and leave in order; neighbours that
- * are acknowledged leave as one.
+ * Sends the publisher confirms of one channel in tag order. Consecutive acknowledgements are
+ * combined into one basic.ack.
  */
 export class Confirms {
   #tag = 0;
   #first = 0;
   #last = 0;
 
-  /** @param wanted something waits for `flush` */
+  /** @param wanted is called when an acknowledgement is waiting for `flush` */
   constructor(private readonly write: WriteConfirm, private readonly wanted: () => void) {}
 
-  /** The tag of the next completed publish, from 1. */
+  /** Returns the tag of the next completed publish. Tags start at 1. */
   next(): number {
     return ++this.#tag;
   }

@@ -5,10 +5,13 @@ import type { MethodOf } from "../wire/methods.ts";
 import { type PropertyNotes, readProperties } from "../wire/properties.ts";
 import type { FieldReader } from "../wire/reader.ts";
 
-/** The class of every content of the standard. */
+/** The class id of `basic`, the only class in AMQP 0-9-1 that carries content. */
 const BASIC = 60;
 
-/** Up to this a declared body is allocated at once; a larger one grows with what arrives. */
+/**
+ * A body up to this size is allocated at once. The buffer of a larger body grows as its bytes
+ * arrive.
+ */
 const TRUSTED_BYTES = 16 * 1024;
 
 export interface PublishContent {
@@ -17,15 +20,15 @@ export interface PublishContent {
   readonly notes: PropertyNotes;
 }
 
-/** Memory of unfinished contents, all channels of a connection together. */
+/** The memory used by partly received messages on all channels of a connection. */
 export interface PartialBytes {
   bytes: number;
-  /** What they may come to. */
+  /** The limit for `bytes`. */
   readonly most: number;
 }
 
 /**
- * The content that one channel is being sent:
+ * Assembles the message that a channel is receiving from its frames.
  *
  * ```
  * idle --basic.publish--> header --header frame--> body --all bytes--> idle
@@ -52,8 +55,9 @@ export class IncomingContent {
   }
 
   /**
-   * The header frame that `reader` stands at: the content if it has no body, undefined if one follows,
-   * or why the message is not taken. @throws WireFault
+   * Reads a content header frame. Returns the message if it has no body, undefined if a body
+   * follows, or a refusal if it is too large.
+   * @throws WireFault
    */
   header(reader: FieldReader): PublishContent | AmqpRefusal | undefined {
     const classId = reader.short();
@@ -80,7 +84,10 @@ export class IncomingContent {
     return size === 0 ? this.#finish() : undefined;
   }
 
-  /** A body frame's payload. @throws WireFault */
+  /**
+   * Appends the payload of a body frame, and returns the message once it is complete.
+   * @throws WireFault
+   */
   body(bytes: Uint8Array, start: number, end: number): PublishContent | undefined {
     const needed = this.#filled + end - start;
     const total = this.#propertyBytes + this.#size;
@@ -127,7 +134,7 @@ export class IncomingContent {
     return { publish, message: { exchange, routingKey, content, propertyBytes }, notes };
   }
 
-  /** Forgets what there is of an unfinished content. */
+  /** Discards a partly received message. */
   drop(): void {
     this.partial.bytes -= this.#content.length;
     this.#publish = undefined;

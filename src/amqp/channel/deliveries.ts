@@ -8,16 +8,21 @@ import { notesOf } from "../wire/properties.ts";
 import { integerField } from "../wire/table.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
-/** Consumers of one connection, all of its channels together: more than any pool of workers has. */
+/**
+ * The maximum number of consumers on all channels of one connection. It is far above the size of
+ * any real worker pool.
+ */
 export const MOST_CONSUMERS = 10_000;
 
-/** What the channel does for its deliveries. */
+/** The parts of an AMQP channel that `Deliveries` uses. */
 export interface DeliveryLink {
-  /** How many consumers its connection has; kept by the deliveries of its channels. */
+  /**
+   * The number of consumers on the whole connection. The `Deliveries` of each channel update it.
+   */
   readonly consumers: { count: number };
-  /** The login; empty for none. */
+  /** The authenticated user name. It is empty for an anonymous client. */
   readonly user: string;
-  /** The socket has more to take than it should, or nothing is delivered any more. */
+  /** True if the socket's output buffer is full or if deliveries have stopped. */
   readonly congested: boolean;
   deliver(
     consumerTag: string,
@@ -25,24 +30,30 @@ export interface DeliveryLink {
     redelivered: boolean,
     message: AmqpMessage,
   ): void;
-  /** A delivery that needs no acknowledgement: settled once it is written. */
+  /** Acknowledges a `no-ack` delivery once it has been written to the socket. */
   settleWhenWritten(item: QueueItem): void;
-  /** A source of a consumer is gone. */
+  /**
+   * Notifies the client that the broker has cancelled a consumer, for example because its queue was
+   * deleted.
+   */
   cancelled(consumerTag: string): void;
 }
 
-/** ack; nack or reject with requeue, and without; going back without a word of the client. */
+/**
+ * How a delivery ends. `ack` is an acknowledgement. `retry` and `discard` are a nack or reject with
+ * and without requeue. `return` requeues a message that the client has not rejected.
+ */
 export type Settlement = "ack" | "retry" | "discard" | "return";
 
 interface Unacked {
-  /** A transaction has a verdict on it that is not committed. */
+  /** True if an uncommitted transaction has acknowledged or rejected the delivery. */
   promised: boolean;
   readonly item: QueueItem;
-  /** Undefined for a basic.get. */
+  /** The consumer that received the message. It is undefined for a basic.get. */
   readonly consumer: Consumer | undefined;
 }
 
-/** A consumer on its channel. */
+/** One consumer of an AMQP channel. */
 export class Consumer implements QueueConsumer {
   unacked = 0;
   active = true;
@@ -53,7 +64,7 @@ export class Consumer implements QueueConsumer {
     readonly noAck: boolean,
     readonly exclusive: boolean,
     readonly priority: number,
-    /** Most unacknowledged deliveries of its own; 0 for no limit. */
+    /** The consumer's own limit of unacknowledged deliveries; 0 means no limit. */
     readonly limit: number,
     private readonly deliveries: Deliveries,
   ) {}
@@ -83,15 +94,18 @@ export class Consumer implements QueueConsumer {
   }
 }
 
-/** Everything one channel was given and has not settled, and its consumers. */
+/** Tracks the consumers and the unacknowledged deliveries of one AMQP channel. */
 export class Deliveries {
-  /** Delivery tags: per channel, from 1, never reused. */
+  /** The last delivery tag. Tags start at 1 on each channel and are never reused. */
   #tag = 0;
   readonly #unacked = new TurnoverMap<number, Unacked>();
-  /** Of those, how many went to consumers. */
+  /** The number of unacknowledged deliveries that went to consumers rather than to basic.get. */
   #consumed = 0;
   readonly #consumers = new Map<string, Consumer>();
-  /** basic.qos: of consumers made from now on, and of all consumers together. */
+  /**
+   * The prefetch limits from basic.qos. The first applies to each new consumer, and the second to
+   * all consumers together.
+   */
   #consumerLimit = 0;
   #sharedLimit = 0;
   #ended = false;
@@ -126,7 +140,7 @@ export class Deliveries {
     return this.#consumers.get(tag);
   }
 
-  /** Why there cannot be one more consumer. */
+  /** The refusal for a new consumer if the connection has reached its consumer limit. */
   get consumeRefusal(): AmqpRefusal | undefined {
     if (this.link.consumers.count < MOST_CONSUMERS) return undefined;
     return refuse(
@@ -135,7 +149,7 @@ export class Deliveries {
     );
   }
 
-  /** The caller joins it to its source once consume-ok is written. */
+  /** Creates a consumer. The caller adds it to its queue after writing consume-ok. */
   consume(
     tag: string,
     source: ConsumerSource,
@@ -157,7 +171,10 @@ export class Deliveries {
     return consumer;
   }
 
-  /** The consumer's deliveries stay unsettled, and may still be acknowledged. */
+  /**
+   * Cancels a consumer. Its deliveries remain unacknowledged, and the client may still acknowledge
+   * them.
+   */
   cancel(tag: string): void {
     const consumer = this.#consumers.get(tag);
     if (consumer === undefined) return;
@@ -186,7 +203,7 @@ export class Deliveries {
     this.wakeAll();
   }
 
-  /** Every consumer may have capacity now. */
+  /** Resumes delivery to all consumers, because they may have capacity again. */
   wakeAll(): void {
     for (const { source } of this.#consumers.values()) source.wake();
   }
@@ -210,7 +227,7 @@ export class Deliveries {
     else item.source.acknowledged(item);
   }
 
-  /** Why a basic.get may not be answered. */
+  /** Returns the refusal for a basic.get if the channel has too many unacknowledged deliveries. */
   getRefusal(noAck: boolean): AmqpRefusal | undefined {
     if (noAck || this.#unacked.size < this.maxUnacked) return undefined;
     return refuse(
@@ -220,7 +237,7 @@ export class Deliveries {
     );
   }
 
-  /** The tag of a message for a basic.get; `written` writes it. */
+  /** Records a delivery by basic.get, and calls `written` with its tag to send the reply. */
   got(item: QueueItem, noAck: boolean, written: (deliveryTag: number) => void): void {
     const tag = ++this.#tag;
     if (!noAck) this.#unacked.set(tag, { item, consumer: undefined, promised: false });
@@ -231,7 +248,10 @@ export class Deliveries {
 
   // ----------------------------------------------------------------------------------------- settling
 
-  /** The deliveries that an ack or a nack means: one, all up to one, or with 0 all of them. */
+  /**
+   * Returns the delivery tags that an ack or a nack refers to. With `multiple` these are all tags
+   * up to `tag`, or all tags if `tag` is 0.
+   */
   meant(tag: number, multiple: boolean): number[] | AmqpRefusal {
     if (!(multiple && tag === 0) && this.#unacked.get(tag)?.promised !== false) {
       return refuse(Reply.PreconditionFailed, `unknown delivery tag ${tag}`);
@@ -252,13 +272,13 @@ export class Deliveries {
     return this.#unacked.get(tag)!.item;
   }
 
-  /** Sets deliveries aside for a commit, or takes that back. */
+  /** Reserves deliveries for the commit of a transaction, or releases them again. */
   promise(tags: readonly number[], promised: boolean): void {
     for (const tag of tags) this.#unacked.get(tag)!.promised = promised;
     if (this.#ended) this.recover();
   }
 
-  /** Everything unacknowledged goes back. */
+  /** Requeues all unacknowledged deliveries. */
   recover(): void {
     this.settle(this.#upTo(Infinity), "return");
   }
@@ -289,7 +309,10 @@ export class Deliveries {
     }
   }
 
-  /** The channel ends, in whatever way: consumers leave, what is out goes back. */
+  /**
+   * Cancels the consumers and requeues the unacknowledged deliveries. Called whenever the channel
+   * closes.
+   */
   end(): void {
     const consumers = [...this.#consumers.values()];
     for (const consumer of consumers) this.#gone(consumer);
@@ -299,7 +322,10 @@ export class Deliveries {
   }
 }
 
-/** The message of an item with what its queue says about this delivery. */
+/**
+ * Returns the message as the consumer receives it: without `BCC`, and with `x-delivery-count` if
+ * the queue counts deliveries.
+ */
 export function asDelivered({ source, message, deliveryCount }: QueueItem): AmqpMessage {
   if (keepsBlindKeys(source.policy) && notesOf(message!).furtherKeys) {
     message = withHeader(message!, "BCC", undefined);

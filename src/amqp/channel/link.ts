@@ -6,7 +6,7 @@ import type { Arguments, MethodName } from "../wire/methods.ts";
 import type { PartialBytes } from "./content.ts";
 import type { Deliveries } from "./deliveries.ts";
 
-/** What a connection is to its channels. */
+/** The parts of an AMQP connection that its channels use. */
 export interface ChannelLink {
   readonly host: VirtualHost;
   readonly publishing: Publishing;
@@ -16,43 +16,57 @@ export interface ChannelLink {
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;
   readonly address: string;
-  /** The login; empty for none. */
+  /** The authenticated user name. It is empty for an anonymous client. */
   readonly user: string;
-  /** The login, or the name given at a listener that checks none. */
+  /**
+   * The authenticated user name, or the name that the client gave if the listener checks no names.
+   */
   readonly claimedUser: string;
-  /** The client understands a basic.cancel of ours. */
+  /** True if the client accepts a basic.cancel from the broker. */
   readonly cancelNotify: boolean;
-  /** The socket has enough to take, or nothing is delivered any more. */
+  /** True if the socket's output buffer is full or if deliveries have stopped. */
   readonly congested: boolean;
-  /** False once the connection is closing, in whatever way. */
+  /** False once the connection has begun to close, for any reason. */
   readonly open: boolean;
-  /** Publishes and methods that were read and are not done, and their bytes. */
+  /**
+   * Adjusts the number and the total size of the publishes and methods that were read but have not
+   * finished.
+   */
   waits(steps: number, bytes: number): void;
-  /** Ends the connection with an exception. */
+  /** Closes the connection with an AMQP exception. */
   raise(refusal: AmqpRefusal, method: MethodName | undefined): void;
-  /** Its number is free again. */
+  /** Reports that a channel has closed, so that its number can be used again. */
   channelClosed(number: number): void;
   internalError(error: unknown): void;
 }
 
-/** What a channel is to its methods and to its publishes. */
+/** The parts of an AMQP channel that its method handlers and its publishes use. */
 export interface OpenChannel {
   readonly number: number;
   readonly link: ChannelLink;
   readonly deliveries: Deliveries;
-  /** Something may still be delivered on it. */
+  /** True while messages may still be delivered on the channel. */
   readonly canDeliver: boolean;
-  /** Something was refused, and what is behind that is not begun. */
+  /** True after a publish or method was refused. Later work on the channel is not started. */
   readonly failed: boolean;
-  /** What its synchronous replies wait for; undefined when what it settled is stored. */
+  /**
+   * Resolves when the channel's acknowledgements and rejections are stored. Synchronous replies
+   * wait for it. It is undefined if nothing is pending.
+   */
   readonly settledStored: Promise<unknown> | undefined;
-  /** A message of this channel was settled. */
+  /** Records that the channel has acknowledged, rejected or requeued a message. */
   settledSome(): void;
   write<N extends MethodName>(name: N, args: Arguments<N>): void;
-  /** A publish was refused ahead of its turn; `fail` follows in its turn. */
+  /**
+   * Marks the channel as failing because a publish was refused. `fail` is called once the earlier
+   * work has finished.
+   */
   willFail(): void;
-  /** An exception in its turn: of this channel, or of the connection where its code says so. */
+  /**
+   * Raises an AMQP exception. The reply code decides whether it closes the channel or the whole
+   * connection.
+   */
   fail(refusal: AmqpRefusal, method: MethodName): void;
-  /** channel.close of the client, in its turn: answered once what is settled is stored. */
+  /** Handles the client's channel.close, and replies once all acknowledgements are stored. */
   leave(): Promise<void>;
 }

@@ -11,7 +11,7 @@ import { asDelivered } from "./deliveries.ts";
 import type { OpenChannel } from "./link.ts";
 import type { Publishes } from "./publishes.ts";
 
-/** Random bytes of a consumer tag we make. */
+/** The number of random bytes in a consumer tag that the broker generates. */
 const GENERATED_TAG_BYTES = 16;
 
 type Plain =
@@ -21,11 +21,12 @@ type Plain =
   | "confirm.select";
 
 /**
- * Methods of a channel other than basic.publish, each in its turn. A reply leaves only after what the
- * channel settled before is stored; an exception replaces it, also where none was asked for.
+ * Handles all channel methods except basic.publish, in order. A reply is sent only after the
+ * channel's earlier acknowledgements are stored. If a method fails, an exception is sent instead,
+ * even with `no-wait`.
  */
 export class ChannelMethods {
-  /** The queue an empty name means. */
+  /** The queue that was declared last on this channel. An empty queue name refers to it. */
   #lastQueue = "";
 
   constructor(private readonly channel: OpenChannel, private readonly publishes: Publishes) {}
@@ -48,7 +49,7 @@ export class ChannelMethods {
           if (!method.noWait) channel.write("basic.cancel-ok", { consumerTag: method.consumerTag });
         });
       case "basic.cancel-ok":
-        // The answer of clients that answer our basic.cancel though it asks for none.
+        // Some clients reply to the broker's basic.cancel, although it has `no-wait` set.
         return;
       case "basic.qos":
         return this.#qos(method);
@@ -99,7 +100,7 @@ export class ChannelMethods {
     this.channel.fail(refusal, method);
   }
 
-  /** Answers a method whose reply says nothing but that it was done. */
+  /** Sends the plain `-ok` reply of a method, or the exception if the method was refused. */
   #ok(
     method: { method: Plain; noWait?: boolean },
     outcome: Promise<AmqpRefusal | undefined> | AmqpRefusal | undefined,
@@ -109,7 +110,10 @@ export class ChannelMethods {
     });
   }
 
-  /** Writes a reply, or the exception in its place, once what was settled before is stored. */
+  /**
+   * Writes a reply once the earlier acknowledgements are stored. If storing fails, it raises an
+   * exception instead.
+   */
   #reply(method: { method: MethodName }, write: () => void | Promise<void>): void | Promise<void> {
     const settled = this.channel.settledStored;
     if (settled === undefined) return this.#write(write);
@@ -134,7 +138,10 @@ export class ChannelMethods {
     else await this.#reply(method, () => write(result));
   }
 
-  /** The queue a method means, or that there is none. */
+  /**
+   * Resolves an empty queue name to the queue that was declared last. Returns a refusal if there is
+   * none.
+   */
   #queueName(queue: string): string | AmqpRefusal {
     if (queue !== "") return queue;
     if (this.#lastQueue !== "") return this.#lastQueue;
@@ -186,7 +193,10 @@ export class ChannelMethods {
     return sourceFor(this.channel.link.host, name, this.channel.link);
   }
 
-  /** Decided in the turn of the reply, so that nobody comes between the checks and the consumer. */
+  /**
+   * Handles basic.consume. The checks and the reply happen in one event-loop turn, so no other
+   * consumer can join in between.
+   */
   #consume(method: MethodOf<"basic.consume">): void | Promise<void> {
     return this.#reply(method, () => {
       const refusal = this.channel.canDeliver ? this.#addConsumer(method) : undefined;
@@ -229,7 +239,10 @@ export class ChannelMethods {
     return this.publishes.replyQueue = this.channel.link.host.addReplyQueue();
   }
 
-  /** Why a consumer of it would not be alone, or leave another alone. */
+  /**
+   * Returns a refusal if the queue has an exclusive consumer, or if an exclusive consumer would
+   * join other consumers.
+   */
   #exclusion(source: ConsumerSource, exclusive: boolean): AmqpRefusal | undefined {
     if (!source.heldExclusively && !(exclusive && source.consumerCount > 0)) return undefined;
     return refuse(
@@ -242,7 +255,7 @@ export class ChannelMethods {
   #get(method: MethodOf<"basic.get">): void | Promise<void> {
     const { canDeliver, link: { outbound } } = this.channel;
     if (!canDeliver) return;
-    // Who asks for more than it reads waits, as its consumers would.
+    // A client that does not read its replies gets backpressure, as its consumers would.
     const room = outbound.untilRoom();
     if (room !== undefined) return room.then(() => this.#get(method));
     return this.#reply(method, () => this.#take(method));
@@ -322,7 +335,7 @@ export class ChannelMethods {
       if (method.noWait) return;
       channel.write("queue.declare-ok", { queue: name, messageCount, consumerCount });
     });
-    // Declared while its connection went away: nobody is left to whom it could belong.
+    // The connection closed during the declaration, so the exclusive queue has no owner.
     if (method.exclusive && !link.open) link.host.removeQueuesOf(link);
   }
 

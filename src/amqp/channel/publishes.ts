@@ -10,9 +10,12 @@ import type { OpenChannel } from "./link.ts";
 import type { ChannelSteps, PublishStep } from "./steps.ts";
 import { Transaction } from "./transaction.ts";
 
-/** What one channel publishes, and how it is answered: not at all, by confirms, or at a commit. */
+/**
+ * Handles the publishes of one channel in all three modes: plain, with publisher confirms, and
+ * transactional.
+ */
 export class Publishes implements AmqpPublisher {
-  /** Where its direct replies wait for the socket. */
+  /** The queue that buffers this channel's direct replies until the socket takes them. */
   replyQueue: AmqpQueue | undefined;
   transaction: Transaction | undefined;
   #committing = false;
@@ -33,7 +36,7 @@ export class Publishes implements AmqpPublisher {
     return this.replyQueue?.deleted ? undefined : this.replyQueue?.name;
   }
 
-  /** From now on completed publishes are counted and confirmed; idempotent. */
+  /** Turns on publisher confirms. Calling it again has no effect. */
   selectConfirms(): AmqpRefusal | undefined {
     const { channel } = this;
     if (this.transaction) {
@@ -61,7 +64,7 @@ export class Publishes implements AmqpPublisher {
     this.#confirms?.flush();
   }
 
-  /** A content was read whole. */
+  /** Starts or queues a publish whose content has been read completely. */
   add(content: PublishContent): void {
     this.channel.link.host.counters.published++;
     const step = new Publish(content, this);
@@ -75,10 +78,14 @@ export class Publishes implements AmqpPublisher {
     this.steps.addStarted(step);
   }
 
-  /** Routes a publish in its turn, or says why not; undefined when there is nothing to wait for. */
+  /**
+   * Checks and routes a publish. Returns its publication, a refusal, or undefined if there is
+   * nothing to wait for.
+   */
   start({ message, notes, publish }: PublishContent): Publication | AmqpRefusal | undefined {
     const { channel, transaction } = this;
-    // A connection that is lost has published what it sent whole; a failed channel has not.
+    // A failed channel publishes nothing more. A lost connection still publishes the messages that
+    // arrived completely.
     if (channel.failed) return undefined;
     const { publishing } = channel.link;
     const accepted = publishing.accept(message, notes, this);
@@ -97,7 +104,10 @@ export class Publishes implements AmqpPublisher {
     return publication;
   }
 
-  /** In publish order: into the queues, then the return, then the confirm. */
+  /**
+   * Completes a publish: enqueues its copies, sends basic.return if needed, and then sends the
+   * confirm. It is called in publish order.
+   */
   finish(publication: Publication, mandatory: boolean): void {
     const { channel } = this;
     const { outcome, full, notes } = publication;
@@ -115,14 +125,18 @@ export class Publishes implements AmqpPublisher {
     } else if (outcome !== "stored" && !(outcome instanceof StorageFailure)) {
       counters.skippedToMqtt.add("refused");
     } else if (refusal !== undefined) {
-      // Without confirms an exception is the only way to say that a message to be kept was not.
+      // Without confirms, only an exception can tell the client that a durable message was not
+      // stored.
       const wasToBeKept = outcome !== "stored" ||
         full !== undefined && full.bound !== "x-max-length" && full.queue.stores(notes.persistent);
       if (wasToBeKept) channel.fail(refusal, "basic.publish");
     }
   }
 
-  /** What MQTT's rules refused is kept there, with its topic. */
+  /**
+   * Records a refused publish in the list of recent refusals. The MQTT side has already recorded
+   * the ones that its rules refused.
+   */
   #trace({ outcome, message }: Publication, refusal: AmqpRefusal): void {
     const { link } = this.channel;
     if (outcome === "stored" || outcome instanceof StorageFailure) {
@@ -149,7 +163,7 @@ export class Publishes implements AmqpPublisher {
     return refuse(denied ? Reply.AccessRefused : Reply.PreconditionFailed, outcome.reason);
   }
 
-  /** tx.commit. A publish that would get a nack fails all of it. */
+  /** Handles tx.commit. If any publish would get a nack, the whole transaction fails. */
   async commit(transaction: Transaction): Promise<AmqpRefusal | undefined> {
     const { publishing } = this.channel.link;
     const { publishes } = transaction;
@@ -173,7 +187,10 @@ export class Publishes implements AmqpPublisher {
     return refusal;
   }
 
-  /** The channel ends. A commit under way ends its transaction itself. */
+  /**
+   * Rolls back the open transaction when the channel closes. A commit in progress ends its
+   * transaction itself.
+   */
   end(): void {
     if (!this.#committing) this.transaction?.end(false);
   }
@@ -191,7 +208,7 @@ function routingRefusal({ full, onlySuspended, denied }: Publication): AmqpRefus
     refuse(Reply.PreconditionFailed, `queue '${full.queue.name}' is full, by ${full.bound}`);
 }
 
-/** One publish of a channel, from its last byte to its confirm. */
+/** One publish of a channel, from the arrival of its last byte until its confirm. */
 class Publish implements PublishStep {
   readonly kind = "publish";
   #started = false;
@@ -206,7 +223,7 @@ class Publish implements PublishStep {
       (this.#publication === undefined || this.#publication.outcome !== undefined);
   }
 
-  /** It is read and not settled: it counts against what the connection may have waiting. */
+  /** Counts the publish against the connection's limit of unfinished work. */
   waits(): void {
     this.#waits = true;
     this.publishes.channel.link.waits(1, this.content.message.content.length);

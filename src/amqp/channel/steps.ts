@@ -1,27 +1,36 @@
 import { Fifo } from "../../platform/fifo.ts";
 
-/** A publish of a channel: begun as soon as only publishes are before it, ended in its turn. */
+/**
+ * A publish in a channel's work queue. It starts as soon as only publishes are ahead of it, and it
+ * finishes in order.
+ */
 export interface PublishStep {
   readonly kind: "publish";
-  /** Its outcome is known; `ChannelSteps.proceed` is called when that changes. */
+  /**
+   * True once the outcome of the publish is known. `ChannelSteps.proceed` is called when this
+   * changes.
+   */
   readonly ready: boolean;
   start(): void;
   finish(): void;
 }
 
-/** Anything else: done when everything before it is. A promise keeps what comes behind it waiting. */
+/**
+ * A method other than a publish. It runs when all earlier steps have finished. If it returns a
+ * promise, later steps wait for that promise.
+ */
 export interface MethodStep {
   readonly kind: "method";
   run(): void | Promise<void>;
 }
 
 /**
- * The work of one channel in its order: a publish waits for its store while the next one is
- * read and begun, and a method waits for the publishes before it.
+ * Runs the work of one channel in order. While a publish waits for storage, the next publish is
+ * read and started. Any other method waits for the publishes ahead of it.
  *
  * ```
  * publish publish publish  method  publish ...
- * '-- begun: #started --'  '- waits for them; what is behind it is not begun
+ * '- started: #started -'  '- waits for them; later steps do not start
  * ```
  */
 export class ChannelSteps {
@@ -31,19 +40,19 @@ export class ChannelSteps {
   #proceeding = false;
   #failed = false;
 
-  /** @param failed hears of a step that threw; what is behind it does not run */
+  /** @param failed is called if a step throws. Later steps do not run. */
   constructor(private readonly failed: (error: unknown) => void) {}
 
   get length(): number {
     return this.#waiting.length + (this.#running ? 1 : 0);
   }
 
-  /** Nothing waits: what comes may be done without being added. */
+  /** True if no step is waiting, so that new work can run directly without being queued. */
   get idle(): boolean {
     return this.#waiting.length === 0 && !this.#running;
   }
 
-  /** Adds a publish that was begun already, while `idle`. */
+  /** Adds a publish that the caller has already started while the queue was `idle`. */
   addStarted(step: PublishStep): void {
     this.#waiting.push(step);
     this.#started++;
@@ -54,7 +63,7 @@ export class ChannelSteps {
     this.proceed();
   }
 
-  /** Begins and ends what can be. */
+  /** Starts and finishes as many steps as possible. */
   proceed(): void {
     if (this.#proceeding || this.#running || this.#failed) return;
     this.#proceeding = true;

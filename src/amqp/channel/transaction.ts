@@ -6,16 +6,22 @@ import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import type { PartialBytes } from "./content.ts";
 import type { Deliveries, Settlement } from "./deliveries.ts";
 
-/** What a publish that waits for its commit takes beside its content, about. */
+/** The estimated memory overhead of an uncommitted publish, in bytes. */
 const PUBLISH_BYTES = 512;
 
-/** What a channel in `tx` mode has published and settled since its last commit or rollback. */
+/**
+ * Holds the publishes, acknowledgements and rejections of a channel in `tx` mode since its last
+ * commit or rollback.
+ */
 export class Transaction {
   publishes: { readonly accepted: AcceptedPublish; readonly mandatory: boolean }[] = [];
   #verdicts: { readonly tags: readonly number[]; readonly verdict: Settlement }[] = [];
   #bytes = 0;
 
-  /** @param partial publishes count as unfinished contents of the connection until their commit */
+  /**
+   * @param partial the connection's budget for unfinished messages, which also covers uncommitted
+   *   publishes
+   */
   constructor(private readonly deliveries: Deliveries, private readonly partial: PartialBytes) {}
 
   publish(accepted: AcceptedPublish, mandatory: boolean): AmqpRefusal | undefined {
@@ -37,7 +43,10 @@ export class Transaction {
     if (tags.length > 0) this.#verdicts.push({ tags, verdict });
   }
 
-  /** The rows of what was acknowledged, which go in one transaction with the publishes. */
+  /**
+   * Returns the rows that delete the acknowledged messages. They are stored in one transaction with
+   * the publishes.
+   */
   drops(): AmqpDropRow[] {
     const tags = this.#verdicts.flatMap(({ tags, verdict }) => verdict === "ack" ? tags : []);
     return tags.map((tag) => this.deliveries.item(tag)).flatMap((item) =>
@@ -47,7 +56,10 @@ export class Transaction {
     );
   }
 
-  /** Carries the verdicts out, or forgets them. The next transaction begins. */
+  /**
+   * Applies the acknowledgements and rejections if `committed` is true, and discards them
+   * otherwise. A new transaction then begins.
+   */
   end(committed: boolean): void {
     for (const { tags, verdict } of this.#verdicts) {
       if (committed) this.deliveries.settle(tags, verdict);

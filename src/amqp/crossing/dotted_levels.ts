@@ -1,6 +1,6 @@
-/** How the key of a binding matches an MQTT topic that has dots within its levels. */
+/** Determines how a binding key matches an MQTT topic that has dots within its levels. */
 
-/** The most answers that are remembered. Devices repeat their topics. */
+/** The maximum number of cached results. The cache helps because devices repeat their topics. */
 const REMEMBERED = 8_192;
 
 export class DottedLevels {

@@ -29,10 +29,10 @@ import { amqpProperties } from "./properties.ts";
 
 const PERSISTENT_MODE = Uint8Array.of(PERSISTENT);
 
-/** What MQTT publishes is published to `amq.topic` too. What came from AMQP does not go back. */
+/** Copies MQTT publishes to `amq.topic`. Messages that came from AMQP are not copied back. */
 export class FromMqtt implements Copying {
   readonly #topics: Exchange;
-  /** By topic: what was published first to one is delivered first. */
+  /** Keeps the publishes of each topic in order on their way into the queues. */
   readonly #order = new InOrder<string>();
   readonly #leftOut = () => void this.host.counters.propertiesLeftOut++;
 
@@ -44,8 +44,8 @@ export class FromMqtt implements Copying {
   }
 
   /**
-   * A publish that is to be acknowledged is refused while a durable queue has no room for its copy, unless
-   * that queue may miss it.
+   * Refuses an MQTT publish that needs an acknowledgement while a durable queue is too full for its
+   * copy, unless that queue may miss the copy.
    */
   noRoom(publish: OfferedMessage, rights: Rights | undefined): Refusal | undefined {
     const { topic, payload, properties } = publish;
@@ -74,7 +74,10 @@ export class FromMqtt implements Copying {
     return undefined;
   }
 
-  /** The full queues of users who may only read the topic, if another destination takes the publish. */
+  /**
+   * Returns the full queues that may miss the publish because their users may only read the topic.
+   * Returns undefined unless another destination takes the publish.
+   */
   #fullReadersQueues(
     { topic, payload, retain }: Pick<OfferedMessage, "topic" | "payload" | "retain">,
     routing: Routing,
@@ -98,7 +101,7 @@ export class FromMqtt implements Copying {
     const cause = skipCause(topic);
     if (cause !== undefined) return void host.counters.skippedFromMqtt.add(cause);
     const routingKey = keyOf(topic);
-    // The answer to an AMQP request: its `reply_to` crossed as the Response Topic.
+    // This may answer an AMQP request, whose `reply_to` became the Response Topic.
     const answers = isServerNamed(routingKey) && host.addressed(routingKey) !== undefined;
     if (!answers && this.#topics.byKey(routingKey).length === 0) return undefined;
     const properties = amqpProperties(published, this.#leftOut);
@@ -117,7 +120,7 @@ export class FromMqtt implements Copying {
     const promised = qos > 0 && !answers && host.settings.whenFull === "refuse";
     const mayMiss = promised ? this.#fullReadersQueues(published, routing, queues) : undefined;
     for (const queue of queues) {
-      // `noRoom` was asked before anything was promised, and a promise is kept.
+      // `noRoom` has already accepted the publish, so the queue takes it even if it is full by now.
       if (promised && queue.stored && !mayMiss?.has(queue)) publication.enter(queue);
       else publication.offer(queue);
     }

@@ -1,4 +1,4 @@
-/** A `/` in an MQTT topic is a `.` in a routing key. */
+/** Converts between MQTT topics and AMQP routing keys. A `/` in a topic is a `.` in a key. */
 
 export function keyOf(topic: string): string {
   return topic.replaceAll("/", ".");
@@ -12,7 +12,10 @@ export function isTopic(text: string): boolean {
   return text !== "" && !/[+#\0]/.test(text);
 }
 
-/** The narrowest MQTT filter that covers a binding key. A `#` may stand anywhere in a key. */
+/**
+ * Returns the narrowest MQTT filter that covers a binding key. Unlike a filter, a key may have a
+ * `#` at any position.
+ */
 export function filterOf(bindingKey: string): string {
   const levels: string[] = [];
   for (const word of bindingKey.split(/[./]/)) {

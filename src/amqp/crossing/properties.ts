@@ -1,12 +1,12 @@
 /**
- * The properties of MQTT 5 and of AMQP as each other's:
+ * Converts message properties between MQTT 5 and AMQP:
  *
  * ```
  * Content Type      content_type       Correlation Data   correlation_id, or header x-correlation-id
  * Response Topic    reply_to           Message Expiry     expiration
  * User Properties   headers; a name that is repeated is an array
  * ```
- * `leftOut` hears of every one that the other protocol cannot carry.
+ * The callback `leftOut` is called for each property that the other protocol cannot carry.
  */
 import type { PublishRequest } from "../../broker/publishing/publish.ts";
 import type { Limits } from "../../config/configuration.ts";
@@ -25,18 +25,23 @@ import {
 import { encodeText, wholeText } from "../wire/text.ts";
 import { isTopic, keyOf, topicOf } from "./names.ts";
 
-/** Carries Correlation Data that is no short text, as with RabbitMQ. */
+/**
+ * The header for Correlation Data that is not a short UTF-8 string. RabbitMQ uses the same header.
+ */
 const CORRELATION_HEADER = "x-correlation-id";
 
-/** Headers that route, which no MQTT publisher may set. */
+/** The headers that affect routing. An MQTT publisher may not set them. */
 const ROUTING_HEADERS = ["CC", "BCC"];
 
 const LONGEST_MQTT_STRING = 65_535;
 
-/** MQTT clients may hang up on a string with one of these. */
+/** Characters that may make an MQTT client disconnect if they occur in a string. */
 const NOT_FOR_MQTT = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;
 
-/** @param more headers of the broker's own */
+/**
+ * Converts the properties of an MQTT message to AMQP properties.
+ * @param more further headers that the broker adds
+ */
 export function amqpProperties(
   { properties, headers }: Pick<Message, "properties" | "headers">,
   leftOut: () => void,
@@ -74,7 +79,7 @@ export function mqttProperties(
   limits: Limits,
   leftOut: () => void,
 ): PublishRequest["properties"] {
-  // The flags and a delivery mode, as most publishers send.
+  // Most publishers send only the property flags and a delivery mode.
   if (message.propertyBytes <= 3) return NO_PROPERTIES;
   const properties = propertiesOf(message);
   const text = (bytes: Uint8Array | undefined) => bytes && (mqttText(bytes) ?? void leftOut());
@@ -102,7 +107,10 @@ export function mqttProperties(
   };
 }
 
-/** The headers that can be written as text, as far as the limits of MQTT reach. */
+/**
+ * Converts the headers that have a text form to User Properties, up to the broker's MQTT header
+ * limits.
+ */
 function userProperties(headers: FieldTable, limits: Limits, leftOut: () => void): Headers {
   const pairs: [string, string][] = [];
   let room = limits.maxHeaderBytes;

@@ -10,12 +10,12 @@ import type { ResponseTopic } from "./response_topics.ts";
 type Sent = Pick<AcceptedPublish, "message" | "user">;
 
 /**
- * Decides whether a publish to the default exchange answers an MQTT request or is meant for a queue. Others
- * choose both names: a device its Response Topic, and any user the name of its queue. Neither may take what
- * is meant for the other.
+ * Decides whether a publish to the default exchange answers an MQTT request or is meant for a
+ * queue. A device chooses its Response Topic and a user chooses the name of its queue, so the two
+ * can collide. Neither may take messages that are meant for the other.
  */
 export class Replies {
-  /** The users who have sent a queue something that was no answer. */
+  /** For each queue, the users who have sent it a message that was not an answer to a request. */
   readonly #senders = new WeakMap<AmqpQueue, Set<string | null>>();
 
   constructor(private readonly host: VirtualHost, private readonly publisher: Publisher) {}

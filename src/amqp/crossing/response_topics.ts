@@ -6,20 +6,26 @@ import { hasProperty, propertiesOf } from "../wire/properties.ts";
 import { wholeText } from "../wire/text.ts";
 import { isTopic, keyOf, topicOf } from "./names.ts";
 
-/** One requester has at most this many Response Topics remembered, and all together twice as many. */
+/**
+ * The maximum number of Response Topics that are remembered for one requester. The total limit is
+ * twice this number.
+ */
 const REMEMBERED = 16_384;
 
 export interface RequestingUser {
-  /** The user, or the client id where there is no ACL file. */
+  /** The requester's user name, or its client id if there is no ACL file. */
   readonly name: string;
-  /** Whether it may read the Response Topic. Undefined for a job, which does not record its publisher. */
+  /**
+   * Whether the requester may read the Response Topic. It is undefined for a job or a restored
+   * message, which does not record its publisher.
+   */
   readonly reads: boolean | undefined;
 }
 
 export interface ResponseTopic {
   readonly topic: string;
   readonly requester: RequestingUser;
-  /** The AMQP users who were handed a message with it as `reply_to`. */
+  /** The AMQP users who have received a message with this topic as `reply_to`. */
   readonly receivers: Set<string | null>;
   /** The routing key of the request, if the topic was learned from a message that waited over a restart. */
   readonly restoredKey: string | undefined;
@@ -29,12 +35,13 @@ export interface ResponseTopic {
 const UNKNOWN_REQUESTER: RequestingUser = { name: "", reads: undefined };
 
 /**
- * The Response Topics of requests that crossed lately. A server written for RabbitMQ answers through the
- * default exchange with `reply_to` as the key, and this is how such a key is known to mean a topic. A device
- * may name any topic, so the key means it only to those who have seen the request.
+ * Remembers the Response Topics of recent MQTT requests that reached AMQP. A server written for
+ * RabbitMQ answers through the default exchange with `reply_to` as the key, and this class maps
+ * that key back to the topic. A device may name any topic, so the mapping applies only to users who
+ * have seen the request.
  */
 export class ResponseTopics {
-  /** By routing key, the oldest first. */
+  /** The Response Topics by routing key, oldest first. */
   readonly #byKey = new Map<string, ResponseTopic>();
   readonly #keysOf = new Map<string, Set<string>>();
   /** The key and the correlation id of the latest requests. */
@@ -61,7 +68,7 @@ export class ResponseTopics {
     const keys = this.#keysOf.get(kept.requester.name) ?? new Set<string>();
     this.#keysOf.set(kept.requester.name, keys.add(key));
     this.#byKey.set(key, kept);
-    // Whoever names very many topics pushes out its own.
+    // A requester that exceeds its limit evicts only its own topics.
     if (keys.size > REMEMBERED) this.#forget(oldest(keys));
     else if (this.#byKey.size > 2 * REMEMBERED) this.#forget(oldest(this.#byKey));
   }
@@ -89,7 +96,10 @@ export class ResponseTopics {
     this.#byKey.get(key)?.receivers.add(user);
   }
 
-  /** What a publish to the default exchange answers: a request that its user got, or whose correlation id it has. */
+  /**
+   * Returns the Response Topic that a publish to the default exchange answers. Its user must have
+   * received the request, or the message must have the request's correlation id.
+   */
   answeredBy(user: string | null, message: AmqpMessage): ResponseTopic | undefined {
     const { routingKey: key } = message;
     const named = this.#byKey.size === 0 ? undefined : this.#byKey.get(key);
@@ -105,8 +115,8 @@ export class ResponseTopics {
 }
 
 /**
- * Several topics have one key, such as `a/b` and `a.b`. The key stays with a requester who may read its
- * topic, and among equals with the topic that has fewer dots.
+ * Whether the known topic keeps its key. Several topics can have one key, such as `a/b` and `a.b`.
+ * A requester who may read its topic wins, and otherwise the topic with fewer dots wins.
  */
 function outranks(known: ResponseTopic, named: ResponseTopic): boolean {
   // A restored request ranks below a job, because it has lost the dots within the levels of its topic.

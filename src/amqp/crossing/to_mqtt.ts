@@ -15,8 +15,9 @@ import { mqttProperties } from "./properties.ts";
 import { Replies } from "./replies.ts";
 
 /**
- * What AMQP publishes into MQTT: publishes to `amq.topic`, and through the default exchange jobs for a
- * `queue` channel and answers to MQTT requests. The AMQP copies go along and share the outcome.
+ * Passes AMQP publishes on to MQTT. These are publishes to `amq.topic`, and the jobs and answers to
+ * MQTT requests that are sent through the default exchange. The copies for AMQP queues succeed or
+ * fail together with the MQTT publish.
  */
 export class ToMqtt implements Elsewhere {
   readonly #replies: Replies;
@@ -118,7 +119,7 @@ export class ToMqtt implements Elsewhere {
       takenOutsideAmqp(this.publisher, this.#topic({ message, user })!, "amqp");
   }
 
-  /** Undefined for a message that stays within AMQP. */
+  /** Returns the MQTT topic of a publish, or undefined if the message stays within AMQP. */
   #topic(publish: Pick<AcceptedPublish, "message" | "user">): string | undefined {
     const { exchange, routingKey } = publish.message;
     if (exchange === CROSSING_EXCHANGE && this.host.settings.crossing) return topicOf(routingKey);

@@ -1,4 +1,4 @@
-/** Binding and unbinding queues and exchanges, and why that is refused. */
+/** Checks and performs the binding and unbinding of queues and exchanges. */
 import { type Binding, DEFAULT_EXCHANGE, Exchange } from "../exchanges/exchange.ts";
 import { MATCH_MODES, matchMode } from "../exchanges/header_match.ts";
 import { type AmqpRefusal, isRefusal, notFound, type ObjectKind, refuse, Reply } from "../reply.ts";
@@ -9,7 +9,7 @@ import { type Asker, channelQueue, DEFAULT_IS_FIXED, locked, noRoom, store } fro
 
 export interface BindRequest {
   readonly source: string;
-  /** What the destination is. */
+  /** Whether the destination is a queue or an exchange. */
   readonly kind: ObjectKind;
   readonly destination: string;
   readonly routingKey: string;
@@ -29,10 +29,11 @@ export function bind(
     const refusal = host.permissions.toBind(binding) ?? matchRefusal(binding);
     if (refusal !== undefined || found?.boundBy === boundBy) return refusal;
     const failure = (found ? undefined : noRoom(host)) ?? await store(rowOf(host, "bind", binding));
-    // Either end may have gone while the binding was stored, and has taken the row with it.
+    // The source or destination may have been deleted during the write, which also deletes the row.
     if (failure !== undefined || destination.deleted || exchange.deleted) return failure;
     if (found === undefined) host.addBinding(binding);
-    // Whoever bound it last answers for it. The ACL file may have been replaced meanwhile.
+    // The binding belongs to the user who bound it last. The ACL file may have been reloaded during
+    // the write.
     const bound = found ?? binding;
     bound.boundBy = boundBy;
     reviewBinding(host, bound);
@@ -40,7 +41,9 @@ export function bind(
   });
 }
 
-/** What is gone already needs no unbinding. */
+/**
+ * Removes a binding. It also succeeds if the binding, its source or its destination does not exist.
+ */
 export function unbind(
   host: VirtualHost,
   request: BindRequest,
@@ -52,7 +55,7 @@ export function unbind(
     const refusal = host.permissions.toUnbind(like);
     const found = like.exchange.find(like);
     if (refusal !== undefined || found === undefined) return refusal;
-    // Everybody may take back a binding of its own, also one that it could not make again.
+    // A user may remove its own binding, even if it could not create that binding again.
     const denied = found.boundBy === asker.user ? undefined : host.permissions.toBind(like);
     if (denied !== undefined) return denied;
     const stored = rowOf(host, "unbind", found);
@@ -86,7 +89,10 @@ function matchRefusal({ exchange, args }: Binding): AmqpRefusal | undefined {
   );
 }
 
-/** A binding is stored where both of its ends are. */
+/**
+ * Returns the write that stores or deletes a binding. A binding is stored only if its source and
+ * its destination are.
+ */
 function rowOf(host: VirtualHost, change: "bind" | "unbind", of: Binding): StoredPart[] {
   const { exchange, destination: to, routingKey, boundBy } = of;
   if (!exchange.durable || !(to instanceof Exchange ? to.durable : to.stored)) return [];

@@ -1,4 +1,4 @@
-/** What declaring queues, exchanges and bindings has in common. */
+/** Checks and helpers that the declarations of queues, exchanges and bindings share. */
 import { StorageFailure } from "../../storage/contract.ts";
 import {
   type AmqpRefusal,
@@ -11,7 +11,10 @@ import {
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { type FieldTable, fieldText } from "../wire/table.ts";
 
-/** Who asks: a connection, which exclusive queues belong to, or an operator, whose user is null. */
+/**
+ * The sender of a request: a connection, which can own exclusive queues, or an operator, whose
+ * `user` is null.
+ */
 export interface Asker {
   readonly user: string | null;
 }
@@ -56,7 +59,10 @@ export function invalidArg(place: string, name: string, why: string): AmqpRefusa
 
 type Compared = readonly [name: string, received: unknown, current: unknown];
 
-/** Refuses a second declare at the first thing in which it differs. */
+/**
+ * Refuses a repeated declaration that differs from the existing object, and names the first
+ * difference.
+ */
 export function inequivalent(place: string, pairs: readonly Compared[]): AmqpRefusal | undefined {
   const [name, received, current] = pairs.find(([, a, b]) => a !== b) ?? [];
   if (name === undefined) return undefined;
@@ -88,7 +94,7 @@ export function noRoom(host: VirtualHost): AmqpRefusal | undefined {
   );
 }
 
-/** Durable changes are stored before they are answered. */
+/** Runs the writes of a durable change before its reply. Returns a refusal if the store fails. */
 export async function store(parts: readonly StoredPart[]): Promise<AmqpRefusal | undefined> {
   try {
     for (const part of parts) await part();

@@ -1,4 +1,4 @@
-/** exchange.declare and exchange.delete, and why they are refused. */
+/** Checks and performs exchange.declare and exchange.delete. */
 import {
   DEFAULT_EXCHANGE,
   Exchange,
@@ -41,7 +41,8 @@ export function declareExchange(
     }
     const args = canonicalTable(request.arguments);
     const reserved = reservedName("exchange", name);
-    // Clients declare the exchanges that are always there too, which changes nothing.
+    // Clients also declare the predeclared exchanges. That changes nothing, so it needs no
+    // permission.
     const denied = reserved ? undefined : host.permissions.to(user, "configure", "exchange", name);
     const refusal = denied ?? alternateRefusal(host, name, args, user);
     if (refusal !== undefined) return refusal;
@@ -66,7 +67,10 @@ export function declareExchange(
   });
 }
 
-/** An alternate exchange is written by the rights of a user. Whoever declares an abandoned one becomes that. */
+/**
+ * Makes `user` the owner of an exchange whose owner may no longer write to its alternate exchange.
+ * Messages go there with the owner's permissions.
+ */
 async function takeOver(host: VirtualHost, found: Exchange, user: string | null) {
   const { name, type, durable, autoDelete, internal, args, declaredBy, alternate } = found;
   if (declaredBy === user || !host.permissions.isAbandoned(declaredBy, alternate)) return undefined;

@@ -1,4 +1,4 @@
-/** queue.declare, queue.purge and queue.delete, and why they are refused. */
+/** Checks and performs queue.declare, queue.purge and queue.delete. */
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
 import { route } from "../exchanges/router.ts";
 import { GENERATED_PREFIX, REPLY_PREFIX } from "../permissions.ts";
@@ -30,15 +30,15 @@ import {
   store,
 } from "./common.ts";
 
-/** Random bytes of a name we make. */
+/** The number of random bytes in a queue name that the broker generates. */
 const GENERATED_NAME_BYTES = 16;
 
-/** What queue.declare-ok tells. */
+/** The values that queue.declare-ok reports. */
 export type DeclaredQueue = Pick<ConsumerSource, "name" | "messageCount" | "consumerCount">;
 
 type Declare = Omit<Arguments<"queue.declare">, "noWait">;
 
-/** What a `queue` channel has to be declared as. */
+/** The flags and arguments that a client must use to declare a `queue` channel. */
 const JOB_QUEUE = { exclusive: false, durable: true, autoDelete: false, args: EMPTY_TABLE };
 
 export function declareQueue(
@@ -91,7 +91,10 @@ function argumentRefusal(
     refuse(Reply.PreconditionFailed, `invalid property '${notOfQuorum[0]}' for ${place}`);
 }
 
-/** Who names a dead-letter exchange reads from the queue and writes there. */
+/**
+ * Checks the permissions for queue.declare. A dead-letter exchange also needs `read` on the queue
+ * and `write` on that exchange.
+ */
 function denied(host: VirtualHost, name: string, args: FieldTable, { user }: Asker) {
   const { permissions } = host;
   if (host.jobQueues.has(name)) return permissions.toCount(user, name);
@@ -102,7 +105,10 @@ function denied(host: VirtualHost, name: string, args: FieldTable, { user }: Ask
     permissions.toPassOn(user, exchange, key);
 }
 
-/** `x-queue-type: classic` is the same as no type. */
+/**
+ * Returns the arguments in canonical form. `x-queue-type: classic` is removed, because it is the
+ * default.
+ */
 function keptArguments(request: Declare): FieldTable {
   const args = new Map(request.arguments);
   if (textOf(args.get("x-queue-type")) === "classic") args.delete("x-queue-type");
@@ -124,7 +130,10 @@ async function create(host: VirtualHost, name: string, request: Declare, asker: 
   return undefined;
 }
 
-/** Dead letters go by the rights of their queue's user. Whoever declares an abandoned queue becomes that. */
+/**
+ * Makes `user` the owner of a queue whose owner may not publish its dead letters. Dead letters are
+ * routed with the owner's permissions.
+ */
 async function takeOver(host: VirtualHost, name: string, { user }: Asker) {
   const found = host.queues.get(name);
   if (found === undefined || found.declaredBy === user) return undefined;
@@ -166,7 +175,7 @@ function difference(host: VirtualHost, name: string, request: Declare, asker: As
   ]);
 }
 
-/** Answers how many messages were ready. */
+/** Deletes a queue and returns the number of messages that were ready. */
 export function deleteQueue(
   host: VirtualHost,
   { queue: name, ifUnused, ifEmpty }: Omit<Arguments<"queue.delete">, "noWait">,
@@ -191,7 +200,10 @@ export function deleteQueue(
   });
 }
 
-/** The rows are gone once `removals` has written them, for which the caller waits. */
+/**
+ * Purges a queue and returns the number of messages. The caller must wait until `removals` has
+ * deleted their rows.
+ */
 export function purgeQueue(
   host: VirtualHost,
   name: string,
@@ -204,7 +216,10 @@ export function purgeQueue(
   });
 }
 
-/** The source of a consume or a get. */
+/**
+ * Returns the queue for a basic.consume or basic.get, or a refusal if it is missing or the client
+ * may not read it.
+ */
 export function sourceFor(
   host: VirtualHost,
   name: string,

@@ -14,8 +14,8 @@ export function isExchangeType(type: string): type is ExchangeType {
 }
 
 /**
- * What an exchange remembers of where keys lead, since publishers repeat them: keys, and bindings under
- * all of them together, one for each key that leads nowhere.
+ * The size of an exchange's cache of routing results. Each cached key counts once for each of its
+ * bindings, and at least once.
  */
 const CACHED_PLACES = 16_384;
 
@@ -23,29 +23,35 @@ export interface ExchangeOptions {
   readonly type: ExchangeType;
   readonly durable: boolean;
   readonly autoDelete: boolean;
-  /** Only other exchanges and dead letters reach it. */
+  /**
+   * True if clients cannot publish to the exchange. Only other exchanges and dead letters reach it.
+   */
   readonly internal: boolean;
-  /** In canonical form, as all arguments here. */
+  /** The exchange's arguments, in canonical form. */
   readonly args: FieldTable;
-  /** The login; null where it is not known. */
+  /** The user who declared the exchange, or null if that is unknown. */
   readonly declaredBy: string | null;
 }
 
 export type BindingDestination = AmqpQueue | Exchange;
 
-/** Identified by its first four parts. */
+/** A binding. Its exchange, destination, routing key and arguments together identify it. */
 export interface Binding {
   readonly exchange: Exchange;
   readonly destination: BindingDestination;
   readonly routingKey: string;
   readonly args: FieldTable;
-  /** The login by whose rights it routes; null where that is not known. */
+  /** The user whose permissions apply to the binding, or null if that user is unknown. */
   boundBy: string | null;
-  /** That login has lost the right: it routes nothing until the right is back. */
+  /**
+   * True while the binding's user lacks the permission for it. A suspended binding routes nothing.
+   */
   suspended: boolean;
 }
 
-/** An exchange: which of its bindings take a message. `router.ts` follows them. */
+/**
+ * An exchange, which finds the bindings that match a message. `router.ts` follows those bindings.
+ */
 export class Exchange implements ExchangeOptions {
   readonly type: ExchangeType;
   readonly durable: boolean;
@@ -53,7 +59,7 @@ export class Exchange implements ExchangeOptions {
   readonly internal: boolean;
   readonly args: FieldTable;
   declaredBy: string | null;
-  /** Where a message goes that no binding takes. */
+  /** The name of the alternate exchange, which gets the messages that match no binding. */
   readonly alternate: string | undefined;
   deleted = false;
   readonly #bindings = new Map<string, Binding>();
@@ -61,7 +67,7 @@ export class Exchange implements ExchangeOptions {
   readonly #keys = new Map<string, Set<Binding>>();
   readonly #headers = new Map<Binding, (headers: ComparableHeaders) => boolean>();
   #routes = new Map<string, readonly Binding[]>();
-  /** Places taken in `#routes`. */
+  /** The current size of the cache `#routes`, counted as for `CACHED_PLACES`. */
   #cached = 0;
 
   constructor(readonly name: string, options: ExchangeOptions) {
@@ -78,7 +84,10 @@ export class Exchange implements ExchangeOptions {
     return this.#bindings.size;
   }
 
-  /** The binding of this exchange that is the same as `like`. */
+  /**
+   * Returns the existing binding that has the same destination, routing key and arguments as
+   * `like`.
+   */
   find(like: Binding): Binding | undefined {
     return this.#bindings.get(identity(like));
   }
@@ -87,7 +96,7 @@ export class Exchange implements ExchangeOptions {
     return this.#bindings.values();
   }
 
-  /** The caller found no such binding. */
+  /** Adds a binding. The caller must have checked that it does not exist yet. */
   bind(binding: Binding): void {
     const { routingKey } = binding;
     this.#bindings.set(identity(binding), binding);
@@ -109,16 +118,19 @@ export class Exchange implements ExchangeOptions {
     if (sameKey?.delete(binding) && sameKey.size === 0) this.#keys.delete(routingKey);
   }
 
-  /** Of a headers exchange. */
+  /** Returns the bindings of a headers exchange that match these headers. */
   byHeaders(headers: ComparableHeaders): readonly Binding[] {
     const bindings: Binding[] = [];
     for (const [binding, matches] of this.#headers) if (matches(headers)) bindings.push(binding);
     return bindings;
   }
 
-  /** Of any other exchange. The list is shared: it is not to be changed. */
+  /**
+   * Returns the bindings of a direct, fanout or topic exchange that match the key. The list is
+   * cached and must not be changed.
+   */
   byKey(routingKey: string): readonly Binding[] {
-    // Every key is the same to a fanout exchange.
+    // A fanout exchange ignores the routing key.
     const key = this.type === "fanout" ? "" : routingKey;
     let bindings = this.#routes.get(key);
     if (bindings === undefined) {
@@ -145,7 +157,7 @@ export class Exchange implements ExchangeOptions {
   }
 }
 
-/** A text that is equal for equal bindings of one exchange. */
+/** Returns a string that identifies a binding within its exchange. */
 function identity({ destination, routingKey, args }: Binding): string {
   return JSON.stringify([destination instanceof Exchange, destination.name, routingKey]) +
     (args.size === 0 ? "" : tableIdentity(args));

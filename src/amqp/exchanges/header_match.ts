@@ -1,4 +1,6 @@
-/** When the binding of a headers exchange takes a message. */
+/**
+ * The values of `x-match`, which decides how the binding of a headers exchange matches a message.
+ */
 import {
   canonicalTable,
   type FieldTable,
@@ -13,12 +15,12 @@ export function matchMode(args: FieldTable): string {
   return args.has("x-match") ? fieldText(args.get("x-match")) : "all";
 }
 
-/** A test of the headers that `comparable` has prepared. */
+/** Compiles a binding's arguments into a test for headers that `comparable` has prepared. */
 export function headerMatch(args: FieldTable): (headers: ComparableHeaders) => boolean {
   const mode = matchMode(args);
   const wanted = [...args]
     .filter(([name]) => name !== "x-match" && (mode.endsWith("-x") || !name.startsWith("x-")))
-    // A void value asks only that the header is there.
+    // A void value requires only that the header is present.
     .map(([name, value]) => ({ name, value: value.type === "V" ? undefined : valueOf(value) }));
   const quantifier = mode.startsWith("any") ? "some" : "every";
   return (headers) =>
@@ -33,7 +35,10 @@ export function comparable(headers: FieldTable): ComparableHeaders {
   return new Map([...headers].map(([name, value]) => [name, valueOf(value)]));
 }
 
-/** Numbers are equal by value whatever their type, and so are a string and the same bytes. */
+/**
+ * Normalizes a header value for comparison. Numbers compare by value whatever their type, and a
+ * string equals a byte array with the same bytes.
+ */
 function valueOf(field: FieldValue): string | bigint | number {
   if (field.type === "x") return valueOf({ type: "S", value: field.value });
   const value = field.type === "V" || field.type === "D" ? undefined : field.value;

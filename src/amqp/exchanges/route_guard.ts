@@ -6,11 +6,14 @@ import type { AmqpCounters, WithheldCause } from "../counters.ts";
 import type { AmqpPermissions } from "../permissions.ts";
 import type { Binding } from "./exchange.ts";
 
-/** Whoever gave a message its routing keys. For a dead letter that is the user who declared the queue. */
+/**
+ * The user who chose a message's routing keys. For a dead letter it is the user who declared the
+ * queue.
+ */
 export interface Author {
-  /** Null for an operator. */
+  /** The user name, or null for an operator. */
   readonly user: string | null;
-  /** Undefined for somebody whom the ACL file does not restrict. */
+  /** The user's rules, or undefined if the ACL file does not restrict this user. */
   readonly rules: ClientRules | undefined;
   /** The topic and the client id, if the message was published by MQTT. */
   readonly topic?: string;
@@ -73,7 +76,7 @@ export class RouteGuard {
       let user = owner;
       if (author.rules?.deniesKey(topic)) user = author.user;
       else if (!ownerRules?.deniesKey(topic)) {
-        // What MQTT accepted is within its publisher's grants.
+        // The MQTT side has already checked the publisher's grants.
         if (author.topic !== undefined || permissions.writesKey(author.user, key, empty)) continue;
         if (permissions.writesKey(owner, key, empty)) continue;
       }
@@ -129,7 +132,7 @@ export class RouteGuard {
       this.#ownsKey(topic, key, (level) => spelled[level], destination.name);
   }
 
-  /** The same for a destination that spells out the whole key. */
+  /** Applies the rule about dots to a destination that is addressed by the exact key. */
   passesByName(key: string, destination: string): boolean {
     const { topic } = this.author;
     return !topic?.includes(".") || this.#ownsKey(topic, key, EVERY_LEVEL, destination);
@@ -152,7 +155,7 @@ export class RouteGuard {
     return false;
   }
 
-  /** Counts and logs what was withheld. A route that was only tried out is not reported. */
+  /** Counts and logs the withheld copies. Do not call it for a trial routing. */
   report(host: Reporting): void {
     if (this.withheld === undefined) return;
     const { clientId, topic = this.origin?.topic } = this.author;

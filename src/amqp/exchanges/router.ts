@@ -7,10 +7,10 @@ import { type Binding, CROSSING_EXCHANGE, DEFAULT_EXCHANGE, Exchange } from "./e
 import { comparable, type ComparableHeaders } from "./header_match.ts";
 import type { RouteGuard } from "./route_guard.ts";
 
-/** What routing looks up. */
+/** The exchanges, queues and permissions that routing needs. */
 export interface Topology {
   readonly exchanges: ReadonlyMap<string, Exchange>;
-  /** The queue that the default exchange has under this key. */
+  /** Returns the queue that the default exchange routes this key to. */
   addressed(key: string): AmqpQueue | undefined;
   readonly permissions: Pick<AmqpPermissions, "passesOn">;
 }
@@ -24,13 +24,14 @@ export class RouteTrace {
 const NO_QUEUES: readonly AmqpQueue[] = [];
 
 /**
- * The queues that a message enters, each once: through bindings, further exchanges and alternate
- * exchanges. Each exchange is asked once, so circles end by themselves.
+ * Returns the queues that a message reaches through bindings, further exchanges and alternate
+ * exchanges. Each queue is listed once. Each exchange is visited once, so cycles end.
  *
- * @param keys its routing key, and those of `CC` and `BCC`
+ * @param keys the routing key and the keys of `CC` and `BCC`
  * @param guard applies the rules about topics, and collects the copies that it withholds
- * @param follows picks the bindings to follow, in place of those that are not suspended. The caller then
- *   only asks where the message would go, and delivers nothing.
+ * @param follows selects the bindings to follow, instead of all that are not suspended. It is for
+ *   callers that only ask where the message would go.
+ * @param trace records whether a suspended binding or a forbidden alternate exchange was skipped
  */
 export function route(
   topology: Topology,
@@ -47,7 +48,7 @@ export function route(
   return queues.filter((queue) => staysPermitted(topology, queue, message, keys, guard));
 }
 
-/** The queues that a dead letter of `queue` enters. */
+/** Returns the queues that a dead letter of `queue` reaches. */
 export function routeDeadLetter(
   topology: Topology,
   queue: AmqpQueue,
@@ -112,8 +113,8 @@ function deadLettersKeepKeys({ policy }: AmqpQueue): boolean {
 }
 
 /**
- * A queue does not record who published a message. So a message under a key that its author is denied is
- * kept out of a queue whose dead letters would carry it to where that denial applies.
+ * Whether a message may enter the queue `first`. A queue does not record publishers, so it must not
+ * take a message whose dead letter would reach a key that the publisher is denied.
  */
 function staysPermitted(
   topology: Topology,
@@ -168,7 +169,7 @@ function walk(
   }
   const queues: AmqpQueue[] = [];
   const names = [message.exchange];
-  /** Says of each exchange that was reached whether the message came to it through `amq.topic`. */
+  /** Maps each exchange that was reached to whether the message came to it through `amq.topic`. */
   let asked: Map<string, boolean> | undefined;
   let headers: ComparableHeaders | undefined;
   const goOnTo = (name: string, from: string, owner: string | null) => {

@@ -1,18 +1,19 @@
 /**
- * Binding keys of a topic exchange: words between dots, `*` for exactly one word, `#` for none or
- * more, wherever they stand. An empty key has no words.
+ * A node in the tree of a topic exchange's binding keys. A key consists of words separated by dots.
+ * At any position, `*` matches exactly one word and `#` matches zero or more. An empty key has no
+ * words.
  *
- * A key is matched against all patterns at once by walking the set of nodes that the words so far can
- * have reached, so its cost is words times nodes and never branches.
+ * A routing key is matched against all patterns at once, by tracking the set of nodes that its
+ * words have reached. The cost is at most words times nodes, with no backtracking.
  */
 interface KeyNode<T> {
   readonly children: Map<string, KeyNode<T>>;
   one: KeyNode<T> | undefined;
   many: KeyNode<T> | undefined;
-  /** This node stands behind a `#`: any further word leaves it reached. */
+  /** True if the node follows a `#`, so that it also matches any further word. */
   readonly stays: boolean;
   readonly values: Map<T, number>;
-  /** The step in which it was reached last. */
+  /** The last matching step that reached this node. It prevents duplicates within a step. */
   reached: number;
 }
 
@@ -35,7 +36,7 @@ export class TopicKeys<T> {
   readonly #root = node<T>(false);
   #step = 0;
 
-  /** One more binding of `value` under `pattern`. */
+  /** Adds one binding of `value` under `pattern`. */
   add(pattern: string, value: T): void {
     let at = this.#root;
     for (const word of wordsOf(pattern)) {
@@ -51,7 +52,7 @@ export class TopicKeys<T> {
     at.values.set(value, (at.values.get(value) ?? 0) + 1);
   }
 
-  /** One binding less; nothing when there is none. */
+  /** Removes one binding of `value` under `pattern`, if there is one. */
   remove(pattern: string, value: T): void {
     const words = wordsOf(pattern);
     const path = [this.#root];
@@ -73,7 +74,10 @@ export class TopicKeys<T> {
     }
   }
 
-  /** Calls `found` for every value with a pattern that matches, maybe several times. */
+  /**
+   * Calls `found` for each value whose pattern matches `key`. A value may be reported more than
+   * once.
+   */
   match(key: string, found: (value: T) => void): void {
     let reached: KeyNode<T>[] = [];
     this.#step++;
@@ -93,7 +97,7 @@ export class TopicKeys<T> {
     for (const at of reached) for (const value of at.values.keys()) found(value);
   }
 
-  /** Adds a node, and those behind it that need no word. */
+  /** Adds a node to `reached`, together with the `#` nodes after it, which match zero words. */
   #reach(from: KeyNode<T>, reached: KeyNode<T>[]): void {
     for (let at: KeyNode<T> | undefined = from; at !== undefined; at = at.many) {
       if (at.reached === this.#step) return;

@@ -1,4 +1,4 @@
-/** Tables and properties as the JSON of RabbitMQ's management API, and back. */
+/** Converts AMQP tables and properties to and from the JSON of RabbitMQ's management API. */
 import { Buffer } from "node:buffer";
 import { utf8Length } from "../../storage/record.ts";
 import type { AmqpMessage } from "../message.ts";
@@ -20,17 +20,19 @@ import { encodeText, wholeText } from "../wire/text.ts";
 
 export type Json = Record<string, unknown>;
 
-/** Ends a request with this status; the message is its `reason`. */
+/**
+ * Ends an API request with an HTTP status. The error message becomes the `reason` of the response.
+ */
 export class ApiError extends Error {
   constructor(readonly status: number, reason: string) {
     super(reason);
   }
 }
 
-/** Well within what the wire takes. */
+/** The nesting limit for JSON input. It is well below the limit of the AMQP table codec. */
 const DEEPEST_NESTING = 32;
 
-/** The properties that are numbers, with their bytes. */
+/** The numeric message properties, with their sizes in bytes. */
 const NUMBERS: Readonly<Record<string, number>> = { delivery_mode: 1, priority: 1, timestamp: 8 };
 
 export function tableJson(table: FieldTable): Json {
@@ -62,7 +64,11 @@ export function propertiesJson(message: AmqpMessage): Json {
   );
 }
 
-/** Erlang writes an empty object as an empty list, and tools send that back. @throws ApiError */
+/**
+ * Returns the entries of a JSON object. It also accepts an empty list, because Erlang writes empty
+ * objects that way and tools send them back.
+ * @throws ApiError
+ */
 function entriesOf(value: unknown): [string, unknown][] {
   if (typeof (value ??= {}) === "object" && !(Array.isArray(value) && value.length > 0)) {
     return Object.entries(value!);
@@ -70,7 +76,10 @@ function entriesOf(value: unknown): [string, unknown][] {
   throw new ApiError(400, "arguments, properties and headers are JSON objects");
 }
 
-/** @throws ApiError, as do the readers below */
+/**
+ * Converts a JSON object to an AMQP field table.
+ * @throws ApiError for invalid input, as do the other `...From` functions
+ */
 export function tableFrom(value: unknown, depth = 0): FieldTable {
   return new Map(
     entriesOf(value).map(([name, each]) => [shortFrom(name, "a name"), fieldFrom(each, depth)]),
@@ -101,7 +110,10 @@ export function shortFrom(value: unknown, what: string): string {
   throw new ApiError(400, `${what} is not a text of up to ${LONGEST_SHORT_STRING} bytes`);
 }
 
-/** `rabbitmqadmin` sends numbers and flags as texts. */
+/**
+ * Reads a whole number. It also accepts a string, because `rabbitmqadmin` sends numbers and flags
+ * as strings.
+ */
 export function countFrom(value: unknown, what: string, most = Number.MAX_SAFE_INTEGER): number {
   const plain = typeof value === "string" || typeof value === "number";
   if (plain && /^\d+$/.test(`${value}`) && +value <= most) return +value;
@@ -113,7 +125,7 @@ export function flagFrom(value: unknown, what: string): boolean {
     "true";
 }
 
-/** The first word is the default. */
+/** Reads a value that must be one of `words`. The first word is the default. */
 export function wordFrom(value: unknown, what: string, words: readonly string[]): string {
   const word = words.find((each) => each === (value ?? words[0]));
   if (word === undefined) throw new ApiError(400, `${what} is not one of ${words.join(", ")}`);

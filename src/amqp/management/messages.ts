@@ -1,4 +1,4 @@
-/** Looking at, taking and publishing messages through the management API. */
+/** Reads, removes and publishes messages for the management API. */
 import { Buffer } from "node:buffer";
 import { StorageFailure } from "../../storage/contract.ts";
 import { asDelivered } from "../channel/deliveries.ts";
@@ -20,20 +20,29 @@ import {
   wordFrom,
 } from "./json.ts";
 
-/** One answer ends at so many messages, or behind the one that passes so many bytes. */
+/**
+ * The limits of one response. It ends at this many messages, or after the message that exceeds the
+ * byte limit.
+ */
 const MOST_MESSAGES = 10_000;
 const MOST_BYTES = 16 * 1024 * 1024;
 
-/** Properties go to a consumer in one frame. */
+/** The size limit for message properties, which must reach a consumer in one frame. */
 const LARGEST_PROPERTIES = 64 * 1024;
 
 const LOOKING = ["ack_requeue_true", "reject_requeue_true"];
 const TAKING = ["ack_requeue_false", "reject_requeue_false"];
 
-/** An operator is asked for no right of the ACL file, and has no AMQP name. */
+/**
+ * The publisher identity of an operator. The ACL file does not apply to it, and it has no AMQP user
+ * name.
+ */
 export const OPERATOR = { user: null, claimedUser: "", replyAddress: undefined };
 
-/** @throws ApiError for a refusal */
+/**
+ * Returns the outcome of an operation that succeeded.
+ * @throws ApiError if the outcome is a refusal
+ */
 export function granted<T>(outcome: T | AmqpRefusal): T {
   if (!isRefusal(outcome)) return outcome;
   const { code, detail } = outcome;
@@ -45,7 +54,10 @@ export function takesMessages({ ackmode }: Json): boolean {
   return TAKING.some((mode) => mode === ackmode);
 }
 
-/** The first messages of a queue. Looking changes nothing, not even `redelivered`. */
+/**
+ * Returns the first messages of a queue. The requeue modes change nothing, not even the
+ * `redelivered` flag.
+ */
 export async function getMessages(
   host: VirtualHost,
   queue: AmqpQueue,
@@ -88,7 +100,10 @@ async function* taken(queue: AmqpQueue, count: number): AsyncIterable<QueueItem>
   }
 }
 
-/** Answers whether it was routed, once it is stored as a confirm would say. */
+/**
+ * Publishes a message and waits until it is stored, as for a publisher confirm. Returns whether it
+ * was routed.
+ */
 export async function publishMessage(
   { publishing, maxMessageSize }: {
     readonly publishing: Publishing;

@@ -1,4 +1,4 @@
-/** The ready messages of a queue in an operator's hands: looked through, deleted, sent back. */
+/** Lets an operator list, delete and retry the ready messages of a queue. */
 import { Pace } from "../../platform/pace.ts";
 import { REMOVED } from "../../storage/amqp.ts";
 import type { AmqpMessage } from "../message.ts";
@@ -17,7 +17,7 @@ export interface FoundMessage {
   readonly message: AmqpMessage;
 }
 
-/** The latest death of a dead letter; undefined for any other message. */
+/** Returns the newest `x-death` entry of a dead letter, or undefined for any other message. */
 export function deathOf(message: AmqpMessage) {
   const deaths = headersOf(message).get("x-death");
   const latest = deaths?.type === "A" ? deaths.value[0] : undefined;
@@ -34,12 +34,17 @@ export function deathOf(message: AmqpMessage) {
   };
 }
 
-/** Any publisher can write the header, and a delivery has room for 255 bytes. */
+/**
+ * Returns `text` only if it fits the 255 bytes of a short string. Any publisher can write an
+ * `x-death` header.
+ */
 function short(text: string | undefined): string | undefined {
   return new TextEncoder().encode(text).length <= 255 ? text : undefined;
 }
 
-/** One ready entry by its number, or the first `most`. */
+/**
+ * Returns the ready entry with the sequence number `only`, or else the first `most` ready entries.
+ */
 export function entriesOf(queue: AmqpQueue, only?: number, most = Infinity): QueueEntry[] {
   const ready = Iterator.from(queue.ready);
   return [
@@ -47,7 +52,10 @@ export function entriesOf(queue: AmqpQueue, only?: number, most = Infinity): Que
   ];
 }
 
-/** Reads the messages of entries, and leaves the queue as it is. @throws StorageFailure */
+/**
+ * Reads the messages of `entries` in batches without changing the queue.
+ * @throws StorageFailure
+ */
 export async function* batchesOf(
   host: VirtualHost,
   queue: AmqpQueue,
@@ -72,8 +80,9 @@ export async function* batchesOf(
 }
 
 /**
- * Moves dead letters back into the queue that each died in, and into no other that its exchange leads to.
- * Answers why some stay. @throws StorageFailure
+ * Moves each dead letter directly back to the queue that it came from, bypassing exchanges. If some
+ * cannot be moved, returns the first reason.
+ * @throws StorageFailure
  */
 export async function sendBack(
   host: VirtualHost,
@@ -118,7 +127,7 @@ function placeBack(
   return publication;
 }
 
-/** The copies and the removals are one transaction. */
+/** Stores the new copies and deletes the originals in one transaction. */
 async function move(
   host: VirtualHost,
   queue: AmqpQueue,
@@ -140,7 +149,10 @@ async function move(
   }
 }
 
-/** Deletes one ready message or all; answers how many once that is stored. @throws StorageFailure */
+/**
+ * Deletes one ready message or all of them, and returns the count once the deletion is stored.
+ * @throws StorageFailure
+ */
 export async function purge(host: VirtualHost, queue: AmqpQueue, only?: number): Promise<number> {
   const count = only === undefined
     ? queue.purge()

@@ -1,4 +1,6 @@
-/** The part of RabbitMQ's management API that this broker has. HTTP is the operations listener's. */
+/**
+ * Implements a subset of RabbitMQ's management API. The operations listener handles HTTP itself.
+ */
 import { StorageFailure } from "../../storage/contract.ts";
 import type { Amqp } from "../amqp.ts";
 import { bind, type BindRequest, unbind } from "../declaring/bindings.ts";
@@ -26,7 +28,7 @@ interface ApiResponse {
   readonly rows?: Iterable<Json>;
 }
 
-/** By method and path. */
+/** The request handlers, keyed by HTTP method and path. */
 type Handlers = Record<string, (call: Call) => ApiResponse | Promise<ApiResponse>>;
 
 const CREATED = { status: 201 };
@@ -81,7 +83,7 @@ function found<T>(object: T | undefined): T {
   return object;
 }
 
-/** A list, with the virtual host in its path and without. */
+/** Creates the two routes for a list: one with the virtual host in its path and one without. */
 function listed(name: string, rows: () => Iterable<Json>): Handlers {
   const handler = () => ({ rows: rows() });
   return { [`GET ${name}`]: handler, [`GET ${name}/{vhost}`]: handler };
@@ -119,7 +121,7 @@ function brokerRoutes(host: VirtualHost, views: Views): Handlers {
   };
 }
 
-/** What declaring a queue and an exchange have in common. */
+/** Reads the fields that the declarations of queues and exchanges have in common. */
 function declared(body: Json) {
   return {
     passive: false,

@@ -1,4 +1,7 @@
-/** What the management API shows. A figure that this broker does not measure is absent. */
+/**
+ * The default exchange as the management API shows it. The views below omit values that this broker
+ * does not measure.
+ */
 import { createHash } from "node:crypto";
 import { VERSION } from "../../version.ts";
 import { RABBITMQ_VERSION } from "../connection/tuning.ts";
@@ -101,7 +104,7 @@ export class Views {
     };
   }
 
-  /** Every binding, those of the default exchange first. */
+  /** Yields all bindings, beginning with the implicit bindings of the default exchange. */
   *bindings(): Generator<Json> {
     for (const destination of this.host.sources()) {
       yield this.#binding({
@@ -156,7 +159,10 @@ export class Views {
   }
 }
 
-/** What tells the bindings between the same two ends apart in a path. */
+/**
+ * Returns the key that identifies a binding in a URL among the bindings with the same source and
+ * destination.
+ */
 export function propertiesKey({ routingKey, args }: Pick<Binding, "routingKey" | "args">): string {
   const key = encodeURIComponent(routingKey).replaceAll("~", "%7E");
   if (args.size === 0) return key || "~";

@@ -20,12 +20,12 @@ import { Publication, type PublicationHost } from "./publication.ts";
 const LONGEST_RETRY_MS = 60_000;
 
 /**
- * Dead letters may fill a queue to twice the broker's bound. A work queue and its retry queue that
- * publishers have filled would otherwise wait for each other for ever.
+ * Dead letters may fill a queue to twice the broker's limit. Otherwise a full work queue and its
+ * full retry queue would wait for each other for ever.
  */
 const SLACK = 2;
 
-/** Letters moved in memory alone before the event loop is given a turn. */
+/** The number of dead letters that are moved in memory before yielding to the event loop. */
 const PER_TURN = 1_024;
 
 export interface DeadLetterHost extends PublicationHost, Topology {
@@ -41,8 +41,8 @@ interface PendingDeadLetter {
 }
 
 /**
- * Moves what has died in a queue to its dead-letter exchange. The copies and the removal are one
- * transaction, so that after a crash a stored message is in the one place or in the other.
+ * Moves dead letters from their queues to the dead-letter exchanges. The copies and the removal are
+ * one transaction, so after a crash a stored message is in exactly one of the two places.
  */
 export class DeadLetters {
   readonly #lines = new Map<AmqpQueue, DeadLetterBacklog>();
@@ -51,7 +51,8 @@ export class DeadLetters {
   constructor(private readonly host: DeadLetterHost) {}
 
   add(queue: AmqpQueue, entry: QueueEntry, reason: DeathReason): void {
-    // MQTT publishes still overflow queues during a stop. Those messages die again at the next start.
+    // MQTT publishes can still overflow queues during a stop. Those messages are dead-lettered at
+    // the next start.
     if (this.#stopped) return;
     let line = this.#lines.get(queue);
     if (line === undefined) {
@@ -63,36 +64,54 @@ export class DeadLetters {
     line.add({ entry, reason });
   }
 
-  /** What to wait for until every letter that clients have caused so far has had its try. */
+  /**
+   * Returns promises that resolve when all dead letters that clients have caused so far have had a
+   * routing attempt. Expired messages are not included.
+   */
   caused(): Promise<void>[] {
     return [...this.#lines.values()].flatMap((line) => line.tried(line.caused) ?? []);
   }
 
-  /** The same for every letter of one queue. */
+  /**
+   * Waits until all dead letters of one queue have had a routing attempt. Returns undefined if they
+   * already have.
+   */
   of(queue: AmqpQueue): Promise<void> | undefined {
     const line = this.#lines.get(queue);
     return line?.tried(line.added);
   }
 
-  /** Ends the moves under way. What has expired and was not moved expires again at the next start. */
+  /**
+   * Waits for the batches in progress and stops. Expired messages that were not moved expire again
+   * at the next start.
+   */
   async stop(): Promise<void> {
     this.#stopped = true;
     await Promise.all(this.#lines.values().map((line) => line.stop()));
   }
 }
 
-/** The dead letters of one queue, in the order of their deaths, one batch at a time. */
+/** Moves the dead letters of one queue in order, one batch at a time. */
 class DeadLetterBacklog {
   readonly #waiting = new Fifo<PendingDeadLetter>();
-  /** Letters that could not go. They keep their rows, and hold nobody up. */
+  /**
+   * The dead letters that could not be routed and wait for a retry. They keep their rows and do not
+   * block the others.
+   */
   #held: PendingDeadLetter[] = [];
   #retry: Timer | undefined;
-  /** Letters added, how many that were at the last one that did not expire, and how many were tried. */
+  /**
+   * `added` counts all dead letters, and `#tried` those that have had a routing attempt. `caused`
+   * is the value of `added` after the last one that a client caused.
+   */
   added = 0;
   caused = 0;
   #tried = 0;
   #batch: Promise<void> | undefined;
-  /** After a failure batches begin with one letter, since a full store may take a small one. */
+  /**
+   * The batch size limit. It restarts at 1 after a failure, because a full store may still accept a
+   * small write.
+   */
   #most = Infinity;
   #sinceTurn = 0;
   #stopped = false;
@@ -110,7 +129,10 @@ class DeadLetterBacklog {
     if (this.#batch === undefined) this.#proceed();
   }
 
-  /** Resolves once the first `mark` letters were tried; undefined when they were. */
+  /**
+   * Waits until `mark` dead letters have had a routing attempt. Returns undefined if they already
+   * have.
+   */
   tried(mark: number): Promise<void> | undefined {
     return this.#tried >= mark ? undefined : this.#batch?.then(() => this.tried(mark));
   }
@@ -125,7 +147,7 @@ class DeadLetterBacklog {
     this.#batch = undefined;
     if (this.#stopped) return;
     if (this.#waiting.length > 0) {
-      // Whatever dies in this turn goes in one batch.
+      // The pause collects all dead letters of this event-loop turn into one batch.
       this.#batch = this.#pause().then(() => this.#moveBatch()).then(() => this.#proceed());
     } else if (this.#held.length === 0) this.emptied();
     if (this.#held.length === 0) return;
@@ -178,7 +200,8 @@ class DeadLetterBacklog {
       if (!(error instanceof Unstorable)) {
         while (this.#waiting.length > 0) deadLetters.push(this.#waiting.shift()!);
       } else if (deadLetters.length > 1) {
-        // Smaller batches find the letter that is to blame, and only that one is held.
+        // Retry in smaller batches to find the message that cannot be stored. Only that one is held
+        // back.
         this.#waiting.unshift(deadLetters.splice(0));
       }
       this.#most = 1;
@@ -197,7 +220,10 @@ class DeadLetterBacklog {
     this.#held.push(deadLetter);
   }
 
-  /** Routes a letter and takes its places. False: it has to wait. */
+  /**
+   * Routes a dead letter and reserves space in its queues. Returns false if it has to wait for a
+   * retry.
+   */
   #post({ entry, reason }: PendingDeadLetter, publications: Publication[]): boolean {
     const { queue, host } = this;
     const now = host.clock.wall() / 1_000_000_000n;

@@ -1,4 +1,4 @@
-/** What a message looks like as a dead letter: RabbitMQ's `x-death` and `x-first-death-*` headers. */
+/** Builds dead letters with RabbitMQ's `x-death` and `x-first-death-*` headers. */
 import type { DeathReason } from "../counters.ts";
 import { type AmqpMessage, bodyOf } from "../message.ts";
 import type { QueuePolicy } from "../queues/arguments.ts";
@@ -18,16 +18,25 @@ import { furtherKeys } from "./further_keys.ts";
 export interface DeadLetter {
   readonly message: AmqpMessage;
   readonly keys: readonly string[];
-  /** Queues it has died in since a client last had a hand in it. Going there again would never end. */
+  /**
+   * The queues that have dead-lettered the message since a client last rejected it. Routing it to
+   * one of them would create an endless loop.
+   */
   readonly circle: readonly (string | undefined)[];
 }
 
-/** A queue whose dead letters go by their own keys keeps the `BCC` header, and hides it from consumers. */
+/**
+ * Whether a queue keeps the `BCC` header, hidden from consumers. It does if its dead letters keep
+ * their original routing keys.
+ */
 export function keepsBlindKeys(policy: QueuePolicy | undefined): boolean {
   return policy?.deadLetterExchange !== undefined && policy.deadLetterKey === undefined;
 }
 
-/** @param nowSeconds Unix time */
+/**
+ * Builds the dead letter for a message of the given queue.
+ * @param nowSeconds the current Unix time
+ */
 export function deadLetterOf(
   original: AmqpMessage,
   { name, policy }: Pick<AmqpQueue, "name" | "policy">,
@@ -74,7 +83,10 @@ export function deadLetterOf(
   };
 }
 
-/** The newest first. A death in the same queue for the same reason is counted instead of added. */
+/**
+ * Returns the `x-death` entries with `death` added, newest first. An entry with the same queue and
+ * reason has its count increased instead.
+ */
 function history(header: FieldValue | undefined, death: FieldTable): FieldTable[] {
   const before = header?.type === "A"
     ? header.value.flatMap((item) => item.type === "F" ? [item.value] : [])

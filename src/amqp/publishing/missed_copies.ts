@@ -1,4 +1,4 @@
-/** Finds the queues that may go without their copy of a message although a binding names them. */
+/** Finds the queues that may miss a message although a binding leads to them. */
 import { topicOf } from "../crossing/names.ts";
 import { type Binding, CROSSING_EXCHANGE } from "../exchanges/exchange.ts";
 import type { RouteGuard } from "../exchanges/route_guard.ts";
@@ -11,12 +11,15 @@ import type { AmqpQueue } from "../queues/queue.ts";
 export interface Routing {
   readonly message: AmqpMessage;
   readonly keys: readonly string[];
-  /** Set where the message came from MQTT. */
+  /** The topic of a message that came from MQTT. */
   readonly topic?: string;
   readonly guard: RouteGuard | undefined;
 }
 
-/** Answers where the message would go if exactly the bindings that `follows` accepts were active. */
+/**
+ * Returns the queues that the message would reach if exactly the bindings that `follows` accepts
+ * were active.
+ */
 function routeAlong(
   topology: Topology,
   { message, keys, guard }: Routing,
@@ -26,8 +29,8 @@ function routeAlong(
 }
 
 /**
- * The queues that are not among `routed` only because a binding on the way is suspended, or because the
- * user who named an alternate exchange has lost the right to it.
+ * Returns the queues that are missing from `routed` only because a binding is suspended or because
+ * a user has lost the permission for an alternate exchange.
  */
 export function behindSuspendedBindings(
   topology: Topology,

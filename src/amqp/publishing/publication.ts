@@ -14,15 +14,18 @@ import { withHeader } from "../wire/headers.ts";
 import type { PropertyNotes } from "../wire/properties.ts";
 import { keepsBlindKeys } from "./death.ts";
 
-/** Bytes of a row beside its message, for the provider's bound on what waits. */
+/**
+ * The estimated overhead of a row in bytes. It counts towards the provider's limit on pending
+ * writes.
+ */
 const ROW_BYTES = 64;
 
 const NO_ROWS: readonly AmqpCopyRow[] = [];
 
-/** What became of a publish: kept, not kept, or turned away by the rules of MQTT. */
+/** The outcome of a publish: it was stored, the store failed, or the MQTT side refused it. */
 export type PublishOutcome = "stored" | StorageFailure | MqttRefusal;
 
-/** A queue that had no room for a copy. */
+/** A queue that was too full for its copy, and the limit that it reached. */
 interface Full {
   readonly queue: AmqpQueue;
   readonly bound: Bound;
@@ -37,26 +40,33 @@ export interface PublicationHost {
 }
 
 /**
- * One message on its way into the queues it was routed to: stored first where it has to be, then ready
- * in memory, or nothing of it at all.
+ * One message on its way into the queues that it was routed to. Durable copies are stored first,
+ * and then all copies become ready in memory. If storing fails, no queue gets the message.
  */
 export class Publication implements PublishEntry, Copies, PublishCallback {
-  /** Without `BCC`. */
+  /** The message without its `BCC` header. */
   readonly message: AmqpMessage;
-  /** Empty when nothing has to be stored. */
+  /** The rows of the durable copies. The list is empty if nothing has to be stored. */
   rows = NO_ROWS;
   bytes = 0;
-  /** Undefined until it is known. */
+  /** The outcome of the publish, or undefined while it is pending. */
   outcome: PublishOutcome | undefined;
-  /** Runs once, in the turn in which the outcome is known. */
+  /** A callback that runs once, as soon as the outcome is known. */
   decided: (() => void) | undefined;
-  /** Where it is published into MQTT as well, which then decides the outcome. */
+  /**
+   * Publishes the message to MQTT, which then decides the outcome. It is undefined if the message
+   * stays within AMQP.
+   */
   handOver: (() => void) | undefined;
-  /** Somebody takes it who is no AMQP queue: a subscriber, a channel. */
+  /**
+   * True if a destination outside AMQP, such as a subscriber or a channel, receives the message.
+   */
   takenElsewhere = false;
-  /** Whom MQTT traces a refusal to. */
+  /** The user name under which the MQTT side records a refusal. */
   user = "";
-  /** Only a suspended binding would have routed it, so its publisher is to be refused. */
+  /**
+   * True if only a suspended binding would have routed the message. The publish is then refused.
+   */
   onlySuspended = false;
   /** Set when the ACL file withheld every copy. The publish is then refused. */
   denied: AmqpRefusal | undefined;
@@ -65,7 +75,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   readonly #entries: QueueEntry<AmqpQueue>[] = [];
   #written = false;
 
-  /** @param notes its `expiration` is valid */
+  /** @param notes the message's parsed properties, whose `expiration` must be valid */
   constructor(
     private readonly published: AmqpMessage,
     readonly notes: PropertyNotes,
@@ -82,22 +92,27 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     return this.host.provider;
   }
 
-  /** Whether it was addressed to anybody, even to a full queue that was skipped. */
+  /** Whether the message matched any destination, including a full queue that was skipped. */
   get routed(): boolean {
     return this.entered || this.takenElsewhere || this.#full !== undefined;
   }
 
-  /** Whether it has a place in some queue. */
+  /** Whether at least one queue has reserved space for the message. */
   get entered(): boolean {
     return this.#entries.length > 0;
   }
 
-  /** A queue that refuses it, one at a bound of the broker first. The others keep their copies. */
+  /**
+   * A full queue that refuses the message, preferably one at a broker limit. The other queues keep
+   * their copies.
+   */
   get full(): Full | undefined {
     return this.#full?.findLast(({ bound }) => bound !== "x-max-length") ?? this.#full?.[0];
   }
 
-  /** The full queues that `mayMiss` accepts go without their copy, and do not refuse the publish. */
+  /**
+   * Lets the full queues that `mayMiss` accepts miss the message instead of refusing the publish.
+   */
   skipFull(mayMiss: (queue: AmqpQueue) => boolean): void {
     this.#full = this.#full?.filter(({ queue }) => {
       if (!mayMiss(queue)) return true;
@@ -106,12 +121,15 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     });
   }
 
-  /** `queue` goes without its copy. That is counted by `enqueue`, so not for a publish that fails. */
+  /**
+   * Records that `queue` misses its copy. `enqueue` counts the miss, so a failed publish is not
+   * counted.
+   */
   miss(queue: AmqpQueue, cause: MissCause): void {
     (this.#missed ??= []).push({ queue, cause });
   }
 
-  /** Takes a place in `queue` if it has room. Before the publish is submitted. */
+  /** Reserves space in `queue` unless it is full. Call it before the publish is submitted. */
   offer(queue: AmqpQueue, slack?: number): void {
     const bound = queue.boundReached(bodyBytes(this.message), this.notes.persistent, slack);
     if (bound === undefined) return this.enter(queue);
@@ -122,7 +140,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     }
   }
 
-  /** Takes a place in `queue` whatever its bounds say. */
+  /** Reserves space in `queue` regardless of its limits. */
   enter(queue: AmqpQueue): void {
     const { notes, host } = this;
     const message = this.#messageIn(queue);
@@ -176,7 +194,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
 
   // ------------------------------------------------------------------------------ the outcome
 
-  /** Makes the copies ready; the caller keeps the order of publishes. */
+  /** Makes the copies ready for delivery. The caller must call it in publish order. */
   enqueue(): void {
     for (const entry of this.#entries) entry.source.enqueue(entry, this.#ttlIn(entry.source));
     if (this.#missed === undefined) return;
@@ -191,13 +209,16 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     }
   }
 
-  /** Nothing was published. What a provider has stored that could not know goes again. */
+  /** Cancels the copies of a failed publish, and deletes any rows that were already stored. */
   withdraw(): void {
     for (const entry of this.#entries) entry.source.withdraw(entry, this.#written);
   }
 }
 
-/** A bound that nobody declared is news to the operator. */
+/**
+ * Counts a copy that a full queue refused. It also logs a warning, unless the limit is the queue's
+ * own `x-max-length`.
+ */
 export function reportFull(host: PublicationHost, { name: queue }: AmqpQueue, bound: Bound): void {
   host.counters.queueFull++;
   if (bound === "x-max-length") return;

@@ -14,17 +14,20 @@ import { furtherKeys, MOST_FURTHER_KEYS } from "./further_keys.ts";
 import { behindSuspendedBindings, isReadersBoundedQueue } from "./missed_copies.ts";
 import { Publication } from "./publication.ts";
 
-/** Who publishes. */
+/** The identity of an AMQP publisher. */
 export interface AmqpPublisher {
-  /** The login whose rights are asked; null for an operator, who is asked none. */
+  /** The user whose permissions are checked. It is null for an operator, who needs none. */
   readonly user: string | null;
-  /** The name it gave, which is the login wherever the listener checks names. */
+  /** The name that the client gave. It equals `user` if the listener checks names. */
   readonly claimedUser: string;
-  /** Where direct replies reach it; undefined while it consumes none. */
+  /**
+   * The address for the publisher's direct replies. It is undefined while the publisher does not
+   * consume them.
+   */
   readonly replyAddress: string | undefined;
 }
 
-/** A publish that was found in order, as it is to be routed. */
+/** A publish that has passed all checks and is ready for routing. */
 export interface AcceptedPublish {
   readonly message: AmqpMessage;
   readonly notes: PropertyNotes;
@@ -32,26 +35,36 @@ export interface AcceptedPublish {
   readonly user: string | null;
 }
 
-/** The rest of the broker, which takes some publishes too, or alone. */
+/**
+ * The destinations outside AMQP, which receive some publishes besides or instead of AMQP queues.
+ */
 export interface Elsewhere {
-  /** Why a publish to `amq.topic` or to the default exchange may not go there. */
+  /**
+   * Returns a refusal if a publish to `amq.topic` or to the default exchange may not be passed on.
+   */
   objection(publish: AcceptedPublish): AmqpRefusal | undefined;
   /** Whether the routing key of a publish to the default exchange leads out of AMQP, and to no queue. */
   takes(publish: AcceptedPublish): boolean;
-  /** Sets `handOver` of a publication that goes there. */
+  /** Sets the publication's `handOver` if the message also goes to a destination outside AMQP. */
   claim(publication: Publication, user: string | null): void;
-  /** Whether anything outside AMQP takes a publication that was claimed. */
+  /** Whether any destination outside AMQP receives a publication that `claim` has handled. */
   hasDestination(publication: Publication, user: string | null): boolean;
 }
 
-/** The way of a message into the virtual host: accepted, given places, stored. */
+/**
+ * Publishes messages to the virtual host in three steps: `accept` checks, `place` routes and
+ * `submit` stores.
+ */
 export class Publishing {
-  /** The provider stopped accepting at the last publish: connections that publish are read no further. */
+  /**
+   * True if the storage provider signalled backpressure at the last publish. Publishing connections
+   * then stop reading.
+   */
   saturated = false;
 
   constructor(private readonly host: VirtualHost, private readonly elsewhere: Elsewhere) {}
 
-  /** Checks a publish, and changes nothing. */
+  /** Checks a publish without changing any state. */
   accept(
     message: AmqpMessage,
     notes: PropertyNotes,
@@ -69,7 +82,10 @@ export class Publishing {
     return this.#addressRefusal(accepted) ?? accepted;
   }
 
-  /** Rights and owners may have changed while a publish waited for its commit. */
+  /**
+   * Checks a publish's permissions again at the commit, because rules and owners may have changed
+   * meanwhile.
+   */
   deniedSince(publish: AcceptedPublish): AmqpRefusal | undefined {
     const refusal = this.#addressRefusal(publish);
     return refusal?.code === Reply.AccessRefused ? refusal : undefined;
@@ -91,12 +107,15 @@ export class Publishing {
     return refuse(Reply.AccessRefused, `cannot publish to internal ${place}`);
   }
 
-  /** The keys of a publish that are routed within AMQP. */
+  /** Returns the routing keys of a publish that are routed within AMQP. */
   #queueKeys(publish: AcceptedPublish): readonly string[] {
     return this.elsewhere.takes(publish) ? publish.keys.slice(1) : publish.keys;
   }
 
-  /** Routes a publish and takes its places; `enqueue` or `withdraw` of the publication has to follow. */
+  /**
+   * Routes a publish and reserves space in its queues. The caller must then call the publication's
+   * `enqueue` or `withdraw`.
+   */
   place(publish: AcceptedPublish): Publication {
     const { message, notes, user } = publish;
     const keys = this.#queueKeys(publish);
@@ -134,8 +153,9 @@ export class Publishing {
   }
 
   /**
-   * Stores publications and removals in one transaction, and answers why not. Those that go into MQTT
-   * as well are transactions of their own, ahead of it: if one of them fails, the rest is not tried.
+   * Stores publications and removals in one transaction, and returns the failure if there is one.
+   * Publications that also go to MQTT are stored first, each in its own transaction. If one of
+   * those fails, the rest is not tried.
    */
   async commit(publications: readonly Publication[], drops: readonly AmqpDropRow[]) {
     const crossing = publications.filter(({ handOver }) => handOver !== undefined);

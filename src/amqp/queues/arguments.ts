@@ -1,14 +1,14 @@
-/** The arguments of queue.declare: which there are, what each may be, and what they come to. */
+/** Defines and validates the arguments of queue.declare, and converts them to a queue policy. */
 import { type FieldTable, fieldText, type FieldValue, integerOf, textOf } from "../wire/table.ts";
 import { LONGEST_SHORT_STRING } from "../wire/properties.ts";
 
-/** Ten years, the longest time that RabbitMQ takes. */
+/** Ten years, which is the longest TTL that RabbitMQ accepts. */
 export const LONGEST_TTL_MS = 315_360_000_000;
 
 export interface Form {
   readonly wanted: string;
   fits(field: FieldValue): boolean;
-  /** The one type of queue that has it. */
+  /** The queue type that the argument is restricted to, if any. */
   readonly only?: "classic" | "quorum";
 }
 
@@ -26,7 +26,7 @@ function oneOf(...words: string[]): Form {
   return { wanted: `one of ${words.join(", ")}`, fits: (field) => words.includes(textOf(field)!) };
 }
 
-/** The name of an exchange, or a routing key. */
+/** Validates an argument that is an exchange name or a routing key. */
 export const NAME: Form = {
   wanted: `a text of up to ${LONGEST_SHORT_STRING} bytes`,
   fits: (field) =>
@@ -52,10 +52,13 @@ const FORMS: Readonly<Record<string, Form>> = {
   "x-quorum-initial-group-size": { ...integer(1), only: "quorum" },
 };
 
-/** Those that a second declare has to repeat. Any other argument is kept and ignored. */
+/**
+ * The arguments that must be equal when a queue is declared again. Other arguments are stored but
+ * ignored.
+ */
 export const QUEUE_ARGUMENTS = Object.keys(FORMS);
 
-/** The first argument that cannot be, and why. */
+/** Returns the name of the first invalid argument and the reason, or undefined if all are valid. */
 export function invalidArgument(args: FieldTable): [name: string, why: string] | undefined {
   const type = textOf(args.get("x-queue-type")) ?? "classic";
   for (const [name, { fits, wanted, only = type }] of Object.entries(FORMS)) {
@@ -72,7 +75,7 @@ export function invalidArgument(args: FieldTable): [name: string, why: string] |
 
 export type QueuePolicy = Readonly<ReturnType<typeof policyOf>>;
 
-/** What valid arguments ask of a queue. A bound that is absent is `Infinity`. */
+/** Converts valid queue arguments to a policy. An absent limit becomes `Infinity`. */
 export function policyOf(args: FieldTable) {
   const bound = (name: string) => {
     const value = integerOf(args.get(name));
@@ -85,7 +88,7 @@ export function policyOf(args: FieldTable) {
     messageTtlMs: bound("x-message-ttl"),
     deadLetterExchange: textOf(args.get("x-dead-letter-exchange")),
     deadLetterKey: textOf(args.get("x-dead-letter-routing-key")),
-    /** A dead letter that nobody takes waits instead of being dropped. */
+    /** If true, a dead letter that no queue accepts is retried instead of dropped. */
     keepsDeadLetters: textOf(args.get("x-dead-letter-strategy")) === "at-least-once",
     maxLength: bound("x-max-length"),
     maxLengthBytes: bound("x-max-length-bytes"),

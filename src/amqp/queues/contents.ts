@@ -2,33 +2,42 @@ import type { AmqpStore } from "../../storage/amqp.ts";
 import type { AmqpMessage } from "../message.ts";
 import type { QueueEntry } from "./entry.ts";
 
-/** Messages of all queues together that are kept in memory though they are stored. */
+/** The size of the in-memory cache of stored messages for all queues together, in bytes. */
 const RESIDENT_BYTES = 64 * 1024 * 1024;
 
-/** The same for one queue: more than a consumer takes between two reads of the store. */
+/**
+ * The size of the cache for one queue, in bytes. It is more than a consumer takes between two reads
+ * of the store.
+ */
 const RESIDENT_BYTES_PER_QUEUE = 4 * 1024 * 1024;
 
-/** What the objects around a content take, about. */
+/** The estimated memory overhead of one message, in bytes. */
 const OBJECT_BYTES = 256;
 
-/** Messages and bytes of bodies that are read, or moved, at once. */
+/**
+ * The limits of one batch that is read or moved: the number of messages and the total size of their
+ * bodies.
+ */
 const BATCH_MESSAGES = 256;
 const BATCH_BYTES = 512 * 1024;
 
-/** Bytes of messages in memory, all queues together. */
+/** The total size of the messages that all queues hold in memory. */
 export interface Residence {
   bytes: number;
 }
 
-/** Whether a batch of so many messages, with so many bytes, is a batch still. One message always is. */
+/**
+ * Whether a batch with this many messages and bytes is within the limits. A single message always
+ * is.
+ */
 export function fitsBatch(messages: number, bytes: number): boolean {
   return messages === 1 || messages <= BATCH_MESSAGES && bytes <= BATCH_BYTES;
 }
 
-/** Which messages of one queue are in memory, and the way to those that the store alone has. */
+/** Tracks which messages of one queue are in memory, and loads the others from the store. */
 export class Contents {
   #bytes = 0;
-  /** Of the messages that memory alone has. */
+  /** The total size of the messages that exist only in memory. */
   unstoredBytes = 0;
 
   constructor(
@@ -54,13 +63,19 @@ export class Contents {
     if (!durable) this.unstoredBytes += bytes;
   }
 
-  /** Whether it had better be read again when its turn comes. */
+  /**
+   * Whether the message should be evicted from memory, because it is stored and the cache is full.
+   */
   isSpare({ durable }: QueueEntry): boolean {
     return durable &&
       (this.#bytes > RESIDENT_BYTES_PER_QUEUE || this.host.residence.bytes > RESIDENT_BYTES);
   }
 
-  /** Reads those that are not in memory; answers the ones whose row is missing. @throws StorageFailure */
+  /**
+   * Loads the messages that are not in memory. Returns the entries whose row is missing from the
+   * store.
+   * @throws StorageFailure
+   */
   async load(entries: readonly QueueEntry[]): Promise<QueueEntry[]> {
     const wanted = new Map<number, QueueEntry>();
     for (const entry of entries) if (entry.message === undefined) wanted.set(entry.seq, entry);

@@ -2,6 +2,9 @@ import type { AmqpMessage } from "../message.ts";
 import type { ConsumerSource, QueueItem } from "./source.ts";
 
 /**
+ * The states of a message in a queue. `out` means delivered but not acknowledged, and `dying` means
+ * waiting to be dead-lettered.
+ *
  * ```
  * pending --stored--> ready --deliver--> out --ack--> gone
  *                     |   ^--- requeue ---'|            ^
@@ -17,20 +20,23 @@ export class QueueEntry<Queue extends ConsumerSource = ConsumerSource> implement
   state: EntryState = "pending";
   redelivered = false;
   restored = false;
-  /** Undefined while the store alone has it. */
+  /** The message, or undefined while it is only in the store. */
   message: AmqpMessage | undefined = undefined;
-  /** Counted by quorum queues only. */
+  /** The number of times that the message was requeued. Only quorum queues count it. */
   deliveryCount: number | undefined = undefined;
-  /** On the monotonic clock; undefined for never. */
+  /**
+   * The expiry time in milliseconds on the monotonic clock. It is undefined if the message never
+   * expires.
+   */
   expiresAt: number | undefined = undefined;
   heapIndex = -1;
 
   constructor(
     readonly source: Queue,
     readonly seq: number,
-    /** Bytes of the body. */
+    /** The size of the message body in bytes. */
     readonly bytes: number,
-    /** A row of the store goes with it. */
+    /** True if the message has a row in the store. */
     readonly durable: boolean,
     readonly priority: number,
   ) {}

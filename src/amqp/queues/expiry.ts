@@ -3,10 +3,13 @@ import { Heap } from "../../platform/heap.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
 import type { QueueEntry } from "./entry.ts";
 
-/** Messages that expire in one turn of the event loop; the others wait a millisecond. */
+/**
+ * The maximum number of messages that expire in one event-loop turn. The rest wait for a
+ * millisecond.
+ */
 const PER_TURN = 4_096;
 
-/** The ready messages of one queue that expire, each at its own time, under one timer for the first. */
+/** Expires the ready messages of one queue. A single timer is set for the earliest expiry time. */
 export class Expiry {
   readonly #heap = new Heap<QueueEntry>((a, b) =>
     a.expiresAt! < b.expiresAt! || a.expiresAt === b.expiresAt && a.seq < b.seq
@@ -31,7 +34,7 @@ export class Expiry {
     return expiresAt !== undefined && expiresAt <= this.time.clock.monotonic();
   }
 
-  /** Hands over what has expired, and sees to the timer. */
+  /** Calls `expired` for up to `most` expired messages, and sets the timer for the next one. */
   run(most = PER_TURN): void {
     for (let first = this.#heap.first; first !== undefined; first = this.#heap.first) {
       if (most-- === 0 || !this.isOver(first)) return this.#arm(first.expiresAt!);
@@ -50,7 +53,7 @@ export class Expiry {
     });
   }
 
-  /** Nothing that was watched expires any more. */
+  /** Stops watching all messages and cancels the timer. */
   clear(): void {
     this.#heap.clear();
     this.#timer?.cancel();

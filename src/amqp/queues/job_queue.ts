@@ -13,10 +13,10 @@ import { integerField, textField } from "../wire/table.ts";
 import { encodeText } from "../wire/text.ts";
 import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
 
-/** One job with an AMQP consumer, from its delivery on. */
+/** A job of a `queue` channel that has been delivered to an AMQP client. */
 class JobItem implements QueueItem {
   readonly durable = true;
-  /** Set by the slot that was sent the job. */
+  /** The lease on the job. The worker slot that received the job sets it. */
   held: LeasedJob | undefined;
 
   constructor(
@@ -27,8 +27,8 @@ class JobItem implements QueueItem {
 }
 
 /**
- * A place for one job of one consumer in the worker pool of the channel: a consumer with a prefetch of
- * ten has up to ten of them at work and one that is free.
+ * Represents an AMQP consumer in the channel's worker pool, for one job at a time. A consumer with
+ * a prefetch of ten has up to ten busy slots and one free slot.
  */
 class WorkerSlot implements Worker {
   readonly acknowledges = false;
@@ -63,7 +63,7 @@ class WorkerSlot implements Worker {
     return this.taker.hasCapacity;
   }
 
-  /** Room is counted in deliveries. */
+  /** Always returns true, because AMQP limits the number of deliveries and not their size. */
   fits(): boolean {
     return true;
   }
@@ -76,11 +76,13 @@ class WorkerSlot implements Worker {
     return true;
   }
 
-  /** The channel of the consumer wakes its sources when it has capacity again. */
+  /**
+   * Does nothing, because the consumer's AMQP channel resumes delivery when it has capacity again.
+   */
   waitForRoom(): void {}
 }
 
-/** A place for a basic.get, which is in no pool. */
+/** Creates a temporary worker for a basic.get. It does not join the worker pool. */
 function visitor(holder: string): Worker {
   return {
     acknowledges: false,
@@ -97,17 +99,18 @@ function visitor(holder: string): Worker {
   };
 }
 
-/** The slots of one consumer. */
+/** The worker slots of one consumer. */
 interface Slots {
-  /** At most one, in the end: the next job needs no more. */
+  /** The slots without a job. At most one is kept, because the next job needs only one. */
   readonly free: Set<WorkerSlot>;
   readonly busy: Set<WorkerSlot>;
 }
 
 /**
- * A `queue` channel as AMQP clients see it: a durable queue of its name. A delivery leases a job, ack
- * resolves it; nack and reject count the attempt, so that backoff and dead letters of the channel apply.
- * MQTT workers and AMQP consumers take turns in one pool, and a job has one holder.
+ * Presents a `queue` channel to AMQP clients as a durable queue with the same name. A delivery
+ * leases a job, and an ack completes it. A nack or reject counts an attempt, so the channel's
+ * backoff and dead letters apply. MQTT workers and AMQP consumers share one pool, and each job has
+ * one holder at a time.
  */
 export class JobQueue implements ConsumerSource {
   readonly heldExclusively = false;
@@ -173,7 +176,7 @@ export class JobQueue implements ConsumerSource {
     this.host.schedule(this);
   }
 
-  /** Consumers that had no capacity may have some. */
+  /** Offers jobs to consumers that may have regained capacity. */
   pump(): void {
     for (const [taker, { free }] of this.#slots) {
       for (const slot of free) this.channel.roomMade(slot);
@@ -181,7 +184,7 @@ export class JobQueue implements ConsumerSource {
     }
   }
 
-  /** A slot was given a job, or is done with it. @internal */
+  /** Updates the free and busy sets after a slot has received or finished a job. @internal */
   slotChanged(slot: WorkerSlot): void {
     const slots = this.#slots.get(slot.taker);
     if (slots === undefined) return;
@@ -191,13 +194,13 @@ export class JobQueue implements ConsumerSource {
       return;
     }
     slots.busy.delete(slot);
-    // The one that has just become free is served first.
+    // The slot that has just become free replaces the other free slots.
     for (const other of slots.free) this.channel.exit(other);
     slots.free.clear();
     slots.free.add(slot);
   }
 
-  /** @internal */
+  /** Gives the consumer a new free slot after a delivery, if it has capacity. @internal */
   delivered(taker: QueueConsumer): void {
     this.#haveFreeSlot(taker);
   }
@@ -228,7 +231,10 @@ export class JobQueue implements ConsumerSource {
     this.#settle(item, "return");
   }
 
-  /** What a consumer only had when it left costs no attempt: it may never have looked at it. */
+  /**
+   * Requeues jobs. Only a nack or reject can count as an attempt, because a consumer that
+   * disconnects may never have started the job.
+   */
   requeue(items: readonly QueueItem[], failed = false): void {
     const counts = failed && this.host.settings.requeueCountsAttempt;
     for (const item of items) this.#settle(item, counts ? "return" : "untouched");
@@ -236,13 +242,17 @@ export class JobQueue implements ConsumerSource {
 
   #settle(item: QueueItem, verdict: "ack" | "return" | "untouched"): void {
     const { held } = item as JobItem;
-    // A job whose visibility timeout has passed is somebody else's: the answer does nothing.
+    // After its visibility timeout the job may belong to another worker, and this call has no
+    // effect.
     if (held !== undefined) void this.channel.settle(held, verdict);
   }
 
   // --------------------------------------------------------------------------------- jobs as messages
 
-  /** A job as a message: its topic as the key, what AMQP has no field for in headers. @internal */
+  /**
+   * Converts a job to an AMQP message. The topic becomes the routing key, and values without an
+   * AMQP property become headers. @internal
+   */
   item({ message, offset, attempt }: Offer): JobItem {
     const { topic, messageId, payload } = message;
     const headers = new Map([

@@ -16,23 +16,26 @@ import type { Removals } from "./removals.ts";
 import { Ring } from "./ring.ts";
 import type { ConsumerSource, QueueConsumer, QueueItem } from "./source.ts";
 
-/** What memory alone may hold of one queue where `max_ready_bytes` sets no bound. */
+/**
+ * The limit on a queue's messages that exist only in memory, in bytes. It applies if
+ * `max_ready_bytes` is not set.
+ */
 const UNSTORED_BYTES = 256 * 1024 * 1024;
 
 export interface QueueOptions {
-  /** Its number in the store; 0 for a queue that is not stored. */
+  /** The queue's id in the store, or 0 if the queue is not stored. */
   readonly id: number;
   readonly durable: boolean;
   readonly autoDelete: boolean;
-  /** Valid, and in canonical form. */
+  /** The queue's arguments, validated and in canonical form. */
   readonly args: FieldTable;
-  /** The connection it belongs to; undefined for a queue of everybody's. */
+  /** The connection that owns an exclusive queue. It is undefined for other queues. */
   readonly owner: object | undefined;
-  /** The login; null where it is not known. */
+  /** The user who declared the queue, or null if that is unknown. */
   readonly declaredBy: string | null;
 }
 
-/** What every queue of a virtual host works with. */
+/** The dependencies that all queues of a virtual host share. */
 export interface QueueHost {
   readonly settings: { readonly maxReady: number; readonly maxReadyBytes: number | undefined };
   readonly store: AmqpStore;
@@ -42,20 +45,24 @@ export interface QueueHost {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
-  /** Takes a dying entry, and calls `buried` of its queue in a later turn. */
+  /** Dead-letters an entry, and calls the queue's `buried` in a later event-loop turn. */
   readonly deadLetters: { add(queue: AmqpQueue, entry: QueueEntry, reason: DeathReason): void };
-  /** Runs `queue.pump` soon, in a turn of its own. */
+  /** Schedules a call of `queue.pump` in a microtask. */
   schedule(queue: { pump(): void }): void;
-  /** The last consumer of an auto-delete queue went, or `x-expires` has passed. */
+  /**
+   * Deletes a queue whose `x-expires` has passed, or an auto-delete queue whose last consumer has
+   * left.
+   */
   unused(queue: AmqpQueue): void;
 }
 
-/** Which bound keeps a message out: the one that the queue was declared with, or one of the broker. */
+/** The name of the limit that refuses a message: the queue's own limit or one of the broker's. */
 export type Bound = "x-max-length" | "broker.amqp.max_ready" | "broker.amqp.max_ready_bytes";
 
 /**
- * An AMQP queue: messages in order, consumers in turn. It knows neither exchanges nor sockets, and
- * writes nothing but removals; a publish and a dead letter write their copies themselves.
+ * An AMQP queue, which keeps messages in order and delivers them to its consumers round-robin. It
+ * does not deal with exchanges or sockets. It writes only removals to the store; publishes and dead
+ * letters store their own copies.
  */
 export class AmqpQueue implements ConsumerSource, QueueOptions {
   readonly id: number;
@@ -67,12 +74,15 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   readonly policy: QueuePolicy;
   readonly contents: Contents;
   deleted = false;
-  /** Messages that its length limit has pushed out. */
+  /** The number of messages that the queue's length limit has dropped. */
   dropped = 0;
-  /** Copies that it did not get since the start, because it was full or a binding was suspended. */
+  /**
+   * The number of messages that the queue has missed since the start, because it was full or a
+   * binding was suspended.
+   */
   missed = 0;
   unackedCount = 0;
-  /** Messages whose dead letter has not arrived yet. */
+  /** The count and size of the messages that are waiting to be dead-lettered. */
   readonly dying = { count: 0, bytes: 0 };
   readonly #pending = { count: 0, bytes: 0 };
   readonly #ready = new ReadyEntries();
@@ -101,7 +111,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     return this.owner !== undefined;
   }
 
-  /** Copies of persistent messages in it are stored. */
+  /** True if the queue and its persistent messages are stored. */
   get stored(): boolean {
     return this.id !== 0;
   }
@@ -132,13 +142,14 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     return this.#ring.heldExclusively;
   }
 
-  /** The time of `x-expires` begins anew. It runs only while there is no consumer. */
+  /** Restarts the `x-expires` timer. The timer runs only while the queue has no consumer. */
   used(): void {
     const { expiresMs } = this.policy;
     this.#unusedTimer?.cancel();
     if (expiresMs === Infinity || this.#ring.size > 0 || this.deleted) return;
     this.#unusedTimer = this.host.timers.after(expiresMs, () => {
-      // Messages that were due before it are dead letters, however far behind their timer is.
+      // Messages that expired before the queue are dead-lettered first, even if their timer is
+      // late.
       this.#expiry.run(Infinity);
       this.host.unused(this);
     });
@@ -146,11 +157,14 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
 
   // -------------------------------------------------------------------------------------- arrival
 
-  /** The bound that keeps a body of `bytes` out. `slack` multiplies the bounds of the broker. */
+  /**
+   * Returns the limit that refuses a body of `bytes`, or undefined if it fits. `slack` multiplies
+   * the broker's limits.
+   */
   boundReached(bytes: number, persistent: boolean, slack = 1): Bound | undefined {
     const bound = this.#bound(bytes, persistent, slack);
     if (bound === undefined || this.#ring.size === 0) return bound;
-    // What consumers are about to take does not count.
+    // Deliver first, so that messages which consumers can take now do not count.
     this.pump();
     return this.#bound(bytes, persistent, slack);
   }
@@ -160,7 +174,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     const count = this.#ready.count + this.#pending.count;
     const bytes = this.#ready.bytes + this.#pending.bytes + more;
     if (!policy.dropsHead && (count >= policy.maxLength || bytes > policy.maxLengthBytes)) {
-      // What is being stored for consumers that have room for it will not lie in the queue.
+      // Messages that are being stored do not count if consumers have capacity for them.
       const room = this.#ready.count > 0 ? 0 : this.#ring.room();
       if (count - room >= policy.maxLength || count >= room && bytes > policy.maxLengthBytes) {
         return "x-max-length";
@@ -170,12 +184,12 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     if (count + dying.count >= maxReady * slack) return "broker.amqp.max_ready";
     const full = maxReadyBytes === undefined
       ? !this.stores(persistent) && this.contents.unstoredBytes >= UNSTORED_BYTES * slack
-      // A message alone above the bound is taken.
+      // An empty queue accepts one message that is larger than the limit.
       : count + dying.count > 0 && bytes + dying.bytes > maxReadyBytes * slack;
     return full ? "broker.amqp.max_ready_bytes" : undefined;
   }
 
-  /** Whether it takes one more without pushing another out. */
+  /** Whether the queue can accept one more message without dropping another. */
   hasRoomFor(bytes: number, persistent: boolean): boolean {
     return this.boundReached(bytes, persistent) === undefined &&
       this.#ready.count + this.#pending.count < this.policy.maxLength &&
@@ -186,7 +200,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     return this.stored && (persistent || this.policy.quorum);
   }
 
-  /** Takes a place for a message that is being published; `enqueue` or `withdraw` follows. */
+  /**
+   * Reserves space for a message that is being published. The caller must then call `enqueue` or
+   * `withdraw`.
+   */
   admit(
     message: AmqpMessage,
     seq: number,
@@ -202,13 +219,17 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     return entry;
   }
 
-  /** The entry's publish is stored: it may be delivered, for `ttlMs` at most. */
+  /**
+   * Makes an entry ready for delivery after its publish was stored. The entry expires after
+   * `ttlMs`.
+   */
   enqueue(entry: QueueEntry, ttlMs: number): void {
     tally(this.#pending, entry, -1);
     if (this.deleted) return this.#forget(entry);
     entry.state = "ready";
     this.#ready.push(entry);
-    // A consumer that waits comes before any limit, even one of 0.
+    // A waiting consumer gets the message before any TTL or length limit applies, even a limit of
+    // 0.
     if (ttlMs !== Infinity || this.#tooLong) this.pump();
     else this.wake();
     if (ttlMs !== Infinity) entry.expiresAt = this.host.clock.monotonic() + ttlMs;
@@ -219,23 +240,29 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     this.#trim();
   }
 
-  /** The entry's publish has failed. `written`: its row was stored all the same. */
+  /**
+   * Releases an entry whose publish failed. `written` is true if its row was stored anyway and must
+   * be deleted.
+   */
   withdraw(entry: QueueEntry, written: boolean): void {
     tally(this.#pending, entry, -1);
     if (written) this.#remove(entry, REMOVED);
     else this.#forget(entry);
   }
 
-  /** A message that `reject-publish-dlx` kept out becomes a dead letter. */
+  /** Dead-letters a message that the queue refused under `reject-publish-dlx`. */
   turnAway(message: AmqpMessage): void {
-    // Its publisher has heard no, so nothing is owed where dead letters pile up.
+    // The publish was refused, so the dead letter may be dropped if too many are waiting.
     if (this.contents.unstoredBytes >= UNSTORED_BYTES) return;
     const entry = new QueueEntry(this, 0, bodyBytes(message), false, 0);
     this.contents.keep(entry, message);
     this.#die(entry, "maxlen");
   }
 
-  /** A message found in the store; what it holds is read when its turn comes. */
+  /**
+   * Adds a message that was found in the store at the start. Its content is loaded when it is
+   * needed.
+   */
   restore(entry: QueueEntry): void {
     entry.redelivered = entry.restored = true;
     entry.state = "ready";
@@ -243,14 +270,14 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     this.#expiry.watch(entry);
   }
 
-  /** Every queue is restored: limits and times hold from now on. */
+  /** Begins to apply TTLs and length limits. Called after all queues are restored. */
   start(): void {
     this.#expiry.run(Infinity);
     this.#trim();
     this.used();
   }
 
-  /** No time runs any more. */
+  /** Stops the queue's timers. */
   stop(): void {
     this.#expiry.clear();
     this.#unusedTimer?.cancel();
@@ -275,7 +302,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     if (this.#ring.size > 0 && this.#ready.count > 0) this.host.schedule(this);
   }
 
-  /** Delivers what there is to whoever's turn it is. Finishes in this turn. */
+  /** Delivers ready messages while consumers have capacity. It runs synchronously. */
   pump(): void {
     while (this.#ring.size > 0) {
       const entry = this.#head();
@@ -299,12 +326,15 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     return this.#ready;
   }
 
-  /** As `take`, from anywhere. A struck entry cannot return, so another one goes out in its place. */
+  /**
+   * Takes a ready message from any position. An entry that was removed from the middle cannot be
+   * requeued, so this returns a copy of the entry.
+   */
   takeOut(entry: QueueEntry): QueueEntry {
     const out = new QueueEntry(this, entry.seq, entry.bytes, entry.durable, entry.priority);
     out.state = "out";
     out.expiresAt = entry.expiresAt;
-    // A requeue counts a delivery, and this is none.
+    // A requeue will add one to the count, but this is not a real delivery.
     if (entry.deliveryCount !== undefined) out.deliveryCount = entry.deliveryCount - 1;
     if (entry.message !== undefined) this.contents.keep(out, entry.message);
     this.#expiry.forget(entry);
@@ -314,7 +344,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     return out;
   }
 
-  /** The first `count` ready messages, which stay as they are. @throws StorageFailure */
+  /**
+   * Yields the first `count` ready messages without changing the queue.
+   * @throws StorageFailure
+   */
   async *peek(count: number): AsyncIterable<QueueItem> {
     const first = Iterator.from(this.#ready).take(count).toArray();
     for (const entry of first) {
@@ -323,7 +356,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     }
   }
 
-  /** The next to be delivered. A timer may be late, and what has expired is never delivered. */
+  /**
+   * Returns the next entry to deliver. It expires overdue entries first, because their timer may be
+   * late.
+   */
   #head(): QueueEntry | undefined {
     for (;;) {
       const entry = this.#ready.first();
@@ -352,7 +388,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     });
   }
 
-  /** Reads the first messages that the store alone has. */
+  /** Loads the next batch of ready messages from the store. */
   async #read(): Promise<void> {
     let bytes = 0;
     const batch: QueueEntry[] = [];
@@ -376,7 +412,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     }
   }
 
-  /** Somebody else took its row out of the store. */
+  /** Logs that a message's row is missing, which means that another program deleted it. */
   reportMissing({ seq: position }: QueueEntry): void {
     const queue = this.name;
     this.host.log.error("a message of an AMQP queue is missing in its store", { queue, position });
@@ -392,7 +428,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     if (this.#cameBack(item)) this.#die(item, "rejected");
   }
 
-  /** False when nothing is left to be done with it. */
+  /**
+   * Ends the delivery of an item. Returns false if it was not being delivered or the queue is
+   * deleted.
+   */
   #cameBack(item: QueueItem): item is QueueEntry {
     const entry = item as QueueEntry;
     if (entry.state !== "out") return false;
@@ -443,13 +482,15 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     this.host.deadLetters.add(this, entry, reason);
   }
 
-  /** The dead letter of the entry is stored, and its own row went in the same transaction. */
+  /**
+   * Forgets an entry after its dead letter was stored. The same transaction has deleted its row.
+   */
   buried(entry: QueueEntry): void {
     tally(this.dying, entry, -1);
     this.#forget(entry);
   }
 
-  /** Takes out every ready message, rows too; answers how many. */
+  /** Deletes all ready messages and their rows. Returns their number. */
   purge(): number {
     const entries = this.#ready.clear();
     this.#expiry.clear();
@@ -458,8 +499,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   }
 
   /**
-   * The queue is gone, from this turn on; its rows are the caller's business. Answers how many messages
-   * were ready.
+   * Deletes the queue in memory and cancels its consumers. The caller deletes its rows. Returns the
+   * number of messages that were ready.
    */
   delete(): number {
     this.deleted = true;

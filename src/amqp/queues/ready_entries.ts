@@ -1,21 +1,24 @@
 import { Fifo } from "../../platform/fifo.ts";
 import type { QueueEntry } from "./entry.ts";
 
-/** Entries that left from the middle and still take a place, before those places are given back. */
+/** The minimum number of entries removed from the middle before the lists are compacted. */
 const COMPACT_AT = 1024;
 
 /**
- * Up to this many entries are put in one by one: a consumer that gives tens of thousands back singly,
- * the last first, would have all of them sorted for each.
+ * Up to this many requeued entries are inserted one by one. Otherwise a consumer that requeues
+ * thousands of messages singly, newest first, would cause a full sort for each.
  */
 const FEW = 8;
 
 /**
- * The ready messages of a queue: the highest priority first, and within one in the order of their
- * positions. What is new goes to the end, what was out comes back to where it was.
+ * The ready messages of a queue, ordered by priority (highest first) and then by sequence number. A
+ * new message goes to the end, and a requeued message returns to its original position.
  */
 export class ReadyEntries {
-  /** By priority; the last is the highest that may hold something. */
+  /**
+   * The entries, indexed by priority. The last element is the highest priority that may have
+   * entries.
+   */
   #lanes: (PriorityLevel | undefined)[] = [];
   #struck = 0;
   count = 0;
@@ -65,21 +68,21 @@ export class ReadyEntries {
     return entry;
   }
 
-  /** An entry, wherever it stands, is not ready any more and never will be again. */
+  /** Removes an entry from any position. The entry must never become ready again. */
   strike(entry: QueueEntry): void {
     this.#counted(entry, -1);
     if (++this.#struck < COMPACT_AT || this.#struck < this.count) return;
     for (const left of this.clear()) this.push(left);
   }
 
-  /** In the order of delivery. */
+  /** Yields the entries in delivery order. */
   *[Symbol.iterator](): Iterator<QueueEntry> {
     for (const lane of this.#lanes.toReversed()) {
       for (const entry of lane ?? []) if (entry.state === "ready") yield entry;
     }
   }
 
-  /** Takes everything out. */
+  /** Removes and returns all entries. */
   clear(): QueueEntry[] {
     const all = [...this];
     this.#lanes = [];
@@ -88,10 +91,15 @@ export class ReadyEntries {
   }
 }
 
-/** The entries of one priority: what is new and what came back, read as one list. */
+/**
+ * The entries of one priority. New and requeued entries are kept apart but are read as one ordered
+ * list.
+ */
 class PriorityLevel {
   readonly #fresh = new Fifo<QueueEntry>();
-  /** Ascending; `#head` is the first that is still there. */
+  /**
+   * The requeued entries in ascending order. `#head` is the index of the first one that remains.
+   */
   #returned: QueueEntry[] = [];
   #head = 0;
 

@@ -2,24 +2,28 @@ import type { AckDrain, Flushable } from "../../broker/drain.ts";
 import { type AmqpStore, type Fate, MESSAGES_PER_REMOVAL } from "../../storage/amqp.ts";
 import type { Priority } from "../../storage/contract.ts";
 
-/** Settled messages waiting at which they are written without waiting any longer. */
+/** The number of pending removals that triggers a write at once. */
 const ENOUGH = 4 * MESSAGES_PER_REMOVAL;
 
 /**
- * Stored messages that are settled and whose rows go or change: they wait for each other for at most
- * `broker.session.ack_commit_interval`, and for no longer than somebody asks for them.
+ * Batches the deletions and updates of stored messages after acknowledgements, rejections and
+ * requeues. A batch is written after at most `broker.session.ack_commit_interval`, or earlier if a
+ * caller waits for it.
  */
 export class Removals implements Flushable {
   readonly label = "settled AMQP messages";
   readonly #queues: number[] = [];
   readonly #seqs: number[] = [];
   readonly #fates: Fate[] = [];
-  /** Messages added, and of those how many are written, in order. */
+  /**
+   * The number of changes added so far. They are written in order, and `#written` counts the
+   * written ones.
+   */
   added = 0;
   #written = 0;
   #writing: Promise<void> | undefined;
 
-  /** @param freed runs after every removal that was committed */
+  /** @param freed is called after each committed batch */
   constructor(
     private readonly store: AmqpStore,
     private readonly drain: AckDrain,
@@ -36,19 +40,19 @@ export class Removals implements Flushable {
     this.#seqs.push(seq);
     this.#fates.push(fate);
     if (++this.added - this.#written < ENOUGH || this.#writing !== undefined) return;
-    // The drain tries again, and reports what fails then.
+    // If the write fails, `AckDrain` retries it and reports further failures.
     this.flush("connected").catch(() => this.drain.add(this));
   }
 
   /**
-   * Resolves once the first `mark` messages added are written; undefined when they are.
+   * Waits until the first `mark` changes are written. Returns undefined if they already are.
    * @throws StorageFailure
    */
   gone(mark: number): Promise<void> | undefined {
     return this.#written >= mark ? undefined : this.flush("answering").then(() => this.gone(mark));
   }
 
-  /** Writes all that waits; joins a write under way. */
+  /** Writes all pending changes. If a write is in progress, returns that write's promise. */
   flush(priority: Priority): Promise<void> {
     return this.#writing ??= this.#writeAll(priority).finally(() => this.#writing = undefined);
   }

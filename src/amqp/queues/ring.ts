@@ -1,16 +1,16 @@
 import type { QueueConsumer } from "./source.ts";
 
-/** Consumers of one priority, who take turns. */
+/** The consumers that have the same priority. They are served round-robin. */
 interface Rank {
   readonly takers: QueueConsumer[];
   cursor: number;
 }
 
-/** The consumers of one queue and whose turn it is. */
+/** Holds the consumers of one queue and chooses which one gets the next message. */
 export class Ring {
-  /** The highest priority first. None is empty. */
+  /** The consumer groups, highest priority first. No group is empty. */
   #ranks: Rank[] = [];
-  /** With `single`, the one consumer that is served. */
+  /** The only consumer that is served if the queue has `x-single-active-consumer`. */
   #active: QueueConsumer | undefined;
   size = 0;
 
@@ -35,7 +35,7 @@ export class Ring {
     return this.#ranks.find(({ takers }) => takers[0].priority === priority);
   }
 
-  /** False when it was not there. */
+  /** Removes a consumer. Returns false if it was not in the ring. */
   remove(taker: QueueConsumer): boolean {
     const rank = this.#rankOf(taker);
     const at = rank?.takers.indexOf(taker) ?? -1;
@@ -48,7 +48,10 @@ export class Ring {
     return true;
   }
 
-  /** The next with capacity in the highest rank that has one; the turn moves behind it. */
+  /**
+   * Returns the next consumer with capacity, by priority and then round-robin, and advances the
+   * cursor.
+   */
   next(): QueueConsumer | undefined {
     if (this.#active !== undefined) return this.#active.hasCapacity ? this.#active : undefined;
     for (const rank of this.#ranks) {
@@ -68,7 +71,7 @@ export class Ring {
       this.#ranks.some(({ takers }) => takers.some((taker) => taker.hasCapacity));
   }
 
-  /** How many deliveries those that are served would take now. */
+  /** Returns how many more deliveries the active consumers can take now. */
   room(): number {
     return this.#active?.room ?? this.all().reduce((sum, { room }) => sum + room, 0);
   }

@@ -3,68 +3,82 @@ import type { AmqpRefusal } from "../reply.ts";
 import type { QueuePolicy } from "./arguments.ts";
 
 /**
- * Where consumers and basic.get take messages from: an AMQP queue, or a `queue` channel of the broker.
- * What was taken comes back by exactly one of `acknowledged`, `discarded` and `requeue`.
+ * A source of messages for consumers and basic.get: an AMQP queue or a `queue` channel of the
+ * broker. Each delivered message is handed back through exactly one of `acknowledged`, `discarded`
+ * and `requeue`.
  */
 export interface ConsumerSource {
   readonly name: string;
-  /** A `queue` channel has none. */
+  /** The settings from the queue's arguments. It is undefined for a `queue` channel. */
   readonly policy?: QueuePolicy;
-  /** Ready messages. */
+  /** The number of messages that are ready for delivery. */
   readonly messageCount: number;
   readonly consumerCount: number;
-  /** A consumer holds it exclusively. */
+  /** True if the source has an exclusive consumer. */
   readonly heldExclusively: boolean;
-  /** Deliveries that are out. */
+  /** The number of deliveries that are not acknowledged yet. */
   readonly unackedCount: number;
-  /** Its AMQP consumers, in a list of their own. */
+  /** A copy of the list of the source's AMQP consumers. */
   readonly takers: readonly QueueConsumer[];
-  /** Why no consumer can have it to itself; undefined when one can. */
+  /** The refusal for an exclusive consumer, or undefined if the source allows one. */
   readonly shared: AmqpRefusal | undefined;
-  /** Resolves once what was settled here is stored; undefined when it is, or `Removals` knows. */
+  /**
+   * Resolves when the acknowledgements of this source are stored. It is undefined if none is
+   * pending or if `Removals` tracks them.
+   */
   readonly settling?: Promise<void> | undefined;
-  /** No further delivery to or from it. */
+  /** True once the source is deleted. It then accepts and delivers no messages. */
   readonly deleted: boolean;
   join(taker: QueueConsumer): void;
   leave(taker: QueueConsumer): void;
-  /** Somebody who had no capacity may have some now. */
+  /** Resumes delivery, because a consumer may have regained capacity. */
   wake(): void;
-  /** The next message for a basic.get, out from then on; undefined when none is ready. */
+  /**
+   * Takes the next message for a basic.get and marks it as delivered. Returns undefined if no
+   * message is ready.
+   */
   take(): QueueItem | undefined | Promise<QueueItem | undefined>;
   acknowledged(item: QueueItem): void;
-  /** Refused for good: nack or reject without requeue. */
+  /** Handles a nack or reject without requeue. */
   discarded(item: QueueItem): void;
-  /** Back into the queue, where they were. `failed`: by nack or reject. */
+  /** Puts messages back at their original positions. `failed` is true after a nack or reject. */
   requeue(items: readonly QueueItem[], failed?: boolean): void;
 }
 
-/** One message in one queue, while it is out. */
+/** A message that a queue has handed out for delivery. */
 export interface QueueItem {
   /** True if the message was read from the store at the start of the broker. */
   readonly restored?: boolean;
   readonly source: ConsumerSource;
-  /** There when it is delivered, and no longer than that has to be. */
+  /** The message. It is set at delivery, and may be evicted from memory afterwards. */
   readonly message: AmqpMessage | undefined;
   readonly redelivered: boolean;
-  /** How often it has come back, where its queue counts that. */
+  /** The number of times that the message was requeued, if its queue counts deliveries. */
   readonly deliveryCount?: number;
-  /** Settling it changes the store. */
+  /** True if the message is stored, so that acknowledging it needs a write. */
   readonly durable: boolean;
 }
 
-/** A consumer as a source sees it. */
+/** The parts of a consumer that a queue uses. */
 export interface QueueConsumer {
-  /** Its login, for operators; empty for none. */
+  /** The consumer's authenticated user name. It is empty for an anonymous client. */
   readonly user: string;
   readonly exclusive: boolean;
-  /** `x-priority`: a lower one is served only while no higher one has capacity. */
+  /**
+   * The consumer's `x-priority`. A consumer is served only while no consumer of higher priority has
+   * capacity.
+   */
   readonly priority: number;
-  /** How many more deliveries it would take now. */
+  /** The number of further deliveries that the consumer can take now. */
   readonly room: number;
   /** Whether one more delivery may be made now. */
   readonly hasCapacity: boolean;
-  /** The item is on its way; it comes back through its source. */
+  /**
+   * Sends a message to the consumer, which later acknowledges or requeues it at the item's source.
+   */
   deliver(item: QueueItem): void;
-  /** The source is gone, or is not to be read by it any more. */
+  /**
+   * Cancels the consumer because its queue was deleted or its user may no longer read the queue.
+   */
   sourceGone(): void;
 }
