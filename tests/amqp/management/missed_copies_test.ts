@@ -16,7 +16,7 @@ Deno.test("A72 A74 A75 metrics, the API and the page's lists show missed copies 
     'saguin_amqp_copies_missed_total{cause="binding_suspended"} 3',
     'saguin_amqp_copies_missed_total{cause="queue_full"} 2',
   ]);
-  assert.equal((await api("queues/%2F/board")).messages_missed, 2);
+  assert.equal((await api("queues/%2F/dashboard")).messages_missed, 2);
   const { suspended, suspended_reason, user } = await binding();
   assert.deepEqual([suspended, user], [true, "setup"]);
   assert.match(suspended_reason, /refused for user 'setup'/);
@@ -24,7 +24,7 @@ Deno.test("A72 A74 A75 metrics, the API and the page's lists show missed copies 
   assert.deepEqual(await plant.column("overview/amqp-suspended-bindings", "destination"), [
     "billing",
   ]);
-  await plant.broker.line(/an AMQP queue missed a message.* queue=board cause=queue_full/);
+  await plant.broker.line(/an AMQP queue missed a message.* queue=dashboard cause=queue_full/);
 
   await app.call(amqp.queueBind(1, "billing", "amq.topic", "orders"), "bind-ok");
   assert.equal((await binding()).suspended, undefined);

@@ -74,8 +74,8 @@ for (const [declarer, binder] of [["dash", "dash"], ["dash", "plant"], ["plant",
     using first = await house.client({ user: declarer });
     using second = await house.client({ user: binder });
     using plant = await confirming(house, "plant");
-    await declareAll(first, { board: BOUNDED });
-    await bind(second, "board");
+    await declareAll(first, { dashboard: BOUNDED });
+    await bind(second, "dashboard");
     for (const qos of [1, 1, 2] as const) assert.equal(await byMqtt(house, "plant/a", qos), 0);
     assert.equal(await byAmqp(plant, "amq.topic", "plant.a"), "ack");
     using committing = await house.client({ user: "plant" });
@@ -83,7 +83,7 @@ for (const [declarer, binder] of [["dash", "dash"], ["dash", "plant"], ["plant",
     await committing.send(amqp.publish(1, "amq.topic", "plant.a", "m"));
     await committing.call(TX_COMMIT, "commit-ok");
     assert.equal(house.rows("SELECT 1 FROM records WHERE channel = 'events'").length, 5);
-    assert.deepEqual(figures(house, "board"), { ready: 1, missed: 4 });
+    assert.deepEqual(figures(house, "dashboard"), { ready: 1, missed: 4 });
     assert.deepEqual(causes(house), { queue_full: 4 });
   });
 }
@@ -92,9 +92,9 @@ Deno.test("A72 a reader's full queue refuses a publish that no other destination
   await using house = await open();
   using dash = await house.client({ user: "dash" });
   using plant = await confirming(house, "plant");
-  await declareAll(dash, { board: BOUNDED, other: {} });
+  await declareAll(dash, { dashboard: BOUNDED, other: {} });
   await dash.call(amqp.exchangeBind(1, "amq.fanout", "amq.topic", "#"), "exchange.bind-ok");
-  await bind(dash, "board", "amq.fanout");
+  await bind(dash, "dashboard", "amq.fanout");
   await bind(dash, "other", "amq.topic", "queued");
   using subscriber = await house.house.client();
   await subscriber.subscribe({ packetId: 1, subscriptions: [{ filter: "heard", qos: 0 }] });
@@ -103,13 +103,13 @@ Deno.test("A72 a reader's full queue refuses a publish that no other destination
   assert.equal(await byMqtt(house, "alone"), QUOTA_EXCEEDED);
   assert.equal(await byMqtt(house, "alone", 2), QUOTA_EXCEEDED);
   assert.equal(await byAmqp(plant, "amq.topic", "alone"), "nack");
-  assert.equal(figures(house, "board").missed, 0);
+  assert.equal(figures(house, "dashboard").missed, 0);
   for (const topic of ["heard", "queued"]) {
     assert.equal(await byMqtt(house, topic), 0);
     assert.equal(await byAmqp(plant, "amq.topic", topic), "ack");
   }
   assert.equal(await byMqtt(house, "alone", 1, true), 0, "the retained value takes it");
-  assert.deepEqual(figures(house, "board"), { ready: 1, missed: 5 });
+  assert.deepEqual(figures(house, "dashboard"), { ready: 1, missed: 5 });
   assert.deepEqual(figures(house, "other"), { ready: 2, missed: 0 });
 });
 
@@ -134,15 +134,15 @@ Deno.test("A72 a writer's queue, a queue at max_ready and a queue of another exc
 Deno.test("A72 a QoS 2 publish enters a reader's queue that filled since its PUBREC, if nothing else takes it", async () => {
   await using house = await open();
   using dash = await house.client({ user: "dash" });
-  await declareAll(dash, { board: BOUNDED });
-  await bind(dash, "board");
+  await declareAll(dash, { dashboard: BOUNDED });
+  await bind(dash, "dashboard");
   using device = await house.house.client();
   await device.publish({ topic: "alone", payload: "promised", qos: 2, packetId: 1 });
   await device.next();
   assert.equal(await byMqtt(house, "alone"), 0);
   await device.pubrel(1);
   await device.next();
-  assert.deepEqual(await dash.drain("board"), ["m", "promised"]);
+  assert.deepEqual(await dash.drain("dashboard"), ["m", "promised"]);
 });
 
 Deno.test("A73 with when_full: skip a full queue alone misses MQTT publishes, and still nacks AMQP", async () => {
@@ -190,9 +190,9 @@ Deno.test("A74 the same holds for a way into amq.topic, and for an alternate exc
   await using house = await open();
   using setup = await house.client({ user: "setup" });
   using plant = await confirming(house, "plant");
-  await declareAll(plant, { rest: {}, board: {} });
+  await declareAll(plant, { rest: {}, dashboard: {} });
   await bind(plant, "rest", "amq.fanout");
-  await bind(plant, "board");
+  await bind(plant, "dashboard");
   const args = { "alternate-exchange": "amq.fanout" };
   await setup.call(amqp.exchangeDeclare(1, "orders", "direct", { args }), "exchange.declare-ok");
   await setup.call(amqp.exchangeBind(1, "amq.topic", "amq.direct", "k"), "exchange.bind-ok");
@@ -201,7 +201,7 @@ Deno.test("A74 the same holds for a way into amq.topic, and for an alternate exc
   assert.deepEqual(await answers(), ["ack", "ack"]);
   grant(house, "setup");
   assert.deepEqual(await answers(), ["nack", "nack"]);
-  for (const queue of ["rest", "board"]) {
+  for (const queue of ["rest", "dashboard"]) {
     assert.deepEqual(figures(house, queue), { ready: 1, missed: 1 });
   }
 });
@@ -210,13 +210,13 @@ Deno.test("A74 a suspended binding to amq.topic refuses nobody, and what it miss
   await using house = await open();
   using setup = await house.client({ user: "setup" });
   using plant = await confirming(house, "plant");
-  await declareAll(setup, { board: {} });
-  await bind(setup, "board");
+  await declareAll(setup, { dashboard: {} });
+  await bind(setup, "dashboard");
   grant(house, "setup");
   assert.equal(await byMqtt(house, "alone"), 0);
   assert.equal(await byMqtt(house, "plant/a", 2), 0);
   assert.equal(await byAmqp(plant, "amq.topic", "alone"), "ack");
-  assert.deepEqual(figures(house, "board"), { ready: 0, missed: 3 });
+  assert.deepEqual(figures(house, "dashboard"), { ready: 0, missed: 3 });
 });
 
 Deno.test("A74 A75 a dead letter waits for a suspended binding, which a new bind takes over for good", async () => {

@@ -12,7 +12,7 @@ const ROLES = `roles:
 `;
 
 /**
- * A broker whose queue `board` has missed two messages because it is full, and whose queue `billing` has
+ * A broker whose queue `dashboard` has missed two messages because it is full, and whose queue `billing` has
  * missed three because the user `setup`, who bound it, was removed. `app` is connected and may do anything.
  */
 export async function plantWithMissedCopies() {
@@ -29,9 +29,11 @@ export async function plantWithMissedCopies() {
   using setup = await login("setup");
   using dash = await login("dash");
   const app = await login("app");
-  await declareAll(dash, { board: { "x-max-length": 1, "x-overflow": "reject-publish" } });
+  await declareAll(dash, { dashboard: { "x-max-length": 1, "x-overflow": "reject-publish" } });
   await declareAll(app, { billing: {}, archive: {} });
-  for (const [client, queue] of [[setup, "billing"], [dash, "board"], [app, "archive"]] as const) {
+  for (
+    const [client, queue] of [[setup, "billing"], [dash, "dashboard"], [app, "archive"]] as const
+  ) {
     await client.call(amqp.queueBind(1, queue, "amq.topic", "orders"), "bind-ok");
   }
   admit("app: [all], dash: [look]");
