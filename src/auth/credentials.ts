@@ -1,6 +1,6 @@
 /**
- * Every file that says who clients are and what they may do, read together: at the start, by
- * `--check-config`, and again on a reload, where either all of them are taken or none.
+ * The password files and the ACL file. They are read together at the start, by `--check-config` and
+ * on a reload. A reload applies either all of them or none.
  */
 import type { Configuration, MqttListenerConfiguration } from "../config/configuration.ts";
 import type { Findings } from "../config/finding.ts";
@@ -13,17 +13,17 @@ import { type PasswordFile, readingPasswordFile } from "./password_file.ts";
 import { atOnce, type Steps } from "../platform/steps.ts";
 
 export interface Credentials {
-  /** By the name of the MQTT listener. */
+  /** The login settings of each MQTT listener, by listener name. */
   readonly listeners: ReadonlyMap<string, ListenerAccess>;
-  /** By the name of the AMQP listener. */
+  /** The login settings of each AMQP listener, by listener name. */
   readonly amqpListeners: ReadonlyMap<string, ListenerAccess>;
   readonly acl: Acl | undefined;
   readonly operators: Operators;
 }
 
 /**
- * Reads the files that `configuration` names. What is wrong with any of them goes to `findings`, and what
- * is returned is then not to be used.
+ * Reads the password and ACL files that `configuration` names. Errors are added to `findings`, and
+ * the result must not be used if there are any.
  */
 export function loadCredentials(
   configuration: Configuration,
@@ -33,7 +33,10 @@ export function loadCredentials(
   return atOnce(loadingCredentials(configuration, readFile, findings));
 }
 
-/** `loadCredentials` in steps. With `spawn`, a large ACL file is parsed on another thread. */
+/**
+ * Does the work of `loadCredentials` in small steps. If `spawn` is given, a large ACL file is
+ * parsed in a worker thread.
+ */
 export function* loadingCredentials(
   configuration: Configuration,
   readFile: ReadFile,
@@ -62,7 +65,10 @@ export function* loadingCredentials(
   };
 }
 
-/** The password file of `listeners`; a file of nobody is refused where a listener admits nobody else. */
+/**
+ * Reads the password file that `listeners` share. A file without users is an error if one of those
+ * listeners has no other way to admit clients.
+ */
 function* readUsers(
   path: string,
   listeners: readonly MqttListenerConfiguration[],
@@ -84,7 +90,10 @@ function* readUsers(
   return own;
 }
 
-/** Whether a client can be known at the listener without a password. */
+/**
+ * Whether the listener can identify a client without a password, by a certificate or through a
+ * proxy.
+ */
 export function provesOtherwise(listener: MqttListenerConfiguration): boolean {
   if (listener.ignoresProvedName) return false;
   return listener.kind === "unix"
@@ -118,8 +127,8 @@ function* readPermissions(
 }
 
 /**
- * Listeners at which, beside an ACL file, a client that nobody knows is served as what the pattern `*`
- * grants: each is worth a warning at the start and from `--check-config`.
+ * Returns the listeners that give unauthenticated clients the permissions of the ACL pattern `*`.
+ * The start and `--check-config` warn about each.
  */
 export function listenersWithoutIdentity(
   { mqtt }: Configuration,

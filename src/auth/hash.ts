@@ -1,17 +1,17 @@
 /**
- * One hash of a password file, in mosquitto's notation:
+ * A password hash in mosquitto's format:
  *
  *     $6$<salt>$<digest>               SHA-512 of the password followed by the salt, once
  *     $7$<iterations>$<salt>$<digest>  PBKDF2 with HMAC-SHA-512
  *
- * Salt and digest are base64. No message of this file holds any part of a hash.
+ * The salt and the digest are in base64. No error message in this file contains any part of a hash.
  */
 import { Buffer } from "node:buffer";
 import { pbkdf2, timingSafeEqual } from "node:crypto";
 
 export interface PasswordHash {
   readonly form: "sha512" | "pbkdf2";
-  /** 1 for `sha512`. */
+  /** The number of PBKDF2 iterations. It is 1 for `sha512`. */
   readonly iterations: number;
   readonly salt: Uint8Array<ArrayBuffer>;
   readonly digest: Uint8Array<ArrayBuffer>;
@@ -22,18 +22,24 @@ const DIGEST_BYTES = 64;
 /** mosquitto wrote 12 bytes of salt up to version 2.0, and 64 since. */
 const SALT_BYTES: readonly number[] = [12, 64];
 
-/** Of new hashes: 12 is what every version of mosquitto reads. */
+/** The salt size of new hashes. Every version of mosquitto can read 12 bytes. */
 const NEW_SALT_BYTES = 12;
 
-/** Of new hashes. They are paid for at every CONNECT. */
+/** The number of iterations of new hashes. Every CONNECT has to compute them. */
 export const NEW_ITERATIONS = 1_000;
 
-/** About three seconds of work; a check beyond that would outlast every client's patience. */
+/**
+ * The highest accepted number of iterations. It takes about three seconds, and clients would time
+ * out during a longer check.
+ */
 export const MOST_ITERATIONS = 10_000_000;
 
 const SET_AGAIN = "set the password again with saguin --passwd add";
 
-/** Reads the second field of a line. The fault is the end of a sentence: what is wrong; what to do. */
+/**
+ * Parses the hash field of a password line. On an error, `fault` is the end of a sentence that
+ * states the problem and the fix.
+ */
 export function readHash(text: string): PasswordHash | { readonly fault: string } {
   if (text.startsWith("$argon2")) {
     return { fault: `has an argon2id hash, which is not read here; ${SET_AGAIN}` };
@@ -77,20 +83,20 @@ function build(
   return { form, iterations, salt, digest };
 }
 
-/** Undefined for anything that the encoder would not have written. */
+/** Decodes base64. Returns undefined unless the text is in canonical form. */
 function base64(text: string): Uint8Array<ArrayBuffer> | undefined {
   const bytes = Buffer.from(text, "base64");
   return bytes.toString("base64") === text ? Uint8Array.from(bytes) : undefined;
 }
 
-/** The notation of a hash, as `readHash` takes it. */
+/** Formats a hash as the text that `readHash` parses. */
 export function writeHash({ form, iterations, salt, digest }: PasswordHash): string {
   const text = (bytes: Uint8Array) => Buffer.from(bytes).toString("base64");
   const rounds = form === "sha512" ? "6" : `7$${iterations}`;
   return `$${rounds}$${text(salt)}$${text(digest)}`;
 }
 
-/** A `$7$` hash of a password under a salt of its own, made off the event loop. */
+/** Computes a `$7$` hash of a password with a new random salt, off the event loop. */
 export async function hashPassword(
   password: Uint8Array,
   iterations = NEW_ITERATIONS,
@@ -99,7 +105,9 @@ export async function hashPassword(
   return { form: "pbkdf2", iterations, salt, digest: await stretch(password, salt, iterations) };
 }
 
-/** Whether `hash` was made from `password`: hashed off the event loop, compared in constant time. */
+/**
+ * Whether `password` matches `hash`. It hashes off the event loop and compares in constant time.
+ */
 export async function isPassword(hash: PasswordHash, password: Uint8Array): Promise<boolean> {
   const digest = hash.form === "sha512"
     ? await once(password, hash.salt)

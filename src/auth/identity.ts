@@ -1,37 +1,45 @@
-/** Who a client is, decided once, at its CONNECT. */
+/** Authenticates a client. This happens once, at its CONNECT. */
 import type { PasswordChecker } from "./password_checker.ts";
 import type { PasswordFile } from "./password_file.ts";
 import { hasControlCharacter } from "./password_lines.ts";
 
-/** What is in force at one listener. */
+/** The login settings of one listener. */
 export interface ListenerAccess {
-  /** Undefined: there is nothing to check a password against. */
+  /** The listener's password file, or undefined if it has none. */
   readonly passwords: PasswordFile | undefined;
   readonly allowAnonymous: boolean;
-  /** A certificate opens the listener and names nobody. */
+  /**
+   * If true, a certificate only admits the connection, and its name is not used as the user name.
+   */
   readonly ignoresProvedName?: boolean;
 }
 
-/** What a connection says and shows of itself. */
+/** The credentials that a connection presents. */
 export interface Claimed {
-  /** A name proved before the CONNECT: of a verified certificate, or vouched for by the proxy. */
+  /**
+   * The name from a verified client certificate or from the proxy, which is known before the
+   * CONNECT.
+   */
   readonly proved: string | undefined;
   /** The CONNECT's User Name. */
   readonly user: string | undefined;
-  /** The CONNECT's Password; may be a view of a read buffer. */
+  /** The CONNECT's Password. It may be a view into a read buffer. */
   readonly password: Uint8Array | undefined;
 }
 
 /**
- * The identity, empty for an anonymous client whatever name it typed; or why it is refused: `bad
- * credentials` is `0x86`, `server busy` is `0x89`, and `gone` needs no answer. `cause` is for the log and
- * tells apart what the client must not be able to.
+ * The result of a login. `user` is empty for an anonymous client, whatever name it sent. Of the
+ * refusals, `bad credentials` is answered with `0x86`, `server busy` with `0x89`, and `gone` not at
+ * all. `cause` is for the log only, because it has details that the client must not learn.
  */
 export type Identification =
   | { readonly user: string; readonly passwordMark?: string }
   | { readonly refused: "bad credentials" | "server busy" | "gone"; readonly cause: string };
 
-/** Decides who a client is. A proved name stands above the password file, which is not even asked. */
+/**
+ * Authenticates a client. If a certificate or the proxy gives a name, the password file is not
+ * consulted.
+ */
 export async function identify(
   claimed: Claimed,
   listener: ListenerAccess,
@@ -69,7 +77,10 @@ export async function identify(
   }
 }
 
-/** The name that stands in place of a password at this listener. */
+/**
+ * Returns the name from the certificate or the proxy, if this listener accepts it instead of a
+ * password.
+ */
 export function provedName({ proved }: Claimed, listener: ListenerAccess): string | undefined {
   return listener.ignoresProvedName ? undefined : proved;
 }

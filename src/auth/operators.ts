@@ -1,15 +1,18 @@
-/** The operators' password files: read at the start and on a reload, all or none. */
+/**
+ * Loads the operators' password files at the start and on a reload. Either all of them are applied
+ * or none.
+ */
 import type { OperationsConfiguration } from "../config/configuration.ts";
 import type { Findings } from "../config/finding.ts";
 import type { NamedFiles, ReadFile } from "../config/named_files.ts";
 import { type PasswordFile, readPasswordFile } from "./password_file.ts";
 
-/** The file in force at each operations listener that has one, by the listener's name. */
+/** The password file of each operations listener that has one, by listener name. */
 export type Operators = ReadonlyMap<string, PasswordFile>;
 
 /**
- * Reads every file that an operations listener names; what is wrong with one goes to `findings`, and what
- * is returned is then not to be used.
+ * Reads the password files of all operations listeners. Errors are added to `findings`, and the
+ * result must not be used if there are any.
  */
 export function loadOperators(
   operations: OperationsConfiguration | undefined,

@@ -1,44 +1,47 @@
 /**
- * Checks passwords off the event loop, a few at a time and in the order in which they were offered, so
- * that a storm of logins delays no publisher: hashing that many at once stalls the loop.
+ * Checks passwords off the event loop, a few at a time and in arrival order. Hashing a burst of
+ * logins all at once would stall the loop and delay publishers.
  */
 import { isPassword, NEW_ITERATIONS, type PasswordHash, readHash } from "./hash.ts";
 import type { PasswordFile } from "./password_file.ts";
 
-/** Hashes under way at any time. */
+/** The maximum number of hashes that are computed at the same time. */
 export const CHECKS_AT_ONCE = 2;
 
 /**
- * Checks that may wait: under a second of work for hashes of 1,000 iterations, twice the storm that the
- * broker is to take.
+ * The maximum number of waiting checks. With hashes of 1,000 iterations this is less than a second
+ * of work, and twice the burst of logins that the broker is designed for.
  */
 export const WAITING_CHECKS = 4_096;
 
-/** Bytes of the passwords that wait; one may be nearly as long as `limits.max_connect_size`. */
+/**
+ * The limit on the total size of the waiting passwords. One password may be nearly as long as
+ * `limits.max_connect_size`.
+ */
 export const WAITING_BYTES = 8 * 1024 * 1024;
 
 export type PasswordVerdict =
   | "right"
   | "wrong"
-  /** No line of the file has the name. To a client the same as `wrong`. */
+  /** The file has no such user. The client gets the same reply as for `wrong`. */
   | "unknown"
-  /** Nothing was checked: as many checks wait as may. */
+  /** The password was not checked, because the queue of checks is full. */
   | "busy"
-  /** Nothing was checked: whoever offered the password has gone. */
+  /** The password was not checked, because the client has disconnected. */
   | "gone";
 
 interface Check {
-  /** Of the user, or the decoy where there is no such user. */
+  /** The user's hash, or a dummy hash if there is no such user. */
   readonly hash: PasswordHash;
   readonly known: boolean;
-  /** A copy: the packet that it came in is gone by the time it is its turn. */
+  /** A copy of the password, because the packet's buffer is reused before the check runs. */
   readonly password: Uint8Array;
   readonly gone: () => boolean;
   readonly resolve: (verdict: PasswordVerdict) => void;
   readonly reject: (error: unknown) => void;
 }
 
-/** One for the whole process. */
+/** The queue of password checks. All listeners of the process share one instance. */
 export class PasswordChecker {
   readonly #waiting: Check[] = [];
   #waitingBytes = 0;
@@ -46,7 +49,7 @@ export class PasswordChecker {
 
   readonly #most: { readonly checks: number; readonly bytes: number };
 
-  /** `most` and `isRight` differ from these in tests only. */
+  /** Only tests override `most` and `isRight`. */
   constructor(
     most: { readonly checks?: number; readonly bytes?: number } = {},
     private readonly isRight: typeof isPassword = isPassword,
@@ -54,14 +57,14 @@ export class PasswordChecker {
     this.#most = { checks: most.checks ?? WAITING_CHECKS, bytes: most.bytes ?? WAITING_BYTES };
   }
 
-  /** Checks not yet decided. */
+  /** The number of checks that are waiting or running. */
   get outstanding(): number {
     return this.#waiting.length + this.#atWork;
   }
 
   /**
-   * Whether `user` has that password in `file`. An unknown name takes as long as a known one, so that
-   * nobody finds out names by the clock. `gone` is asked when the turn comes.
+   * Checks the password of `user` against `file`. An unknown name takes as long as a known one, so
+   * timing does not reveal user names. The check is skipped if `gone` returns true when it is due.
    */
   check(
     file: PasswordFile,
@@ -115,7 +118,10 @@ export class PasswordChecker {
   }
 }
 
-/** A hash of nobody's password that is as much work as the file's first. */
+/**
+ * Returns a dummy hash that matches no password and costs as much to check as the file's first
+ * hash.
+ */
 function decoy(file: PasswordFile): PasswordHash {
   const [first] = file.credentials.values();
   const { form, iterations, salt, digest } = first === undefined ? NO_HASH : decoded(first.hash);

@@ -1,20 +1,21 @@
 /**
- * Changes one user's line of a password file and leaves every other line as it stands, comments, blanks
- * and lines of other programs included. Faults are whole sentences without any part of a hash.
+ * Edits one user's line in a password file and keeps all other lines, including comments, blank
+ * lines and lines of other programs. Errors are whole sentences and never contain any part of a
+ * hash.
  */
 import { quoted } from "../config/finding.ts";
 import { type PasswordLine, readLine, userNameFault, writeLine } from "./password_lines.ts";
 
 export type Edited = { readonly text: string } | { readonly fault: string };
 
-/** A line that names a user, and where. */
+/** A user's line and its position in the file. */
 interface Found {
-  /** From 0. */
+  /** The line index, counted from 0. */
   readonly at: number;
   readonly line: PasswordLine;
 }
 
-/** Sets the hash of `user`, who may be new; a scope stays. */
+/** Sets the hash of `user`, and adds the user if it is new. An existing scope is kept. */
 export function setHash(text: string, user: string, hash: string): Edited {
   const fault = userNameFault(user) ?? writtenNameFault(user);
   if (fault !== undefined) return { fault: `${quoted(user)} ${fault}` };
@@ -25,7 +26,7 @@ export function setHash(text: string, user: string, hash: string): Edited {
   return { text: `${begun}${writeLine({ user, hash, scope: undefined })}\n` };
 }
 
-/** Removes `user`, from every line if there are several: the name then opens nothing. */
+/** Removes all lines of `user`, so that the name can no longer log in. */
 export function removeUser(text: string, user: string): Edited {
   const found = linesOf(text, user);
   if (found.length === 0) return { fault: noSuchUser(user) };
@@ -33,7 +34,7 @@ export function removeUser(text: string, user: string): Edited {
   return { text: text.split("\n").filter((_, at) => !gone.has(at)).join("\n") };
 }
 
-/** Sets the whole third field; undefined takes it away, and every route is readable. */
+/** Replaces the scopes of `user`. Undefined removes them, which allows every route. */
 export function setScope(text: string, user: string, scope: string | undefined): Edited {
   const found = linesOf(text, user);
   if (found.length === 0) return { fault: noSuchUser(user) };
@@ -57,7 +58,9 @@ function replace(text: string, { at }: Found, line: PasswordLine): Edited {
   return { text: lines.join("\n") };
 }
 
-/** Why a name cannot be written in this format, though a certificate may hold it. */
+/**
+ * Returns why a name cannot be written to a password file, although a certificate could contain it.
+ */
 function writtenNameFault(user: string): string | undefined {
   if (user.includes(":")) return "holds a colon, which ends the name in this file";
   if (user.startsWith("#")) return "begins with #, which makes the line a comment";

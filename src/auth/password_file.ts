@@ -1,50 +1,63 @@
-/** A password file as the broker holds it: read whole, at start and on a reload, and never between. */
+/** A password file in memory. The file is read completely, only at the start and on a reload. */
 import type { Findings } from "../config/finding.ts";
 import { readHash } from "./hash.ts";
 import { type PasswordLine, readLine, userNameFault } from "./password_lines.ts";
 import { readScopes } from "./scopes.ts";
 import { atOnce, type Steps } from "../platform/steps.ts";
 
-/** Largest file that is read: some 200,000 users. */
+/** The size limit for a password file, which is enough for about 200,000 users. */
 export const LARGEST_PASSWORD_FILE_BYTES = 32 * 1024 * 1024;
 
-/** Lines of one file that are reported; a file of another kind is wrong in all of them. */
+/**
+ * The maximum number of errors reported for one file. A file of the wrong kind has an error on
+ * every line.
+ */
 const MOST_FAULTS = 20;
 
-/** Whose passwords: the clients of the MQTT listeners, or the operators, whose lines may have a scope. */
+/**
+ * Whether a password file is for clients or for operators. Only the lines of operators may have
+ * scopes.
+ */
 export type PasswordFileKind = "clients" | "operators";
 
 export interface Credential {
-  /** A hash that `readHash` accepts, kept as text: decoding it is cheap beside checking it. */
+  /**
+   * The password hash, validated by `readHash`. It is kept as text, because decoding costs little
+   * compared with checking.
+   */
   readonly hash: string;
-  /** Routes an operator may read; undefined: all of them. */
+  /** The routes that an operator may use. Undefined allows all routes. */
   readonly scopes: readonly string[] | undefined;
   readonly line: number;
 }
 
 export class PasswordFile {
   constructor(
-    /** Its path, for messages. */
+    /** The path of the file, for error messages. */
     readonly file: string,
     readonly credentials: ReadonlyMap<string, Credential>,
-    /** Something was wrong with it: it holds the good lines only, and is not to be checked against. */
+    /**
+     * True if the file had errors. It then holds only the valid lines and must not be used for
+     * logins.
+     */
     readonly faulty: boolean,
   ) {}
 
-  /** Names, in the order of the file. */
+  /** The user names in file order. */
   get users(): string[] {
     return [...this.credentials.keys()];
   }
 }
 
 /**
- * Reads a file; what is wrong with it goes to `findings` with its line, and nothing of a hash does.
+ * Parses a password file. Errors are added to `findings` with their line numbers, and never contain
+ * any part of a hash.
  */
 export function readPasswordFile(...what: Parameters<typeof readingPasswordFile>): PasswordFile {
   return atOnce(readingPasswordFile(...what));
 }
 
-/** `readPasswordFile` in steps. */
+/** Does the work of `readPasswordFile` in small steps. */
 export function* readingPasswordFile(
   bytes: Uint8Array,
   file: string,

@@ -1,22 +1,24 @@
 /**
- * The lines of a password file, one by one and as they stand: what reads them all, and what changes one
- * and leaves the others alone, take them apart here. Blank lines and lines that begin with `#` say
- * nothing.
+ * Parses and writes single lines of a password file, both for loading and for editing it. Blank
+ * lines and lines that begin with `#` are ignored.
  */
 
 /** One line that names a user. */
 export interface PasswordLine {
-  /** Without the blanks around it, as mosquitto reads it. */
+  /** The user name without surrounding whitespace, as mosquitto reads it. */
   readonly user: string;
-  /** Everything between the first two colons. */
+  /** The password hash, which is the text between the first two colons. */
   readonly hash: string;
-  /** Everything behind the second colon; undefined without one. */
+  /**
+   * The operator's scopes, which are the text after the second colon. It is undefined if there is
+   * no second colon.
+   */
   readonly scope: string | undefined;
 }
 
 /**
- * Undefined: the line says nothing. `"no colon"`: it may well be a password that stands alone, so no
- * message shows it.
+ * Parses one line. Returns undefined for a blank line or a comment. A line with `"no colon"` may be
+ * a bare password, so no error message may show it.
  */
 export function readLine(text: string): PasswordLine | "no colon" | undefined {
   const line = trim(text);
@@ -35,7 +37,7 @@ export function writeLine({ user, hash, scope }: PasswordLine): string {
   return `${user}:${hash}${scope === undefined ? "" : `:${scope}`}`;
 }
 
-/** The blanks of C, and no others: a name may end in any other character. */
+/** Trims only the characters that C's `isspace` accepts. A name may end in any other character. */
 function trim(text: string): string {
   return text.replace(/^[ \t\r\n\v\f]+/, "").replace(/[ \t\r\n\v\f]+$/, "");
 }
@@ -43,7 +45,10 @@ function trim(text: string): string {
 // deno-lint-ignore no-control-regex
 const CONTROL_CHARACTER = /[\x00-\x1f\x7f-\x9f]/;
 
-/** A name with one of these is never an identity, whatever vouches for it. */
+/**
+ * Whether a name contains a control character. Such a name is never accepted, even from a
+ * certificate or a proxy.
+ */
 export function hasControlCharacter(name: string): boolean {
   return CONTROL_CHARACTER.test(name);
 }
@@ -51,7 +56,10 @@ export function hasControlCharacter(name: string): boolean {
 /** The longest string that MQTT can carry, in UTF-8 bytes. */
 const LONGEST_NAME_BYTES = 65_535;
 
-/** Why nobody can be called `name`, as the end of a sentence; undefined for a good name. */
+/**
+ * Returns why `name` is not a valid user name, as the end of a sentence. Returns undefined for a
+ * valid name.
+ */
 export function userNameFault(name: string): string | undefined {
   if (name === "") return "is no user name; write one";
   if (hasControlCharacter(name)) {

@@ -1,18 +1,18 @@
 /**
- * `publish_rate` and `publish_bytes`: what each client id has used of its second's worth. The
- * figures follow the user, the budget the id; it outlives connections and is forgotten once it is whole
- * again.
+ * Enforces `publish_rate` and `publish_bytes` with a budget of one second for each client id. The
+ * limits come from the user, and the budget belongs to the client id. A budget outlives connections
+ * and is deleted once it has refilled completely.
  */
 import type { Clock } from "../platform/clock.ts";
 import type { Timer, Timers } from "../platform/timers.ts";
 
-/** Undefined: no bound. */
+/** A client's publish rate limits. Undefined means no limit. */
 export interface PublishRates {
   readonly messagesPerSecond: number | undefined;
   readonly bytesPerSecond: number | undefined;
 }
 
-/** A publish that has to wait, by the figure that has no room for it. */
+/** Describes which rate limit a publish exceeds and how long it has to wait. */
 export interface OverRate {
   readonly limit: "publish_rate" | "publish_bytes";
   readonly perSecond: number;
@@ -22,21 +22,27 @@ export interface OverRate {
 /** A publish that would have to wait longer than this is refused. */
 export const LONGEST_DEBT_MS = 300_000;
 
-/** Who publishes. AMQP has no client ids: there it is empty. */
+/**
+ * The publisher that a budget belongs to. `clientId` is empty for AMQP, which has no client ids.
+ */
 export interface Spender {
   readonly clientId: string;
   readonly user: string;
 }
 
 /**
- * Budgets kept at once, some 10 MiB of them: an id whose budget is the oldest when there are more gets a
- * whole one early. Ids are refilled in a second unless one large message put them far into deficit.
+ * The maximum number of budgets, which take about 10 MiB. Beyond it the oldest budget is evicted,
+ * so that client gets a full budget early. A budget refills within a second unless a large message
+ * has overdrawn it.
  */
 export const MOST_BUDGETS = 65_536;
 
 const SWEEP_MS = 1_000;
 
-/** What is missing from a whole budget, as of `at`; a deficit is more than the budget itself. */
+/**
+ * The messages and bytes that a client had used of its budget at the time `at`. An overdrawn budget
+ * has used more than one second's allowance.
+ */
 interface Budget {
   readonly user: string;
   clientId: string;
@@ -58,14 +64,15 @@ export class PublishBudgets {
     private readonly most = MOST_BUDGETS,
   ) {}
 
-  /** Budgets that are not whole, or were not at the last look. */
+  /** The number of budgets that were not full at the last sweep or were used since. */
   get size(): number {
     return this.#budgets.size;
   }
 
   /**
-   * Takes one message of `bytes` from the spender's budget, or says how long it has to wait and takes
-   * nothing. A message larger than all bytes of a second passes while nothing is owed, and is paid off later.
+   * Charges one message of `bytes` to the budget. If it does not fit, charges nothing and returns
+   * how long it must wait. A message larger than one second's allowance passes if the budget is not
+   * overdrawn, and overdraws it.
    */
   take(spender: Spender, rates: PublishRates, bytes: number): OverRate | undefined {
     const { messagesPerSecond, bytesPerSecond } = rates;
@@ -79,12 +86,15 @@ export class PublishBudgets {
     return undefined;
   }
 
-  /** Takes bytes of a message whose size was not known when it passed. */
+  /** Charges the bytes of a message whose size was not yet known when `take` accepted it. */
   owe(spender: Spender, rates: PublishRates, bytes: number): void {
     if (rates.bytesPerSecond !== undefined) this.#budgetOf(spender, rates).bytes += bytes;
   }
 
-  /** All AMQP connections of a user spend from one budget, and so does the first of his client ids. */
+  /**
+   * Returns the spender's budget. All AMQP connections of a user share one budget with the first of
+   * that user's client ids.
+   */
   #budgetOf({ clientId, user }: Spender, rates: PublishRates): Budget {
     const now = this.clock.monotonic();
     let budget = clientId === "" ? this.#byUser.get(user) : this.#byClientId.get(clientId);
@@ -138,7 +148,7 @@ function refill(budget: Budget, now: number): void {
   budget.bytes = paidOff(budget.bytes, bytesPerSecond, seconds);
 }
 
-/** Without a bound nothing is owed. */
+/** Returns how much of a budget is still used after `seconds`. Without a limit this is 0. */
 function paidOff(used: number, perSecond: number | undefined, seconds: number): number {
   return perSecond === undefined ? 0 : Math.max(0, used - perSecond * seconds);
 }

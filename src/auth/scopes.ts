@@ -1,4 +1,7 @@
-/** What an operator may read: the third field of a line in an operations password file. */
+/**
+ * Scopes, which limit the routes that an operator may use. They are the third field of a line in an
+ * operations password file.
+ */
 import { quoted } from "../config/finding.ts";
 
 export const ACTIONS = "/v1/actions";
@@ -17,7 +20,7 @@ export const ACTION_NAMES = [
 
 export type ActionName = typeof ACTION_NAMES[number];
 
-/** The routes that a scope can be about; `/health` asks nobody who they are. */
+/** The routes that a scope can name. `/health` is not listed, because it needs no login. */
 export const SCOPED_ROUTES: readonly string[] = [
   "/metrics",
   "/v1/operations/acl",
@@ -38,10 +41,13 @@ export const SCOPED_ROUTES: readonly string[] = [
   ACTIONS,
 ];
 
-/** Routes with a name in one level more, of a queue or of a table. */
+/** The routes that take the name of a queue or a table as one more path segment. */
 const NAMING: readonly string[] = ["/v1/operations/ingest", "/v1/operations/queues"];
 
-/** Reads the comma list of a third field; the fault is the end of a sentence. */
+/**
+ * Parses a comma-separated list of scopes. On an error, `fault` is the end of a sentence that the
+ * caller completes.
+ */
 export function readScopes(text: string): readonly string[] | { readonly fault: string } {
   const scopes = text.split(",");
   for (const scope of scopes) {
@@ -52,7 +58,7 @@ export function readScopes(text: string): readonly string[] | { readonly fault: 
     }
     if (!isServed(scope)) {
       return {
-        // What is no path may be a password that has come to stand here.
+        // A value that is not a path may be a misplaced password, so it is not shown.
         fault:
           `has ${scope.startsWith("/") ? `the scope ${quoted(scope)}, which` : "a scope that"} ` +
           `names no route; the routes are ${SCOPED_ROUTES.join(", ")}`,
@@ -70,15 +76,15 @@ function isServed(scope: string): boolean {
   );
 }
 
-/**
- * Whether `scope` reaches the path of a request: it is that path, or ends where one of the path's levels
- * does.
- */
+/** Whether `scope` is the request path, or a prefix of it that ends at a `/`. */
 export function scopeCovers(scope: string, path: string): boolean {
   return path === scope || (scope !== "" && path.startsWith(scope) && path[scope.length] === "/");
 }
 
-/** No scopes reach everything. An action takes a scope that names actions: `/v1` only reads. */
+/**
+ * Whether the scopes allow a request path. An operator without scopes may use every route. An
+ * action needs a scope under `/v1/actions`, so `/v1` alone allows only reading.
+ */
 export function scopesReach(scopes: readonly string[] | undefined, path: string): boolean {
   const acts = scopeCovers(ACTIONS, path);
   return scopes?.some((scope) =>

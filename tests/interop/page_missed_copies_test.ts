@@ -7,7 +7,7 @@ Deno.test("A72 A74 the page leads from what needs attention to missed copies and
   await using made = await plantWithMissedCopies();
   await using browser = Browser.start();
   await browser.open({ url: made.plant.url, user: "ada", password: PASSWORD });
-  await browser.until("#problems", "“board” has missed 2 messages");
+  await browser.until("#problems", "“dashboard” has missed 2 messages");
   await browser.click("#problems a:has-text('is suspended')");
   await browser.until("#suspended-list", "billing.*amq.topic.*orders");
   await browser.until("#amqp-list", "Missed");

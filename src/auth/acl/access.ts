@@ -1,4 +1,4 @@
-/** The permissions in force, and how a client's follow a reload. */
+/** Holds the current ACL and keeps each client's permissions up to date after a reload. */
 import type { PublishRates } from "../publish_rates.ts";
 import { type Acl, broadRates, channelsByName } from "./acl.ts";
 import { type ClientRules, EverythingAllowed } from "./client_rules.ts";
@@ -7,7 +7,7 @@ import type { AclContext } from "./read.ts";
 import type { Lapse } from "../login.ts";
 import type { Login } from "../../storage/contract.ts";
 
-/** One for the whole broker. */
+/** The broker's current permissions. There is one instance for the whole broker. */
 export class AccessControl {
   readonly implicitLimits = new ImplicitLimits();
   #acl: Acl | undefined;
@@ -15,18 +15,21 @@ export class AccessControl {
   readonly #open: ClientRules;
   readonly #onReplaced: (() => void)[] = [];
 
-  /** `acl` undefined: there is no `acl_file`, and everybody who is admitted may do everything. */
+  /** `acl` is undefined if there is no `acl_file`. Every admitted client may then do everything. */
   constructor(
     aclContext: AclContext,
     acl: Acl | undefined,
-    /** Why the password or certificate of an MQTT login counts no more. */
+    /**
+     * Returns why the password or certificate of an MQTT login is no longer valid, or undefined if
+     * it still is.
+     */
     readonly lapse: (login: Login) => Lapse | undefined = () => undefined,
   ) {
     this.#acl = acl;
     this.#open = new EverythingAllowed(channelsByName(aclContext.channels), broadRates(aclContext));
   }
 
-  /** The figures of everybody whom no entry of an ACL file gives other ones. */
+  /** The broker-wide rate limits, which apply unless the ACL file gives a user others. */
   get broadRates(): PublishRates {
     return this.#open.rates;
   }
@@ -35,12 +38,18 @@ export class AccessControl {
     return this.#acl;
   }
 
-  /** Moves with every reload: what was concluded from the rules before is to be asked again. */
+  /**
+   * A number that increases with every reload, so that callers can invalidate cached permission
+   * checks.
+   */
   get version(): number {
     return this.#version;
   }
 
-  /** Puts a re-read file in force for every client, connected or not, from its next question on. */
+  /**
+   * Replaces the ACL after a reload. The new rules apply to every client, online or offline, from
+   * its next permission check.
+   */
   replace(acl: Acl): void {
     if (this.#acl !== undefined) this.implicitLimits.record(this.#acl);
     this.#acl = acl;
@@ -48,17 +57,20 @@ export class AccessControl {
     for (const heard of this.#onReplaced) heard();
   }
 
-  /** `heard` is called after every reload: whoever was held at a record may be granted it now. */
+  /**
+   * Registers a callback that runs after every reload. A reader that stopped at a forbidden record
+   * may be allowed to read it then.
+   */
   onReplaced(heard: () => void): void {
     this.#onReplaced.push(heard);
   }
 
-  /** Whether the user may connect under that client id: the one in the CONNECT, even if it is empty. */
+  /** Whether the user may connect with the client id of its CONNECT, which may be empty. */
   admits(user: string, clientId: string, listener?: string): boolean {
     return this.#acl === undefined || this.#acl.at(listener).admits(user, clientId);
   }
 
-  /** What the client may do now. For a client that asks more than once, `client` is cheaper. */
+  /** Builds a client's current rules. For repeated checks use `client`, which caches them. */
   rules(user: string, clientId: string | undefined, listener?: string): ClientRules {
     return this.#acl?.at(listener).rules(user, clientId) ?? this.#open;
   }
@@ -68,7 +80,7 @@ export class AccessControl {
   }
 }
 
-/** One client's permissions, as they are whenever they are asked for. */
+/** One client's permissions. They are rebuilt at the first use after a reload. */
 export class ClientAccess {
   #rules: ClientRules;
   #version: number;
@@ -76,9 +88,9 @@ export class ClientAccess {
   constructor(
     private readonly control: AccessControl,
     readonly user: string,
-    /** The one in use: assigned by the broker if the client sent none. */
+    /** The client id in use. The broker has assigned it if the client sent none. */
     readonly clientId: string,
-    /** The MQTT listener that it came in by. */
+    /** The name of the MQTT listener that the client connected to. */
     private readonly listener?: string,
   ) {
     this.#rules = control.rules(user, clientId, listener);

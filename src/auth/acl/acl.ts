@@ -1,4 +1,6 @@
-/** One ACL file at work: which entry is in force for a user, and what it comes to for a client. */
+/**
+ * A compiled ACL file. It finds the entry that applies to a user and builds each client's rules.
+ */
 import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { TopicHolders } from "../../topics/holder.ts";
 import type { PublishRates } from "../publish_rates.ts";
@@ -10,17 +12,20 @@ import { Pattern, PatternIndex } from "./pattern.ts";
 import type { AclContext } from "./read.ts";
 import { atOnce, type Steps } from "../../platform/steps.ts";
 
-/** A role of no more rules is compiled for its first client: a file may have one for every device. */
+/**
+ * A role with at most this many rules is compiled only when a client first needs it, because a file
+ * may have a role for every device.
+ */
 const FEW_RULES = 64;
 
 export class Acl {
   readonly amqp: AmqpRules;
   readonly #channels: ChannelsByName;
   readonly #holders: TopicHolders<ChannelConfiguration>;
-  /** Figures of everybody whose entry has none of its own. */
+  /** The broker-wide rate limits, which apply to users without their own. */
   readonly broadRates: PublishRates;
   readonly #exact = new Map<string, UserEntry>();
-  /** Entries with a star. */
+  /** The entries whose pattern contains a `*`. */
   readonly #open = new PatternIndex<UserEntry>();
   readonly #listeners = new Map<string, Acl>();
 
@@ -39,7 +44,7 @@ export class Acl {
     this.broadRates = broadRates(aclContext);
   }
 
-  /** `document` was read against the same world without a finding. */
+  /** Compiles an ACL file. `document` must have passed validation against this configuration. */
   static *compile(
     document: AclDocument,
     aclContext: AclContext,
@@ -71,12 +76,14 @@ export class Acl {
     return grants;
   }
 
-  /** The file as it reads for clients of one MQTT listener. */
+  /** Returns the ACL that applies to the clients of one MQTT listener. */
   at(listener: string | undefined): Acl {
     return listener === undefined ? this : this.#listeners.get(listener) ?? this;
   }
 
-  /** Every entry that matches, the one in force first, the others from most to least literal. */
+  /**
+   * Returns all entries that match the user, the most specific first. Only the first one applies.
+   */
   matching(user: string): readonly UserEntry[] {
     const { anonymous } = this.document;
     if (user === "" && anonymous !== undefined) return [anonymous];
@@ -88,14 +95,16 @@ export class Acl {
   }
 
   /**
-   * The entry that supplies everything; undefined for a user that none matches. A plain name
-   * is as literal as anything that matches it, and a tie is no ACL file.
+   * Returns the entry that applies to the user, or undefined if none matches. An exact name always
+   * wins, and validation has ruled out ties between patterns.
    */
   entry(user: string): UserEntry | undefined {
     return this.#exact.get(user) ?? this.matching(user)[0];
   }
 
-  /** What the client may do; made at a CONNECT and after a reload, asked from then on. AMQP has no client id. */
+  /**
+   * Builds a client's rules, at its CONNECT and after a reload. `clientId` is undefined for AMQP.
+   */
   rules(user: string, clientId: string | undefined): ClientRules {
     const entry = this.entry(user);
     const roles = entry?.roles.map((role) => atOnce(this.#grantsOf(role)));
@@ -119,8 +128,8 @@ export class Acl {
   }
 
   /**
-   * Whether `client_ids:` of the entry in force lets the user have that id: the one in the CONNECT,
-   * empty when the broker is to make one.
+   * Whether the user's `client_ids:` allows the client id of a CONNECT. The id is empty if the
+   * broker is to assign one.
    */
   admits(user: string, clientId: string): boolean {
     const patterns = this.entry(user)?.clientIds;
@@ -129,7 +138,10 @@ export class Acl {
   }
 }
 
-/** A name that holds a star would open the pattern, so it is not put in and the pattern admits nothing. */
+/**
+ * Whether a client id matches a pattern. A user name with a `*` would widen the pattern, so a
+ * pattern with `%u` matches nothing for that user.
+ */
 function clientIdMatches(pattern: string, user: string, clientId: string): boolean {
   if (!pattern.includes("%u")) return new Pattern(pattern).matches(clientId);
   if (user.includes("*")) return false;

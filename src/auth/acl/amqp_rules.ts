@@ -1,4 +1,4 @@
-/** What an ACL file says of AMQP queues and exchanges, by their names. */
+/** The rules of an ACL file about AMQP queues and exchanges, which it identifies by name. */
 import type { Configuration } from "../../config/configuration.ts";
 import type {
   AclDocument,
@@ -13,16 +13,20 @@ import type {
 import { Implicit } from "./implicit_rights.ts";
 import { Pattern } from "./pattern.ts";
 
-/** The rule that says aloud what a file without any `amqp:` rule grants. */
+/** The explicit form of the rights that a file without any `amqp:` rule grants. */
 const EVERY_AMQP_NAME = '{amqp: "*", allow: [configure, write, read]}';
 
-/** Whether one user may do `verb` with `name`. `own`: the user declared it, or is about to. */
+/**
+ * Whether one user may do `verb` on `name`. `own` is true if the user declared that object or is
+ * about to.
+ */
 export type AmqpGrant = (verb: AmqpVerb, name: string, own: boolean) => boolean;
 
 /**
- * A user with `amqp:` rules has what they name. A user without any has what it declares itself, under
- * names that nobody's rule claims. A file without any such rule grants every name to everybody.
- * `implicit_amqp_rights: refuse` turns the last two off.
+ * Computes users' rights on AMQP names. A user with `amqp:` rules has the names that they match. A
+ * user without any has the objects that it declares, unless a rule of another user names them. A
+ * file without any such rule grants every name to every user. `implicit_amqp_rights: refuse` turns
+ * off the last two cases.
  */
 export class AmqpRules {
   readonly #silent: boolean;
@@ -32,7 +36,10 @@ export class AmqpRules {
   readonly #hasAmqpRule: boolean;
   /** The first levels of the filters that grants name; computed at the first use. */
   #branches: ReadonlySet<string> | undefined;
-  /** Whoever declared one of these names first would otherwise read what others send there. */
+  /**
+   * The names that rules mention. Users without rules may not declare them, or they could read what
+   * others send there.
+   */
   readonly #claimed: readonly Pattern[];
 
   constructor(private readonly document: AclDocument) {
@@ -50,7 +57,7 @@ export class AmqpRules {
       .filter(({ literals }) => literals > 0);
   }
 
-  /** The roles that have every queue and exchange only because the file says nothing of them. */
+  /** The roles that have every queue and exchange only because the file has no `amqp:` rule. */
   get grantedBySilence(): { readonly role: string; readonly everyTopic: boolean }[] {
     if (!this.#silent) return [];
     const { roles, entries } = this.document;
@@ -131,7 +138,10 @@ export class AmqpRules {
   }
 }
 
-/** Each is worth a warning at the start and from `--check-config`, where AMQP listens. */
+/**
+ * Returns the roles that implicitly have every AMQP name, each with the rules that would grant the
+ * same. The start and `--check-config` warn about each.
+ */
 export function rolesWithEveryAmqpName(
   { amqp, channels }: Configuration,
   acl: { readonly amqp: AmqpRules } | undefined,
@@ -167,12 +177,15 @@ export function connects({ rules }: Role): boolean {
   return rules.some((rule) => rule.kind === "broker" && rule.subject === "amqp");
 }
 
-/** The pattern of a rule as it reads for `user`. */
+/** Returns the rule's pattern with `%u` replaced by `user`. */
 export function amqpNames({ written }: AmqpRule, user: string): string {
   return written.replaceAll("%u", () => user);
 }
 
-/** An empty name, or one with a star, would widen the pattern that it is put into. */
+/**
+ * Whether a `%u` rule grants nothing to this user. A name that is empty or contains a `*` would
+ * widen the pattern.
+ */
 export function amqpRuleWithheld({ written }: AmqpRule, user: string): boolean {
   return written.includes("%u") && (user === "" || user.includes("*"));
 }

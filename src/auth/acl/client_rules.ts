@@ -1,4 +1,7 @@
-/** What the broker asks about one client. The ACL only narrows: structural refusals come before. */
+/**
+ * The permission checks for one client. The ACL only restricts: invalid topics and filters are
+ * refused before it is consulted.
+ */
 import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { compareExactness, covers } from "../../topics/filter.ts";
 import type { TopicHolders } from "../../topics/holder.ts";
@@ -10,9 +13,15 @@ import { splitAtDots, type WholeLevels } from "./key_patterns.ts";
 const QUEUE_FORM = "$saguin/queue/";
 const SEEK_REPLY = /^\$saguin\/consumer\/([^/]+)\/seek\/reply$/;
 
-/** `channel` is always the name of the channel that holds the topic; undefined where none does. */
+/**
+ * The permissions of one client. A `channel` parameter is the name of the channel that holds the
+ * topic, or undefined if none does.
+ */
 export interface ClientRules {
-  /** A publish; `empty`: its payload has no byte, which on a `latest` channel is a deletion. */
+  /**
+   * Whether the client may publish to `topic`. `empty` is true for an empty payload, which is a
+   * deletion on a `latest` channel.
+   */
   mayPublish(topic: string, channel: string | undefined, empty: boolean): boolean;
   /**
    * Whether the routing key of `topic`, which has dots within a level, is the client's to write. Grants and
@@ -25,28 +34,37 @@ export interface ClientRules {
   /** Whether a denial of reading matches the routing key of `topic`. */
   deniesReadingKey(topic: string): boolean;
   /**
-   * A filter that passed every structural rule: an ordinary one, the inner one of a shared
-   * subscription, `$saguin/queue/<queue>`, or a seek reply. Granted whole or not at all, unless
-   * the file `narrows`.
+   * Whether the client may subscribe to a valid filter: an ordinary one, the inner filter of a
+   * shared subscription, `$saguin/queue/<queue>`, or a seek reply topic. The whole filter must be
+   * granted, unless `narrows` is set.
    */
   maySubscribe(filter: string): boolean;
-  /** Every filter is granted, and delivers only what the client may read. */
+  /** True if every filter is accepted and delivers only the topics that the client may read. */
   readonly narrows: boolean;
-  /** False for a user that no entry of the ACL file is about. */
+  /** False if no entry of the ACL file matches the user. */
   readonly listed: boolean;
-  /** One delivery, one current value, one point read. */
+  /**
+   * Whether the client may receive a message on `topic`, as a delivery, a current value or a point
+   * read.
+   */
   mayRead(topic: string, channel: string | undefined): boolean;
-  /** Being a worker of a queue, and answering its jobs. */
+  /** Whether the client may receive and acknowledge the jobs of a `queue` channel. */
   mayConsume(queue: string): boolean;
   maySeek(channel: string): boolean;
-  /** What may be done on any part of a channel, in the order of the catalogue. */
+  /**
+   * Returns the verbs that the client has on any part of a channel, in the order of
+   * `CHANNEL_VERBS`.
+   */
   verbs(channel: string): readonly Verb[];
   denies(feature: Feature): boolean;
-  /** Ending another client's connection. */
+  /** True if the client may disconnect other clients. */
   readonly mayDisconnect: boolean;
   readonly mayConnectAmqp: boolean;
   readonly rates: PublishRates;
-  /** Rules of the client's roles that grant it nothing for what its names hold; logged once. */
+  /**
+   * The rules that grant nothing because the client's user name or id cannot be inserted. They are
+   * logged once.
+   */
   readonly withheld: readonly WithheldRule[];
 }
 
@@ -112,7 +130,7 @@ export class EverythingAllowed implements ClientRules {
   }
 }
 
-/** Of a user that an entry of the ACL file is about; `grants` undefined: of one that none is about. */
+/** The rules of a client under an ACL file. `grants` is undefined if no entry matches the user. */
 export class GrantedRules implements ClientRules {
   readonly withheld: readonly WithheldRule[];
 
@@ -170,12 +188,14 @@ export class GrantedRules implements ClientRules {
     if (reply !== null) return this.maySeek(reply[1]);
     if (this.narrows) return true;
     if (grants === undefined || grants.deniesPartOf(filter)) return false;
-    // The records of a queue that is crossed are left out anyway, so nothing is asked of it.
+    // A filter that overlaps a queue never receives its jobs, so it needs no permission on the
+    // queue.
     const readable = this.holders.holding(filter).every(({ filter: part, value: { name, type } }) =>
       type === "queue" || grants.covers("read", name, part)
     );
     if (!readable) return false;
-    // Only a shared filter can lie inside a queue; it is served nothing, and still nobody's for free.
+    // Only a shared filter can lie inside a queue. It receives nothing, but it still needs some
+    // permission on that queue.
     const inside = this.holders.claims.some(({ filter: claimed, value: channel }) =>
       covers(claimed, filter) &&
       (channel.type === "queue"

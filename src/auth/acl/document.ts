@@ -1,14 +1,14 @@
-/** An ACL file after reading and checking: what it says, before it is about any client. */
+/** The types of a parsed and validated ACL file, before it is applied to any client. */
 import type { Place } from "../../config/configuration.ts";
 import type { PublishRates } from "../publish_rates.ts";
 import type { Pattern } from "./pattern.ts";
 
-/** What can be done on a channel or with a broadcast topic. */
+/** An action on a channel or on a broadcast topic. */
 export type Verb = "write" | "read" | "seek" | "delete" | "consume";
 
 export type ChannelType = "append" | "latest" | "queue";
 
-/** In the order in which the catalogue lists them. */
+/** The verbs of each channel type, in the order in which they are shown. */
 export const CHANNEL_VERBS: Readonly<Record<ChannelType, readonly Verb[]>> = {
   append: ["write", "read", "seek"],
   latest: ["write", "read", "delete"],
@@ -17,15 +17,15 @@ export const CHANNEL_VERBS: Readonly<Record<ChannelType, readonly Verb[]>> = {
 
 export const TOPIC_VERBS: readonly Verb[] = ["write", "read"];
 
-/** What a role can withhold from its clients. */
+/** The MQTT features that a role can deny to its clients. */
 export const FEATURES = ["persistent", "will", "share", "retained", "qos2"] as const;
 export type Feature = typeof FEATURES[number];
 
-/** The broker's own subjects that are granted, with the one verb of each. */
+/** The subjects of `broker:` rules that grant something, each with its only verb. */
 export const BROKER_VERBS = { sessions: "disconnect", amqp: "connect" } as const;
 export type BrokerSubject = keyof typeof BROKER_VERBS;
 
-/** What can be done with an AMQP queue or exchange, in RabbitMQ's words. */
+/** The permissions on an AMQP queue or exchange. They have the same names as in RabbitMQ. */
 export const AMQP_VERBS = ["configure", "write", "read"] as const;
 export type AmqpVerb = typeof AMQP_VERBS[number];
 
@@ -35,16 +35,19 @@ export interface ChannelRule {
   readonly kind: "channel";
   readonly place: Place;
   readonly channel: string;
-  /** As written; undefined for the whole channel. */
+  /** The filter as written in the file. It is undefined if the rule covers the whole channel. */
   readonly written: string | undefined;
-  /** `written` with its braces expanded, `%u` and `%c` still in place; empty for the whole channel. */
+  /**
+   * The filters that the braces of `written` expand to, with `%u` and `%c` not yet replaced. The
+   * list is empty if the rule covers the whole channel.
+   */
   readonly filters: readonly string[];
   readonly verbs: readonly Verb[];
 }
 
 export interface TopicRule {
   readonly kind: "topic";
-  /** The verbs are taken away, whatever grants them, on the topics of channels too. */
+  /** True for a denial. It overrides every grant of its verbs, also on the topics of channels. */
   readonly deny: boolean;
   readonly place: Place;
   readonly written: string;
@@ -55,7 +58,7 @@ export interface TopicRule {
 export interface AmqpRule {
   readonly kind: "amqp";
   readonly place: Place;
-  /** A pattern over the names of queues and exchanges, `%u` still in place. */
+  /** The pattern for the names of queues and exchanges, with `%u` not yet replaced. */
   readonly written: string;
   readonly verbs: readonly AmqpVerb[];
 }
@@ -78,32 +81,44 @@ export interface Role {
   readonly rules: readonly Rule[];
 }
 
-/** One key under `users:`. */
+/** One entry under `users:`, which gives roles to a user name or a pattern. */
 export interface UserEntry {
   readonly pattern: Pattern;
   readonly place: Place;
   readonly roles: readonly Role[];
-  /** As written; undefined: any client id. */
+  /** The patterns of the allowed client ids, as written. Undefined allows any client id. */
   readonly clientIds: readonly string[] | undefined;
-  /** Stands in place of both broker-wide figures; undefined: those hold. */
+  /**
+   * The user's rate limits, which replace both broker-wide limits. If it is undefined, the
+   * broker-wide limits apply.
+   */
   readonly limits: PublishRates | undefined;
 }
 
-/** Who has which roles: at one listener, or at all that the file does not name. */
+/**
+ * The assignment of roles to users, either for one listener or for all listeners that the file does
+ * not name.
+ */
 export interface Assignments {
-  /** In the order of the file. */
+  /** The `users:` entries in file order. */
   readonly entries: readonly UserEntry[];
-  /** Of clients without a name; undefined: the pattern `*` is about them too. */
+  /** The entry for anonymous clients. If it is undefined, the pattern `*` applies to them. */
   readonly anonymous: UserEntry | undefined;
 }
 
 export interface AclDocument extends Assignments {
-  /** Its path. */
+  /** The path of the ACL file. */
   readonly file: string;
   readonly roles: ReadonlyMap<string, Role>;
-  /** By the name of an MQTT listener: these stand in place of the file's own there. */
+  /**
+   * The assignments for single MQTT listeners, by listener name. They replace the top-level
+   * assignments on those listeners.
+   */
   readonly listeners: ReadonlyMap<string, Assignments>;
-  /** `wide_filters: narrow`. */
+  /**
+   * True with `wide_filters: narrow`, where every subscription is accepted but delivers only
+   * readable topics.
+   */
   readonly narrows: boolean;
   /** False with `implicit_amqp_rights: refuse`, where the absence of a rule grants nothing. */
   readonly implicitAmqpRights: boolean;

@@ -1,4 +1,4 @@
-/** Why a user may do what it may: for `--acl` and the operations route of the same name. */
+/** Explains a user's permissions, for `--acl` and for `/v1/operations/acl`. */
 import type { PublishRates } from "../publish_rates.ts";
 import type { Acl } from "./acl.ts";
 import { amqpNames, amqpRuleWithheld } from "./amqp_rules.ts";
@@ -12,17 +12,20 @@ import {
   type WithheldValue,
 } from "./substitution.ts";
 
-/** One grant: a rule under one spelling of its filter. */
+/** One row of an explanation: a rule with one of the filters that its braces expand to. */
 export interface GrantRow {
   readonly role: string;
   readonly kind: "channel" | "topic" | "broker" | "amqp";
-  /** `<channel>`, `<channel> (<filter>)`, `<filter>`, or `sessions`, `features` and `amqp`. */
+  /**
+   * The target of the rule: `<channel>`, `<channel> (<filter>)`, `<filter>`, `sessions`, `features`
+   * or `amqp`.
+   */
   readonly subject: string;
   readonly verbs: readonly string[];
   readonly denies: readonly (Feature | Verb)[];
 }
 
-/** A rule that grants nothing, as the file writes it. */
+/** A rule that grants nothing to this client, shown as it is written in the file. */
 export interface WithheldRow extends GrantRow {
   readonly because: WithheldValue;
 }
@@ -32,17 +35,17 @@ export interface AclExplanation {
   readonly clientId: string | undefined;
   /** Path of the ACL file. */
   readonly file: string;
-  /** The entry in force; undefined when no pattern matches. */
+  /** The `users:` entry that applies. It is undefined if no pattern matches the user. */
   readonly entry: UserEntry | undefined;
-  /** What else matches and contributes nothing, from most to least literal. */
+  /** The other matching entries, which have no effect. The most specific comes first. */
   readonly shadowed: readonly UserEntry[];
   readonly patterns: readonly string[];
   readonly grants: readonly GrantRow[];
   readonly withheld: readonly WithheldRow[];
-  /** Undefined when no client id was given. */
+  /** Whether the user may use the client id. It is undefined if no client id was given. */
   readonly clientIdAllowed: boolean | undefined;
   readonly rates: PublishRates;
-  /** Some rule of the file is about the client id, which everybody chooses freely. */
+  /** True if any rule in the file uses `%c`. Clients choose their ids freely. */
   readonly usesClientId: boolean;
 }
 
@@ -123,7 +126,7 @@ function named(rule: Rule, filter: string): string {
   return rule.kind === "channel" ? `${rule.channel} (${filter})` : filter;
 }
 
-/** The body of the operations route, and what `--acl --json` prints for one user. */
+/** Returns the JSON that `/v1/operations/acl` and `--acl --json` show for one user. */
 export function explanationBody(explanation: AclExplanation) {
   const { user, file, entry, shadowed, patterns, grants, clientIdAllowed } = explanation;
   const matched = entry === undefined ? [] : [entry, ...shadowed];
@@ -139,5 +142,5 @@ export function explanationBody(explanation: AclExplanation) {
   };
 }
 
-/** The same where there is no `acl_file`. */
+/** The JSON explanation for a broker without an `acl_file`. */
 export const EVERYTHING_ALLOWED_BODY = { acl_file: null, everything_allowed: true } as const;

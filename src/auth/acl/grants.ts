@@ -1,8 +1,8 @@
 /**
- * What is granted, compiled once for each role: for each channel and verb the filters under which it may
- * be done, and the same for broadcast topics. A client has the union of its roles, less what any of them
- * denies. It has of its own only the filters with its names in them, since there may be as many clients
- * as the broker has connections.
+ * The compiled grants of an ACL file. Each role is compiled once, to the allowed filters for each
+ * verb on each channel and on broadcast topics. A client has the union of its roles' grants, minus
+ * their denials. Only filters with `%u` or `%c` are stored for each client, because there may be
+ * very many clients.
  */
 import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { covers, matches } from "../../topics/filter.ts";
@@ -22,12 +22,18 @@ import { denialFor, isTemplate, type Subject, substitute, withheld } from "./sub
 type Reaches = Map<Verb, Reach>;
 type NarrowedRule = ChannelRule | TopicRule;
 
-/** What a role grants to everybody who has it, and what it grants by name. */
+/**
+ * The compiled rules of one role. Rules with `%u` or `%c` are kept as templates and are filled in
+ * for each client.
+ */
 export class RoleGrants {
   readonly #channels = new Map<string, Reaches>();
   readonly #topics: Reaches = new Map();
   readonly #denied = new Set<Feature>();
-  /** Undefined where the role denies no topic, as most do not. */
+  /**
+   * The topics that the role denies. It is undefined if the role denies none, which is the usual
+   * case.
+   */
   deniedTopics: Reaches | undefined;
   /** Rules with `%u` or `%c`. */
   readonly templates: NarrowedRule[] = [];
@@ -76,19 +82,23 @@ export class RoleGrants {
   }
 }
 
-/** A filter with a client's names in it, and the rule that it comes from. */
+/**
+ * A filter in which `%u` and `%c` are replaced for one client, with the rule that it comes from.
+ */
 interface OwnGrant {
   readonly rule: NarrowedRule;
   readonly filter: string;
 }
 
-/** A rule that grants a client nothing for what its names hold. */
+/**
+ * A rule that grants nothing to a client, because its user name or client id cannot be inserted.
+ */
 export interface WithheldRule {
   readonly role: string;
   readonly rule: Rule;
 }
 
-/** One client's. */
+/** The grants and denials of one client, combined from all its roles. */
 export class Grants {
   readonly withheld: WithheldRule[] = [];
   readonly #own: OwnGrant[] = [];
@@ -122,7 +132,10 @@ export class Grants {
     return this.#denied.some((denied) => denied.get("read")?.touches(filter));
   }
 
-  /** Whether `verb` is granted for `topic` of `channel`; of broadcast where `channel` is undefined. */
+  /**
+   * Whether `verb` is granted for `topic`. `channel` is the channel that holds the topic, or
+   * undefined for a broadcast topic.
+   */
   includes(verb: Verb, topic: string, channel: string | undefined): boolean {
     for (const denied of this.#denied) {
       if (denied.get(verb === "delete" ? "write" : verb)?.includes(topic)) return false;
@@ -175,16 +188,19 @@ export class Grants {
       this.#own.some(({ rule }) => isAbout(rule, verb, channel));
   }
 
-  /** Whether one rule grants `verb` on all that `filter` matches of `channel`, or of broadcast topics. */
+  /**
+   * Whether a single rule grants `verb` on all topics that `filter` matches in `channel`. An
+   * undefined `channel` means broadcast topics.
+   */
   covers(verb: Verb, channel: string | undefined, filter: string): boolean {
     return this.roles.some((role) => role.reach(verb, channel)?.covers(filter)) ||
       this.#own.some((grant) => isAbout(grant.rule, verb, channel) && covers(grant.filter, filter));
   }
 
-  /** In the order of the catalogue. */
+  /** Returns the verbs that the client has on a channel, in the order of `CHANNEL_VERBS`. */
   verbs(channel: ChannelConfiguration): readonly Verb[] {
     return CHANNEL_VERBS[channel.type].filter((verb) =>
-      // A queue's job goes to whoever is free, so that half a queue cannot be consumed.
+      // A job goes to any free worker, so `consume` must cover the whole queue.
       verb === "consume"
         ? channel.filters.every((claimed) =>
           this.covers(verb, channel.name, claimed) && !this.deniesPartOf(claimed)

@@ -1,10 +1,10 @@
-/** Takes the nodes of a document apart, with a finding for each that has another form than it should. */
+/** Helpers that read the YAML nodes of an ACL file and report each node that has the wrong type. */
 import type { DocumentNode, MapEntry, ScalarNode } from "../../config/document.ts";
 import type { Findings } from "../../config/finding.ts";
 import { list } from "../../config/reading.ts";
 import { nearestName } from "../../config/unknown.ts";
 
-/** What a node is, in a sentence about what it should have been. */
+/** Describes the type of a node for an error message. */
 function formOf(node: DocumentNode): string {
   switch (node.form) {
     case "empty":
@@ -28,7 +28,9 @@ export function refuseForm(
   findings.add(node.place, key, `${formOf(node)}; write ${wanted}`);
 }
 
-/** The entries of a mapping; undefined, with a finding, for anything else. */
+/**
+ * Returns the entries of a mapping. For any other node it reports an error and returns undefined.
+ */
 export function entriesOf(
   node: DocumentNode,
   path: string,
@@ -40,7 +42,7 @@ export function entriesOf(
   return undefined;
 }
 
-/** The keys of a mapping that are `known`; each other one is a finding. */
+/** Returns the entries whose keys are in `known`, and reports an error for each other key. */
 export function fieldsOf(
   entries: readonly MapEntry[],
   path: string,
@@ -62,7 +64,7 @@ export function fieldsOf(
   return fields;
 }
 
-/** A text; undefined, with a finding, for anything else. */
+/** Returns a scalar node. For any other node it reports an error and returns undefined. */
 export function textOf(
   node: DocumentNode,
   path: string,
@@ -74,7 +76,10 @@ export function textOf(
   return undefined;
 }
 
-/** The texts of a list, in order; what is no text is a finding, and so is a text that stands twice. */
+/**
+ * Returns the strings of a list in order. It reports an error for each duplicate and for each item
+ * that is not a string.
+ */
 export function textsOf(
   node: DocumentNode,
   path: string,
@@ -96,7 +101,7 @@ export function textsOf(
   return [...texts.values()];
 }
 
-/** `did you mean x?`, or the names there are. */
+/** Returns a hint for a misspelt name: `did you mean x?`, or else the list of valid names. */
 export function suggestion(name: string, known: readonly string[], noun: string): string {
   const nearest = nearestName(name, known);
   if (nearest !== undefined) return `did you mean ${nearest}?`;
@@ -104,7 +109,7 @@ export function suggestion(name: string, known: readonly string[], noun: string)
   return known.length > MOST_LISTED ? `write one of the ${noun}s` : `write ${list(known)}`;
 }
 
-/** Names worth reading in a message. */
+/** The maximum number of valid names that an error message lists. */
 const MOST_LISTED = 12;
 
 export function below(path: string, key: string): string {

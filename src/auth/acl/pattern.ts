@@ -1,13 +1,18 @@
-/** Patterns over names, where `*` is any run of characters, none included. */
+/** Name patterns, in which `*` matches any sequence of zero or more characters. */
 import type { Steps } from "../../platform/steps.ts";
 
-/** Longest pattern, in UTF-16 code units: far above any naming scheme. */
+/**
+ * The maximum length of a pattern, in UTF-16 code units. It is far above any real naming scheme.
+ */
 export const LONGEST_PATTERN = 1_024;
 
 export class Pattern {
-  /** What stands between the stars, the ends included; one piece is a plain name. */
+  /** The pattern split at each `*`. A pattern without `*` has one piece. */
   readonly #pieces: readonly string[];
-  /** Characters that are not stars: of two patterns that match, the one with more is in force. */
+  /**
+   * The number of characters other than `*`. If two patterns match a name, the one with more of
+   * them wins.
+   */
   readonly literals: number;
 
   constructor(readonly text: string) {
@@ -19,17 +24,17 @@ export class Pattern {
     return this.#pieces.length === 1;
   }
 
-  /** The pattern without its stars: the only name of `literals` characters that it can match. */
+  /** The pattern without its stars, which is the shortest name that it matches. */
   get shortest(): string {
     return this.#pieces.join("");
   }
 
-  /** What stands before the first star. */
+  /** The text before the first `*`. */
   get beginning(): string {
     return this.#pieces[0];
   }
 
-  /** What stands behind the last star. */
+  /** The text after the last `*`. */
   get end(): string {
     return this.#pieces[this.#pieces.length - 1];
   }
@@ -40,7 +45,7 @@ export class Pattern {
     const { beginning, end } = this;
     if (name.length < beginning.length + end.length) return false;
     if (!name.startsWith(beginning) || !name.endsWith(end)) return false;
-    // Each piece at its first place leaves the most room for those behind it.
+    // Matching each piece as early as possible leaves the most text for the later pieces.
     let at = beginning.length;
     const last = name.length - end.length;
     for (let i = 1; i < pieces.length - 1; i++) {
@@ -52,13 +57,16 @@ export class Pattern {
   }
 }
 
-/** Two patterns that some name matches both, and neither of which is the more literal. */
+/**
+ * Two patterns that match a common name and have the same number of literal characters, so that
+ * neither wins.
+ */
 export interface Tie {
   readonly first: Pattern;
   readonly second: Pattern;
 }
 
-/** Values under texts that are looked up by the beginning, or the end, of a longer text. */
+/** A map whose entries are found by any text that begins, or ends, with their key. */
 class Affixes<T> {
   readonly #values = new Map<string, T>();
   readonly #lengths = new Set<number>();
@@ -78,7 +86,10 @@ class Affixes<T> {
   }
 }
 
-/** Finds patterns by what stands before their first and behind their last star, without a scan. */
+/**
+ * Indexes patterns by the text before their first `*` and after their last `*`, so that a lookup
+ * needs no scan.
+ */
 export class PatternIndex<T> {
   readonly #beginnings = new Affixes<Affixes<T[]>>();
 
@@ -86,7 +97,10 @@ export class PatternIndex<T> {
     this.#beginnings.at(beginning, () => new Affixes()).at(end, () => []).push(value);
   }
 
-  /** Those added under a beginning that `first` begins with and an end that `last` ends with. */
+  /**
+   * Yields the values whose `beginning` is a prefix of `first` and whose `end` is a suffix of
+   * `last`.
+   */
   *within(first: string, last: string): Generator<T> {
     for (const ends of this.#beginnings.of(first, "beginning")) {
       for (const values of ends.of(last, "end")) yield* values;
@@ -94,12 +108,15 @@ export class PatternIndex<T> {
   }
 }
 
-/** Rivals of one pattern that are looked at; a file in which all tie is wrong enough by then. */
+/**
+ * The maximum number of competing patterns that one lookup examines. A file with more already gets
+ * enough errors.
+ */
 const MOST_RIVALS = 64;
 
 /**
- * The ties among `patterns`, whose texts differ: at most one for each pattern, with an earlier
- * one in the order given.
+ * Finds the ties among `patterns`, which must all differ. Each pattern is reported at most once,
+ * paired with an earlier one.
  */
 export function* ties(patterns: readonly Pattern[]): Steps<Tie[]> {
   const order = new Map(patterns.map((pattern, i) => [pattern, i]));
@@ -112,8 +129,9 @@ export function* ties(patterns: readonly Pattern[]): Steps<Tie[]> {
     const open = group.filter((one) => !one.exact);
     if (open.length === 0) continue;
     const exact = new Map(group.filter((one) => one.exact).map((one) => [one.text, one]));
-    // Stars take up whatever stands between, so two patterns share a name where one beginning
-    // continues the other and one end does. Longer ends are found cut to each length there is.
+    // Stars match anything in between. So two patterns share a name if one beginning is a prefix of
+    // the other and one end is a suffix of the other. Longer ends are also indexed cut to each
+    // shorter length that occurs.
     const whole = new PatternIndex<Pattern>();
     const cut = new Map<number, PatternIndex<Pattern>>();
     for (const length of new Set(open.map(({ end }) => end.length))) {

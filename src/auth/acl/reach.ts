@@ -2,24 +2,32 @@ import { covers, intersects, matches } from "../../topics/filter.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import { matchesKey, splitAtDots, type WholeLevels } from "./key_patterns.ts";
 
-/** Fewer filters than these are compared anew each time: looking an answer up would not be faster. */
+/**
+ * Results are cached only from this number of filters on. With fewer, matching is as fast as a
+ * cache lookup.
+ */
 const FILTERS_WORTH_REMEMBERING = 4;
 export const REMEMBERED_TOPICS = 1_024;
 
-/** More filters than these are found through a tree. */
+/** Up to this many filters are scanned in a list. More are indexed in a tree. */
 const SCANNED_FILTERS = 32;
 
-/** Topics of one verb on one channel, or of one verb on broadcast. */
+/**
+ * The set of topics that one verb applies to, either in one channel or among the broadcast topics.
+ */
 export class Reach {
-  /** The whole channel. */
+  /** True if the set includes the whole channel. */
   whole = false;
   readonly #filters: string[] = [];
   #tree: SubscriptionTree<true> | undefined;
-  /** The filters under the words that their keys begin with. It is built when a key is first asked about. */
+  /**
+   * An index of the filters by the leading words of their routing keys. It is built at the first
+   * lookup of a key.
+   */
   #byKey: SubscriptionTree<string> | undefined;
   readonly #remembered = new Map<string, boolean>();
 
-  /** Answers kept. */
+  /** The number of cached results. */
   get remembered(): number {
     return this.#remembered.size;
   }
@@ -34,7 +42,10 @@ export class Reach {
     }
   }
 
-  /** The filters that may match a topic, or cover a filter that is read as one. */
+  /**
+   * Returns the candidate filters that may match `topic`. The argument may also be a filter that
+   * they should cover.
+   */
   #near(topic: string): readonly string[] {
     if (this.#tree === undefined) return this.#filters;
     const near: string[] = [];
@@ -42,7 +53,7 @@ export class Reach {
     return near;
   }
 
-  /** Whether it has any topic that `filter` matches. */
+  /** Whether the set includes any topic that `filter` matches. */
   touches(filter: string): boolean {
     return this.whole || this.#filters.some((own) => intersects(own, filter));
   }
@@ -68,7 +79,8 @@ export class Reach {
 
   /** Whether a filter, read as a pattern of routing keys, matches the key of `topic`. */
   includesKey(topic: string, whole: WholeLevels): boolean {
-    // The leading level keeps the rule about `$` away, which keys do not have.
+    // The prefix `key/` avoids MQTT's rule that wildcards do not match a leading `$`. Routing keys
+    // have no such rule.
     if (this.#byKey === undefined) {
       this.#byKey = new SubscriptionTree();
       for (const filter of this.#filters) {
@@ -82,7 +94,7 @@ export class Reach {
     return found;
   }
 
-  /** Whether one grant reaches everything that `filter` matches. */
+  /** Whether a single filter of the set covers all topics that `filter` matches. */
   covers(filter: string): boolean {
     return this.whole || this.#near(filter).some((granted) => covers(granted, filter));
   }

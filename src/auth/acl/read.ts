@@ -1,4 +1,4 @@
-/** Reads an ACL file: roles, users, and everything that is wrong with either, at once. */
+/** Parses and validates an ACL file, and reports all its errors in one run. */
 import type { Configuration } from "../../config/configuration.ts";
 import type { DocumentNode, MapEntry } from "../../config/document.ts";
 import { at, type Findings, quoted } from "../../config/finding.ts";
@@ -17,7 +17,10 @@ import { isTemplate } from "./substitution.ts";
 
 const WHY_NOT_ZERO = '0 is not "unbounded", which a user is whose limits: leave the key out';
 
-/** Read like their namesakes under `broker.limits`. */
+/**
+ * The keys of a user's `limits:`. They are parsed like the keys of the same names under
+ * `broker.limits`.
+ */
 const LIMIT_KEYS = {
   publish_rate: {
     path: "publish_rate",
@@ -33,7 +36,10 @@ const LIMIT_KEYS = {
   },
 } as const satisfies Record<string, Key>;
 
-/** Roles that a misspelt one is compared with: every user of a large file may have the mistake. */
+/**
+ * The maximum number of roles that a misspelt role is compared with, because every user of a large
+ * file may have the same mistake.
+ */
 const COMPARED_ROLES = 200;
 
 const ASSIGNMENT_KEYS = ["users", "anonymous"];
@@ -48,12 +54,12 @@ const KEYS = [
 
 const NOBODY: Assignments = { entries: [], anonymous: undefined };
 
-/** What an ACL file is read against. */
+/** The parts of the configuration that an ACL file is validated against. */
 export type AclContext = Pick<Configuration, "channels" | "limits" | "mqtt">;
 
 /**
- * Reads the bytes of `file`. What is wrong goes to `findings`, each with line and column; what is returned
- * holds what could be read, and is to be used only when nothing was wrong.
+ * Parses an ACL file. Errors are added to `findings` with line and column. The result holds the
+ * valid parts, and must not be used if there are errors.
  */
 export function readAcl(
   bytes: Uint8Array,
@@ -64,7 +70,10 @@ export function readAcl(
   return atOnce(readingAcl(bytes, file, aclContext, findings));
 }
 
-/** `readAcl` in steps. With `spawn`, a large file is parsed on another thread. */
+/**
+ * Does the work of `readAcl` in small steps. If `spawn` is given, a large file is parsed in a
+ * worker thread.
+ */
 export function* readingAcl(
   bytes: Uint8Array,
   file: string,
@@ -296,7 +305,10 @@ class AclReader {
       : undefined;
   }
 
-  /** A figure that is left out is unbounded: the block stands in place of both broker-wide ones. */
+  /**
+   * Reads a user's `limits:`. The block replaces both broker-wide limits, so a key that is left out
+   * means no limit.
+   */
   #readLimits(node: DocumentNode, path: string): PublishRates | undefined {
     const wanted = "publish_rate: and publish_bytes:";
     const entries = entriesOf(node, path, wanted, this.findings);
@@ -322,7 +334,7 @@ class AclReader {
   }
 }
 
-/** A rule with `%u` says nothing of a client that has no name. */
+/** Returns the entry without its `%u` rules, which do not apply to an anonymous client. */
 function withoutName(entry: UserEntry): UserEntry {
   const applies = (rule: Rule) => !("written" in rule && rule.written?.includes("%u"));
   const roles = entry.roles.map(({ name, rules }) => ({ name, rules: rules.filter(applies) }));

@@ -1,4 +1,4 @@
-/** One rule of a role: its subject, its verbs, its filter, and whether it can mean anything. */
+/** Parses and validates one rule of a role: its subject, its verbs and its filter. */
 import type { ChannelConfiguration, Place } from "../../config/configuration.ts";
 import type { DocumentNode, MapEntry } from "../../config/document.ts";
 import { type Findings, quoted } from "../../config/finding.ts";
@@ -28,15 +28,15 @@ const SUBJECTS = ["channel", "topic", "broker", "amqp"] as const;
 const KEYS = [...SUBJECTS, "filter", "allow", "deny"];
 const BROKER_SUBJECTS = ["sessions", "features", "amqp"];
 
-/** First levels under which no client is granted anything by a topic rule. */
+/** The reserved first levels of topics. A topic rule grants nothing under them. */
 const RESERVED = ["$saguin", "$SYS", "$share"];
 
-/** What the rules are about. */
+/** The parts of the configuration that rules are validated against. */
 export interface RuleContext {
-  /** As configured, derived dead-letter channels included. */
+  /** The configured channels, including the derived dead-letter channels. */
   readonly channels: readonly ChannelConfiguration[];
   readonly maxTopicLevels: number;
-  /** The broker publishes under `$SYS`, so that there is something to grant. */
+  /** True if the broker publishes under `$SYS`, so that a rule may grant those topics. */
   readonly systemTopics: boolean;
 }
 
@@ -57,7 +57,7 @@ export class RuleReader {
     );
   }
 
-  /** Undefined, with findings, for a rule that cannot be one. */
+  /** Parses one rule. For an invalid rule it reports the errors and returns undefined. */
   read(node: DocumentNode, path: string): Rule | undefined {
     const entries = entriesOf(node, path, "channel:, topic: or broker: with allow:", this.findings);
     if (entries === undefined) return undefined;
@@ -256,7 +256,10 @@ export class RuleReader {
     return undefined;
   }
 
-  /** The plain filters of a written one; `%u` and `%c` count as ordinary characters in them. */
+  /**
+   * Expands the braces of a filter and validates the results. `%u` and `%c` are treated as ordinary
+   * characters.
+   */
   #filters(written: string, entry: MapEntry, path: string): readonly string[] | undefined {
     const refuse = (says: string): undefined => {
       this.findings.add(entry.value.place, below(path, entry.key), says, written);
@@ -309,7 +312,10 @@ export class RuleReader {
     return valid.filter((verb) => texts.some(({ text }) => text === verb));
   }
 
-  /** The words of a list of which `valid` are meant; `special` has its own word on some others. */
+  /**
+   * Reads the list under the key `name`, and returns the words that are in `valid`. `special` can
+   * supply its own error message for an invalid word.
+   */
   #words(
     fields: ReadonlyMap<string, MapEntry>,
     path: string,

@@ -1,16 +1,19 @@
-/** `%u` and `%c` in the filters of a rule. */
+/** Replaces `%u` with the user name and `%c` with the client id in the filters of ACL rules. */
 
-/** Whose values are put in. `clientId` undefined: only the user is known, as for `--acl`. */
+/**
+ * The values for `%u` and `%c`. `clientId` is undefined if only the user is known, as for AMQP and
+ * `--acl`.
+ */
 export interface Subject {
   readonly user: string;
   readonly clientId: string | undefined;
 }
 
-/** Why a rule grants nothing to a client. */
+/** The reason why a rule with `%u` or `%c` grants nothing to a client. */
 export type WithheldValue =
-  /** The value holds `+`, `#` or `/`, and would reach beyond its level. */
+  /** The user name or client id contains `+`, `#` or `/`, which would widen the filter. */
   | "wildcard"
-  /** The rule is about the client id, and none was given. */
+  /** The rule uses `%c`, but there is no client id. */
   | "no client id";
 
 const SUBSTITUTED = /%[uc]/g;
@@ -23,7 +26,10 @@ export function usesClientId(filter: string): boolean {
   return filter.includes("%c");
 }
 
-/** Why a rule with these filters grants nothing to `subject`; undefined when it grants what it says. */
+/**
+ * Returns why a rule with these filters grants nothing to `subject`, or undefined if the rule
+ * applies.
+ */
 export function withheld(filters: readonly string[], subject: Subject): WithheldValue | undefined {
   const { user, clientId } = subject;
   if (filters.some(usesClientId)) {
@@ -38,17 +44,23 @@ function reachesBeyondLevel(value: string): boolean {
   return /[+#/]/.test(value);
 }
 
-/** The filter with the values in place, in one pass: what is put in is not looked at again. */
+/** Replaces `%u` and `%c` in a filter. Inserted text is not searched again. */
 export function substitute(filter: string, { user, clientId }: Subject): string {
   return filter.replaceAll(SUBSTITUTED, (mark) => mark === "%u" ? user : clientId ?? "");
 }
 
-/** A filter that covers whatever `filter` could come to, for names of several levels too. */
+/**
+ * Returns a filter that covers `filter` for every possible user name and client id, including those
+ * with a `/`.
+ */
 export function forEveryName(filter: string): string {
   return filter.replace(/[^/]*%[uc].*/s, "#");
 }
 
-/** The filter of a denial for `subject`. A name that cannot be put in must not lift it, so it holds for all. */
+/**
+ * Returns the filter of a denial for `subject`. If the name cannot be inserted, the denial is
+ * widened to all names, so that no name can escape it.
+ */
 export function denialFor(filter: string, subject: Subject): string {
   if (subject.clientId === undefined) filter = filter.replaceAll(/[^/]*%c[^/]*/g, "+");
   return withheld([filter], subject) === undefined
