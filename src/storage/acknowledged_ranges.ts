@@ -1,15 +1,19 @@
 import type { Offset } from "./record.ts";
 
 /**
- * What a reader has acknowledged above its position, as the lengths of stretches from the position on:
- * open, acknowledged, open, acknowledged. `[1, 3]` at offset 7 says that 8, 9 and 10 are done.
+ * The offsets above its position that a reader has acknowledged, in run-length encoding. The
+ * lengths start at the position and alternate between unacknowledged and acknowledged. For example,
+ * `[1, 3]` at position 7 means that 8, 9 and 10 are acknowledged.
  */
 export type AcknowledgedRanges = readonly number[];
 
-/** Acknowledged stretches that are stored with one position; records of later ones may come again. */
+/**
+ * The maximum number of acknowledged ranges stored with one position. Records in later ranges may
+ * be delivered again.
+ */
 export const MOST_STRETCHES = 4_096;
 
-/** The offset after the last acknowledged stretch. */
+/** Returns the offset after the last acknowledged range. */
 export function rangesEnd(
   position: Offset,
   acknowledgedRanges: AcknowledgedRanges | undefined,
@@ -17,14 +21,17 @@ export function rangesEnd(
   return acknowledgedRanges?.reduce((end, length) => end + length, position) ?? position;
 }
 
-/** The value of a database column. */
+/** Encodes the ranges for a database column. Returns null if there are none. */
 export function rangesText(acknowledgedRanges: AcknowledgedRanges | undefined): string | null {
   return acknowledgedRanges === undefined || acknowledgedRanges.length === 0
     ? null
     : acknowledgedRanges.join(" ");
 }
 
-/** The field of a position or a session, which is absent when there is nothing to say. */
+/**
+ * Returns an object to spread into a position or session. It omits `acknowledgedRanges` if there
+ * are no ranges.
+ */
 export function rangesField(
   acknowledgedRanges: AcknowledgedRanges | undefined,
 ): { readonly acknowledgedRanges?: AcknowledgedRanges } {
@@ -33,7 +40,10 @@ export function rangesField(
     : { acknowledgedRanges };
 }
 
-/** The field, from a column. A damaged value counts as none: records come again, and none is lost. */
+/**
+ * Decodes the ranges from a database column. A damaged value is treated as no ranges, so records
+ * are delivered again and none is lost.
+ */
 export function readRanges(text: unknown): { readonly acknowledgedRanges?: AcknowledgedRanges } {
   const lengths = typeof text === "string" ? text.split(" ").map(Number) : [];
   return areValidRanges(lengths) ? rangesField(lengths) : {};

@@ -1,33 +1,39 @@
 /**
- * What the AMQP listener asks of the provider that keeps its durable half: exchanges, queues, bindings, and
- * the copies of persistent messages in durable queues. A provider keeps rows and decides nothing: order,
- * expiry and routing belong to the listener. A memory provider has none of this.
+ * The storage interface for durable AMQP state: exchanges, queues, bindings, and persistent
+ * messages in durable queues. The provider only stores rows. Ordering, expiry and routing are done
+ * by the AMQP listener. Memory providers do not implement this interface.
  */
 import type { Nanoseconds } from "../platform/clock.ts";
 
 /** A message in one durable queue. */
 export interface AmqpCopy extends StoredAmqpMessage {
-  /** The queue's number. A queue that is gone by then takes nothing, and the rest is kept. */
+  /**
+   * The queue's id. If the queue no longer exists, this copy is skipped and the rest of the publish
+   * is stored.
+   */
   readonly queue: number;
-  /** 0 to 255, as it counts in this queue. */
+  /** The message's effective priority in this queue, from 0 to 255. */
   readonly priority: number;
-  /** How long it lives from `enqueuedAt` on; undefined for ever. */
+  /**
+   * The time to live in milliseconds, counted from `enqueuedAt`. Undefined if the message never
+   * expires.
+   */
   readonly ttlMs: number | undefined;
-  /** `0n` for a message that lives for ever. */
+  /** The time when the message was enqueued, or `0n` if it never expires. */
   readonly enqueuedAt: Nanoseconds;
 }
 
-/** A copy as a row of a publish, and so in one transaction with the others. */
+/** Adds a message to an AMQP queue, in the same transaction as the other rows of the publish. */
 export interface AmqpCopyRow extends AmqpCopy {
   readonly kind: "amqp-copy";
-  /** Stays 0. */
+  /** Always 0, because AMQP rows get no offset. */
   offset: number;
 }
 
-/** A message goes together with a publish: both are parts of one `tx.commit`. */
+/** Removes a message from an AMQP queue, atomically with the publishes of the same `tx.commit`. */
 export interface AmqpDropRow extends AmqpPosition {
   readonly kind: "amqp-drop";
-  /** Stays 0. */
+  /** Always 0, because AMQP rows get no offset. */
   offset: number;
 }
 
@@ -38,9 +44,12 @@ export interface StoredExchange {
   readonly type: string;
   readonly autoDelete: boolean;
   readonly internal: boolean;
-  /** An encoded field table, as are all `args`. */
+  /** The arguments as an encoded AMQP field table. All `args` fields use this encoding. */
   readonly args: Uint8Array;
-  /** The login; null in rows of the first version of the tables, here and below. */
+  /**
+   * The user who declared the exchange. Like `boundBy` and a queue's `declaredBy`, it is null in
+   * rows written by version 1 of the tables.
+   */
   readonly declaredBy: string | null;
 }
 
@@ -50,14 +59,14 @@ export interface StoredAmqpQueue {
   readonly autoDelete: boolean;
   readonly args: Uint8Array;
   readonly declaredBy: string | null;
-  /** Messages its bound has cost since it was declared. */
+  /** The number of messages dropped because of the queue's size limit since it was declared. */
   readonly dropped: number;
 }
 
-/** Identified by everything but `boundBy`. */
+/** A stored binding. All fields except `boundBy` together form its key. */
 export interface StoredBinding {
   readonly exchange: string;
-  /** The number of a queue, or the name of an exchange. */
+  /** The id of a queue, or the name of an exchange. */
   readonly destination: number | string;
   readonly routingKey: string;
   readonly args: Uint8Array;
@@ -68,15 +77,18 @@ export interface StoredAmqpObjects {
   readonly exchanges: readonly StoredExchange[];
   readonly queues: readonly StoredAmqpQueue[];
   readonly bindings: readonly StoredBinding[];
-  /** The highest position in use; 0 when there is none. */
+  /** The highest message sequence number in use, or 0 if there is none. */
   readonly lastSeq: number;
-  /** Messages without a queue, which were deleted. */
+  /**
+   * The number of messages that were deleted while loading because their queue no longer exists.
+   */
   readonly orphans: number;
 }
 
 /**
- * Messages as recovery sees them, seven numbers each: queue, position, bytes of the body, priority,
- * `ttlMs` or -1, `enqueuedAt` in milliseconds, deliveries that came back.
+ * Message metadata for recovery at startup. Each message has seven numbers: queue id, sequence
+ * number, body size in bytes, priority, `ttlMs` or -1, `enqueuedAt` in milliseconds, and the number
+ * of returned deliveries.
  */
 export type StoredMessageIndex = Float64Array;
 export const INDEX_NUMBERS = 7;
@@ -87,64 +99,96 @@ export interface AmqpPosition {
 }
 
 export interface StoredAmqpMessage {
-  /** Its position: ascending in order of routing, never reused. */
+  /** The sequence number. It increases in routing order and is never reused. */
   readonly seq: number;
   readonly exchange: string;
   readonly routingKey: string;
-  /** Property flags and list, then the body; opaque. */
+  /**
+   * The encoded property flags and properties, followed by the body. The store does not interpret
+   * them.
+   */
   readonly content: Uint8Array;
-  /** Where the body begins in `content`. */
+  /** The index in `content` at which the body begins. */
   readonly propertyBytes: number;
 }
 
-/** A change of what was declared; each is a transaction before its reply. */
+/**
+ * A change to the exchanges, queues or bindings. Each change is committed before the client gets
+ * its reply.
+ */
 export type AmqpChange =
   | { readonly change: "declare-exchange"; readonly exchange: StoredExchange }
-  /** The bindings from it and to it go with it. */
+  /** Also deletes the bindings from and to the exchange. */
   | { readonly change: "delete-exchange"; readonly name: string }
   /**
-   * A row of that name with another number is left over from a delete that failed, and goes. One with the
-   * same number takes the new `declaredBy`.
+   * Stores a queue. An existing row with the same name but another id remains from a failed delete
+   * and is removed. A row with the same id gets the new `declaredBy`.
    */
   | { readonly change: "declare-queue"; readonly queue: Omit<StoredAmqpQueue, "dropped"> }
-  /** Its bindings and what is left of its messages go with it. */
+  /** Also deletes the queue's bindings and its remaining messages. */
   | { readonly change: "delete-queue"; readonly id: number }
-  /** A binding that is there takes the new `boundBy`. */
+  /** Stores a binding. If it exists already, only `boundBy` is updated. */
   | { readonly change: "bind"; readonly binding: StoredBinding }
   | { readonly change: "unbind"; readonly binding: StoredBinding };
 
-/** What became of stored messages, all of it or nothing. A message that is gone already is no failure. */
+/** An atomic batch of outcomes for stored messages. Messages that no longer exist are ignored. */
 export interface AmqpSettlement {
-  /** `queues[i]` and `seqs[i]` name a message, and `fates[i]` says what happens to it. */
+  /**
+   * Parallel arrays: `queues[i]` and `seqs[i]` identify a message, and `fates[i]` is its outcome.
+   */
   readonly queues: readonly number[];
   readonly seqs: readonly number[];
   readonly fates: readonly Fate[];
-  /** The dead letters that they became. Written last, since the removals make room for them. */
+  /**
+   * The dead letters made from these messages. They are written last, because the removals free
+   * space for them.
+   */
   readonly copies: readonly AmqpCopy[];
 }
 
-/** `REMOVED`, `DROPPED`, or above 0: it stays, and this many of its deliveries have come back. */
+/**
+ * The outcome for a stored message: `REMOVED`, `DROPPED` or a positive number. A positive number
+ * keeps the message and sets its count of returned deliveries.
+ */
 export type Fate = number;
 export const REMOVED: Fate = 0;
-/** Removed, and counted in `dropped` of its queue. */
+/** Removes the message and increments its queue's `dropped` counter. */
 export const DROPPED: Fate = -1;
 
-/** Most messages of one removal: what one write may cost the others of its transaction. */
+/**
+ * The maximum number of messages that one write removes. It limits the delay for other writes in
+ * the same transaction.
+ */
 export const MESSAGES_PER_REMOVAL = 1000;
 
-/** All calls reject with StorageFailure. */
+/** Stores durable AMQP state. Every method rejects with a StorageFailure if it fails. */
 export interface AmqpStore {
-  /** Everything that was declared. Once, after `open`. */
+  /** Loads all exchanges, queues and bindings. Call it once, after `open`. */
   load(): Promise<StoredAmqpObjects>;
-  /** Stored messages behind `after`, ascending by queue and then by position, at most `max`. */
+  /**
+   * Returns the metadata of up to `max` messages after `after`, ordered by queue id and then by
+   * sequence number.
+   */
   index(after: AmqpPosition, max: number): Promise<StoredMessageIndex>;
   change(change: AmqpChange): Promise<void>;
-  /** Settles up to `MESSAGES_PER_REMOVAL` messages; may use the reserve. `awaited`: a reply waits. */
+  /**
+   * Stores the outcomes of up to `MESSAGES_PER_REMOVAL` messages. It may use reserved space.
+   * @param awaited true if a reply to a client waits for this write
+   */
   settle(settlement: AmqpSettlement, awaited: boolean): Promise<void>;
-  /** Deletes up to `MESSAGES_PER_REMOVAL` messages of a queue that is gone. True: there may be more. */
+  /**
+   * Deletes up to `MESSAGES_PER_REMOVAL` messages of a deleted queue. Returns true if more may
+   * remain.
+   */
   clear(queue: number): Promise<boolean>;
-  /** Those of these messages of a queue that are there, in any order. */
+  /**
+   * Reads messages of a queue by sequence number, in any order. Messages that do not exist are
+   * omitted.
+   */
   read(queue: number, seqs: readonly number[]): Promise<readonly StoredAmqpMessage[]>;
-  /** Writes and deletes `bytes` bytes without the reserve: resolves when publishes can be stored again. */
+  /**
+   * Tests whether publishes can be stored again, by writing and deleting `bytes` bytes without
+   * using reserved space. Rejects if they cannot.
+   */
   probe(bytes: number): Promise<void>;
 }

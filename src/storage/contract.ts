@@ -1,11 +1,14 @@
 /**
- * What the broker asks of a storage provider, and nothing about how it is kept.
- * Three implementations: `memory/`, `sqlite/` and `postgresql/`; one conformance script drives them all.
+ * The interface between the broker and its storage providers. There are three implementations:
+ * `memory/`, `sqlite/` and `postgresql/`. The same conformance tests run against all of them.
  *
- * The rule of every call that keeps something: when it has answered, the thing is kept as well as the
- * provider promises. Counters (`next`, `floor`, `bytes`, `depth`) are fields on the event loop: they
- * neither wait nor fail, start from what is stored, and move only in the turn that handles a commit's
- * reply.
+ * A provider contains one store for each channel. A store is a log (`AppendStore`), a map from
+ * topic to current value (`LatestStore`) or a work queue (`QueueStore`). Each stored message is a
+ * record with an offset. The floor of a store is the lowest offset that can still be read.
+ *
+ * When a write has completed, its data is as durable as the provider promises. The counters
+ * (`next`, `floor`, `bytes`, `depth`) are cached on the event loop, so reading them never waits or
+ * fails. They are loaded when the provider opens, and change only when a commit's reply is handled.
  */
 import type { ClockStep } from "../platform/stepping_clock.ts";
 import type { Nanoseconds } from "../platform/clock.ts";
@@ -22,10 +25,13 @@ export type { Priority };
 
 // ---------------------------------------------------------------------------------------- failures
 
-/** Why a store could not keep or read: `full` becomes `0x97`, `failed` becomes `0x83`. */
+/**
+ * Why a read or write failed. MQTT clients get reason code `0x97` (Quota exceeded) for `full` and
+ * `0x83` (Implementation specific error) for `failed`.
+ */
 export type FailureKind = "full" | "failed";
 
-/** The one exception of this module. */
+/** The base class of all errors that a storage provider reports. */
 export class StorageFailure extends Error {
   constructor(readonly kind: FailureKind, message: string, options?: { cause?: unknown }) {
     super(message, options);
@@ -33,68 +39,84 @@ export class StorageFailure extends Error {
   }
 }
 
-/** The provider may be another broker's now, or is not as this one left it: no client may be served any more. */
+/**
+ * Another broker may have taken over the provider, or its data has changed unexpectedly. This
+ * broker must stop serving clients.
+ */
 export class OwnershipLost extends StorageFailure {}
 
-/** The file system or the database server has no space left. No configured bound was reached. */
+/** The file system or the database server has no space left. No configured limit was reached. */
 export class DiskFull extends StorageFailure {
   constructor(message: string, options?: { cause?: unknown }) {
     super("full", message, options);
   }
 }
 
-/** Whether a write met a configured `max_bytes`. No other failure permits dropping a message. */
+/**
+ * Returns true if a write failed because it reached a configured `max_bytes`. Only this failure
+ * allows the broker to drop a message.
+ */
 export function isAtBound(error: unknown): boolean {
   return error instanceof StorageFailure && error.kind === "full" && !(error instanceof DiskFull);
 }
 
-/** The provider can never hold this text or key. It takes other writes as before. */
+/** The write contains a text or key that this provider can never store. Other writes still work. */
 export class Unstorable extends StorageFailure {}
 
-/** Whether the storage itself is at fault: it has failed, or its disk is full. */
+/** Returns true if the storage itself has failed or its disk is full. */
 export function isOutage(failure: StorageFailure): boolean {
   return !isAtBound(failure) && !(failure instanceof Unstorable);
 }
 
-/** A read that starts below the floor: not an empty answer. */
+/**
+ * The result of a read whose start offset has already been removed. It differs from an empty page:
+ * the reader has missed records.
+ */
 export interface BelowFloor {
   readonly belowFloor: true;
   readonly floor: Offset;
 }
 
-/** A stretch of records in ascending offset order, with the floor of the same snapshot. */
+/**
+ * A page of records in ascending offset order. `floor` was read in the same snapshot of the store.
+ */
 export interface RecordPage {
   readonly belowFloor: false;
   readonly floor: Offset;
   readonly records: readonly StoredRecord[];
 }
 
-/** The records that some filters take of a stretch. */
+/** A page of the records that match a set of topic filters. */
 export interface Selection extends RecordPage {
-  /** Where the stretch ends, and the next read begins. */
+  /** The offset at which the next read must start. */
   readonly next: Offset;
 }
 
 // ---------------------------------------------------------------------------- the publish path
 
 /**
- * One row of a publish entry. `offset` is 0 until the entry is settled without a failure, then the
- * offset the record took (0 stays for rows that take none).
+ * One write within a `PublishEntry`. `offset` starts as 0. When the entry succeeds, it is set to
+ * the offset of the stored record. It stays 0 for rows that get no offset.
  *
- * - `append`: a record at the log's next offset
- * - `set`: a current value, replacing the topic's; an empty payload stores a deletion with its own
- *   offset if the topic has a value, and nothing otherwise
- * - `retain`: as `set` for the retained store; an empty payload removes the row outright
- * - `enqueue`: a job
- * - `hold`: a QoS 2 publish from PUBREC to PUBREL, without an offset
- * - `amqp-copy`, `amqp-drop`: what the publish changes in AMQP queues (`amqp.ts`), without an offset
- * - `ingest`: a row of a table of its own (`ingest.ts`), without an offset
+ * - `append` adds a record to the end of a log.
+ * - `set` replaces the current value of a topic. An empty payload stores a deletion marker with its
+ *   own offset, or nothing if the topic has no value.
+ * - `retain` is like `set`, for the retained store. An empty payload removes the value without a
+ *   marker.
+ * - `enqueue` adds a job to a queue.
+ * - `hold` stores a QoS 2 publish from PUBREC until PUBREL. It gets no offset.
+ * - `release` deletes a held QoS 2 publish. It gets no offset.
+ * - `amqp-copy` and `amqp-drop` add and remove messages of AMQP queues (`amqp.ts`). They get no
+ *   offset.
+ * - `ingest` adds a row to an ingest table (`ingest.ts`). It gets no offset.
  */
 export type PublishRow = RecordRow | ReleaseRow | ExtensionRow;
 
 /**
- * Drops a hold, as the first row of the entry that publishes it. The entry fails where nothing is held.
- * Its publisher was promised room, so it may use the reserve, and it waits for no commit interval.
+ * Deletes a held QoS 2 publish on PUBREL. It must be the first row of the entry that stores the
+ * message for delivery. The entry fails if the publish is not held. The PUBREC promised that the
+ * message would be stored, so the entry may use reserved space and does not wait for the commit
+ * interval.
  */
 export interface ReleaseRow {
   readonly kind: "release";
@@ -104,7 +126,10 @@ export interface ReleaseRow {
   offset: Offset;
 }
 
-/** Rows of tables outside the eleven; they count against no channel and take no offset. */
+/**
+ * Rows for the AMQP and ingest tables. They get no offset and do not count against a channel's
+ * limit.
+ */
 export type ExtensionRow = AmqpRow | IngestRow;
 
 export type RecordRow =
@@ -130,45 +155,52 @@ export type RecordRow =
   | { readonly kind: "hold"; readonly store: HoldStore; readonly hold: Hold; offset: Offset };
 
 /**
- * What one publish writes into one provider: all of its rows or none, in one transaction. Entries
- * submitted while a commit runs share the next one.
+ * Everything that one publish writes to one provider. Its rows are stored atomically. Entries that
+ * are submitted during a commit are batched into the next transaction.
  */
 export interface PublishEntry {
   readonly rows: readonly PublishRow[];
-  /** Bytes of the entry (`recordSize` summed), for the provider's bound on what is waiting. */
+  /**
+   * The sum of `recordSize` over the rows. The provider uses it to limit the bytes that wait for a
+   * commit.
+   */
   readonly bytes: number;
   /**
-   * Sessions that its settlement has work with, about; undefined for few. More than can be served at once
-   * are served in several turns.
+   * The approximate number of sessions that `settled` delivers to, or undefined if there are few.
+   * The provider uses it to spread large fan-outs over several event-loop turns.
    */
   readonly reach?: number;
   /**
-   * Called once: without a failure after the commit, with one if nothing of this entry was kept.
-   * Entries of one provider are settled in commit order, all of one commit in one turn unless they reach
-   * very many. The memory provider calls it before `submit` returns.
+   * Called exactly once: with undefined after the commit, or with the failure if nothing was
+   * stored. A provider settles entries in commit order. It settles all entries of a commit in one
+   * event-loop turn, unless their total `reach` is very large. The memory provider calls this
+   * before `submit` returns.
    */
   settled(failure: StorageFailure | undefined): void;
 }
 
 // ------------------------------------------------------------------------------------ the stores
 
-/** A durable reader's cursor in one append channel: `mqtt:<client id>`, `bridge:<rule>` or `group:<name>`. */
+/**
+ * The stored read position of a consumer in one append channel. `reader` is `mqtt:<client id>`,
+ * `bridge:<rule>` or `group:<name>`.
+ */
 export interface Position {
   readonly reader: string;
-  /** Lowest offset not acknowledged. */
+  /** The lowest offset that the reader has not acknowledged. */
   readonly offset: Offset;
   readonly acknowledgedRanges?: AcknowledgedRanges;
-  /** Session expiry in seconds, after the cap; 0 for a bridge. */
+  /** The session expiry in seconds, capped at the configured maximum. It is 0 for a bridge. */
   readonly expiry: number;
   readonly lastSeen: Nanoseconds;
 }
 
-/** The name under which a session's positions are stored. */
+/** Returns the reader name under which a session's positions are stored. */
 export function sessionReader(clientId: string): string {
   return "mqtt:" + clientId;
 }
 
-/** An inbound QoS 2 publish that was answered PUBREC and not yet released. */
+/** An inbound QoS 2 publish that was answered with PUBREC and waits for PUBREL. */
 export interface Hold {
   readonly clientId: string;
   readonly packetId: number;
@@ -176,43 +208,50 @@ export interface Hold {
   readonly message: Message;
 }
 
-/** The held publishes of one store; every store has them. */
+/** Access to the QoS 2 publishes that wait for PUBREL. Every store implements it. */
 export interface HoldStore {
-  /** What is held, read without releasing it; undefined when nothing is. */
+  /** Returns a held message without deleting it, or undefined if there is none. */
   held(clientId: string, packetId: number): Promise<Message | undefined>;
-  /** Drops a hold. False when there was none: the other side of the race won. */
+  /**
+   * Deletes a held publish without delivering it. Returns false if it was already released or
+   * deleted.
+   */
   abandonHold(clientId: string, packetId: number, priority: Priority): Promise<boolean>;
 }
 
 export interface RecordStore extends HoldStore {
-  /** The channel's name, or a reserved one (`$saguin/broadcast`, `$saguin/retained`). */
+  /** The channel name, or a reserved name such as `$saguin/broadcast` or `$saguin/retained`. */
   readonly channel: string;
-  /** The offset the next record takes. */
+  /** Returns the offset that the next record will get. */
   next(): Offset;
-  /** The lowest offset that can still be read; 1 means nothing was ever removed. */
+  /** Returns the lowest offset that can still be read. It is 1 until records are removed. */
   floor(): Offset;
 }
 
 export interface Removed {
   readonly removed: number;
-  /** Bytes given back. */
+  /** The number of bytes freed. */
   readonly freed: number;
 }
 
 export interface AppendStore extends RecordStore {
   readonly kind: "append";
-  /** Sum of `recordSize` over what is held. */
+  /** Returns the sum of `recordSize` over all stored records. */
   bytes(): number;
-  /** `undefined` removes the bound; a record that would pass it is refused `full` alone. */
+  /**
+   * Sets the channel's size limit, or removes it if `bytes` is undefined. A publish that would
+   * exceed the limit fails with `full`. Other publishes in the same transaction are not affected.
+   */
   setMaxBytes(bytes: number | undefined): void;
   /**
-   * Up to `max` records and about `maxBytes` (always one if there is one) from `offset` on, inclusive.
-   * At `next()` the window is empty.
+   * Reads up to `max` records and about `maxBytes` bytes, starting at `offset`. It returns at least
+   * one record if there is one. Reading at `next()` returns an empty page.
    */
   readFrom(offset: Offset, max: number, maxBytes: number): Promise<RecordPage | BelowFloor>;
   /**
-   * As `readFrom`, of the records that one of `filters` matches (at most `MOST_FILTERS`). The others are
-   * stepped over by an index. The work of one call is bounded: it may find nothing before the end.
+   * Like `readFrom`, but returns only records that match one of `filters` (at most `MOST_FILTERS`).
+   * An index is used to skip the other records. The work per call is limited, so an empty page does
+   * not mean that the end was reached.
    */
   readMatching(
     offset: Offset,
@@ -220,62 +259,98 @@ export interface AppendStore extends RecordStore {
     max: number,
     maxBytes: number,
   ): Promise<Selection | BelowFloor>;
-  /** Lowest offset from `from` on whose time is at or after `time`. Times need not rise with offsets. */
+  /**
+   * Finds the lowest offset, starting at `from`, whose timestamp is at or after `time`. Timestamps
+   * do not always increase with offsets.
+   */
   firstAtOrAfter(
     time: Nanoseconds,
     from?: Offset,
   ): Promise<{ readonly offset: Offset; readonly found: boolean }>;
-  /** Removes from the oldest: older than `before` (0n: none) or over `maxBytes`, floor moved with it. */
+  /**
+   * Applies retention. Removes the first record for as long as it is older than `before` or the
+   * store exceeds `maxBytes`, and raises the floor. A `before` of 0n means no age limit.
+   */
   trim(before: Nanoseconds, maxBytes: number | undefined): Promise<Removed>;
-  /** Removes these offsets, wherever they stand; the floor becomes the lowest kept. */
+  /**
+   * Removes the records at these offsets, anywhere in the log. The floor becomes the lowest
+   * remaining offset.
+   */
   removeMany(offsets: readonly Offset[]): Promise<Removed>;
-  /** For the broadcast log: `listener` is told which records a full provider has removed for room. */
+  /**
+   * Sets the callback that receives the offsets which a full provider evicts to make space. Only
+   * the broadcast log has evictions.
+   */
   onEviction(listener: (offsets: readonly Offset[]) => void): void;
-  /** Empties these records in one transaction, as `erased.ts` says. The floor stays. */
+  /**
+   * Replaces these records with empty placeholders (see `erased.ts`) in one transaction. The floor
+   * does not change.
+   */
   erase(offsets: readonly Offset[]): Promise<void>;
-  /** Lowest stored position of a reader, which `GROUP_START` is not; 0 when there is none. */
+  /**
+   * Returns the lowest stored reader position, or 0 if there is none. The `GROUP_START` marker is
+   * ignored.
+   */
   lowestPosition(): Offset;
-  /** Readers with a stored position. */
+  /** Returns the number of readers that have a stored position. */
   positionCount(): number;
-  /** The same readers with their offsets, without a read. */
+  /** Returns every reader with its stored offset, without reading the database. */
   readers(): Iterable<readonly [reader: string, offset: Offset]>;
-  /** The stored positions, lowest offset first, then by reader: at most `max`. */
+  /** Returns up to `max` stored positions, ordered by offset and then by reader name. */
   lowestPositions(max: number): Promise<readonly Position[]>;
   position(reader: string): Promise<Position | undefined>;
   savePosition(position: Position, priority: Priority): Promise<void>;
-  /** True when there was one. */
+  /** Deletes a reader's position. Returns true if it existed. */
   dropPosition(reader: string, priority: Priority): Promise<boolean>;
 }
 
-/** Pages through the values of a latest store. Values set meanwhile may or may not appear. */
+/**
+ * Pages through the values of a latest store. Values that are set during the scan may or may not
+ * appear.
+ */
 export interface Scan {
-  /** The next values, ascending by topic in the store's own order; empty at the end. */
+  /**
+   * Returns the next page of values, in the store's own topic order. An empty page marks the end.
+   */
   next(max: number): Promise<readonly StoredRecord[]>;
 }
 
-/** Pages through topics; as `Scan`, without what is kept under them. */
+/** Like `Scan`, but returns only the topic names. */
 export interface TopicScan {
-  /** The next topics; empty at the end. */
+  /** Returns the next page of topics. An empty page marks the end. */
   next(max: number): Promise<readonly string[]>;
 }
 
 export interface LatestStore extends RecordStore {
   readonly kind: "latest";
-  /** Topics with a value or a stored deletion. */
+  /** Returns the number of topics that have a value or a deletion marker. */
   size(): number;
-  /** The value, a stored deletion (empty payload) included. */
+  /**
+   * Returns a topic's current value. A deletion marker is returned as a record with an empty
+   * payload.
+   */
   get(topic: string): Promise<StoredRecord | undefined>;
   /**
-   * Values whose topic `filter` matches, at or above `from`; stored deletions only when asked for.
+   * Scans the values that match `filter` and have an offset of at least `from`. Deletion markers
+   * are included only if `deletions` is true.
    */
   scan(filter: string, from: Offset, deletions: boolean): Scan;
-  /** Topics with a value, stored deletions aside, that none of the filters matches. */
+  /**
+   * Scans the topics that have a value and match none of the filters in `outside`. Deletion markers
+   * are skipped.
+   */
   topics(outside: readonly string[]): TopicScan;
-  /** Removes values older than `valuesBefore`, deletions older than `deletionsBefore` (0n: none). */
+  /**
+   * Removes values older than `valuesBefore` and deletion markers older than `deletionsBefore`. A
+   * cutoff of 0n removes nothing.
+   */
   trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds): Promise<Removed>;
   /** Removes the values whose Message Expiry Interval has run out. */
   removeExpired(now: Nanoseconds): Promise<Removed>;
-  /** Removes these values if they still carry the offset given. */
+  /**
+   * Removes the values of these topics, except those that were replaced and now have a different
+   * offset.
+   */
   removeMany(values: readonly { topic: string; offset: Offset }[]): Promise<Removed>;
 }
 
@@ -283,91 +358,112 @@ export type Backoff =
   | { readonly kind: "none" }
   | { readonly kind: "linear" | "exponential"; readonly baseMs: number };
 
-/** A job handed to a worker: the volatile half of a queue record. */
+/** Identifies one delivery of a job to a worker. Leases are kept in memory only. */
 export interface Lease {
   readonly offset: Offset;
-  /** Compared for equality only; every return to available makes the old one dead. */
+  /**
+   * Distinguishes the deliveries of one job. A lease becomes stale when its job is made available
+   * again. Compare epochs for equality only.
+   */
   readonly epoch: number;
 }
 
 export interface Offer extends Lease {
   readonly message: Message;
-  /** Which delivery this is, from 1. */
+  /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number;
 }
 
-/** A job as it is stored, with its history, for a dead letter. */
+/** A stored queue message with its delivery history, which is needed to build a dead letter. */
 export interface Job extends StoredRecord {
   readonly attempts: number;
-  /** 0n: never handed over. */
+  /** The time of the first delivery, or 0n if the job was never delivered. */
   readonly firstDelivered: Nanoseconds;
   readonly lastDelivered: Nanoseconds;
 }
 
-/** A job as an operator sees it, without its payload. */
+/** A summary of a job for operators, without the payload. */
 export interface JobSketch {
   readonly offset: Offset;
   readonly topic: string;
-  /** Its receipt time. */
+  /** The time when the broker received the job. */
   readonly storedAt: Nanoseconds;
-  /** Deliveries that were counted. */
+  /** The number of deliveries that counted as attempts. */
   readonly attempts: number;
-  /** 0n: never handed over. */
+  /** The time of the last delivery, or 0n if the job was never delivered. */
   readonly lastDelivered: Nanoseconds;
 }
 
 /**
+ * A work queue. Each job moves through these states:
+ *
  * ```
  * available --offer--> delivering --lease--> leased --resolve--> gone
  *     ^                    |                   |
  *     +---- release -------+-------------------+
  * ```
- * `lease` counts the attempt (the worker's PUBACK); an answer before it counts it too.
- * Deadlines and gaps run on the monotonic clock and are not stored: after a restart every job is
- * available at once.
+ *
+ * `lease` counts the attempt when the worker's PUBACK arrives. A worker's reply that arrives before
+ * the PUBACK counts it too. Deadlines and retry delays use the monotonic clock and are not stored,
+ * so every job is available immediately after a restart.
  */
 export interface QueueStore extends RecordStore {
   readonly kind: "queue";
   bytes(): number;
-  /** Unresolved jobs, those out with a worker included. */
+  /** Returns the number of unresolved jobs, including those that a worker is processing. */
   depth(): number;
   setMaxBytes(bytes: number | undefined): void;
   setBackoff(backoff: Backoff): void;
   setMaxAttempts(attempts: number): void;
   /**
-   * The lowest job that is available now (monotonic ms), marked as out from this turn on; undefined
-   * when there is none. Spent jobs are never offered: `spent` lists them.
+   * Takes the available job with the lowest offset and marks it as being delivered. Returns
+   * undefined if no job is available at `now` (monotonic ms). Jobs with no attempts left are never
+   * offered. `overdue` lists them.
    */
   offer(now: number): Promise<Offer | undefined>;
   /** Counts the attempt. Returns false if the lease is no longer current. */
   lease(lease: Lease, at: Nanoseconds): Promise<boolean>;
-  /** Deletes the job. False: the lease is no longer current, or its write is under way. */
+  /**
+   * Deletes a completed job. Returns false if the lease is stale or the job already waits to be
+   * dead-lettered.
+   */
   resolve(lease: Lease): Promise<boolean>;
   /**
-   * Back to available. `spend` counts the attempt first if this delivery has not counted yet (a
-   * `return`). The backoff gap runs from `gapFrom` (monotonic ms).
-   * `spent` means no attempt is left: the job stays out until `deadLetter` or `putBack`.
+   * Makes a job available again after its retry delay, which starts at `gapFrom` (monotonic ms). If
+   * `spend` is true, this delivery is counted as an attempt unless it was counted already.
+   * @return `stale` if the lease is no longer current, or `spent` if no attempts are left. A spent
+   *   job stays unavailable until it is dead-lettered or discarded.
    */
   release(
     lease: Lease,
     options: { readonly spend: boolean; readonly at: Nanoseconds; readonly gapFrom: number },
   ): Promise<"available" | "spent" | "stale">;
   /**
-   * Unresolved jobs, most attempts first, then lowest offset: at most `max`. Looks at every job and
-   * reads no payload; nothing is offered by it.
+   * Returns up to `max` unresolved jobs, ordered by most attempts and then by lowest offset. It
+   * examines every job, but reads no payloads and changes no state.
    */
   worst(max: number): Promise<readonly JobSketch[]>;
-  /** Jobs from `from` on, whoever holds them: at most `max` and about `maxBytes`, always one if there is one. */
+  /**
+   * Reads up to `max` jobs and about `maxBytes` bytes, starting at `from` and including leased
+   * jobs. It returns at least one job if there is one.
+   */
   read(from: Offset, max: number, maxBytes: number): Promise<readonly Job[]>;
-  /** Deletes a job without a dead letter. False: it is out with a worker. */
+  /**
+   * Deletes a job without creating a dead letter. Returns false if the job does not exist or a
+   * worker has it.
+   */
   discard(offset: Offset): Promise<boolean>;
-  /** The stored job of a current lease. */
+  /** Returns the job of a lease, or undefined if the lease is stale. */
   job(lease: Lease): Promise<Job | undefined>;
-  /** Jobs not out with a worker: receipt time before `before`, or with no attempt left. At most `max`. */
+  /**
+   * Returns up to `max` jobs that were received before `before` or have no attempts left. Jobs that
+   * a worker has are skipped.
+   */
   overdue(before: Nanoseconds, max: number): Promise<readonly Job[]>;
   /**
-   * Moves a job to its dead-letter channel as `deadLetter`, both halves or neither, into the reserve.
-   * Undefined when the job is gone or out with a worker under another lease.
+   * Atomically deletes a job and appends `deadLetter` to the channel `into`. It may use reserved
+   * space. Returns undefined if the job no longer exists, or if a worker has it under a different
+   * lease.
    */
   deadLetter(
     offset: Offset,
@@ -379,93 +475,136 @@ export interface QueueStore extends RecordStore {
 
 // -------------------------------------------------------------------------------------- providers
 
-/** The reserved `channel` values. */
+/**
+ * The channel names of the broker's own stores. The broadcast log holds messages on ordinary topics
+ * until offline or slow sessions have received them. The retained store holds retained messages.
+ */
 export const BROADCAST_LOG = "$saguin/broadcast";
 export const RETAINED = "$saguin/retained";
 
 export type StoreKind = "append" | "latest" | "queue";
 
-/** One store a provider is opened with: a channel, a dead-letter channel, the log, the retained store. */
+/**
+ * Describes a store that the provider must open: a channel, a dead-letter channel, the broadcast
+ * log or the retained store.
+ */
 export interface StoreSpec {
   readonly channel: string;
   readonly kind: StoreKind;
 }
 
-/** What closed a publish transaction. */
+/**
+ * Why a batch of publishes was committed: it was full (`records`), the commit interval ended
+ * (`interval`), the writer became free (`commit`), or batching is off (`unbatched`).
+ */
 export type ClosedBy = "records" | "interval" | "commit" | "unbatched";
 
-/** What only a database has. */
+/** Statistics that only database providers have. */
 export interface FileStatistics {
-  /** Publish transactions since the start by what closed them, and the publish entries in them. */
+  /**
+   * The number of publish transactions since startup, by the reason for the commit.
+   * `publishRecords` is the number of entries that they stored.
+   */
   readonly publishCommits: Readonly<Record<ClosedBy, number>>;
   readonly publishRecords: number;
-  /** Most entries that one publish transaction takes; 0 where each has its own. */
+  /** The maximum number of entries in one publish transaction, or 0 if batching is off. */
   readonly publishMost: number;
-  /** Milliseconds for which the oldest transaction that is not on the disk has waited; 0 for none. */
+  /**
+   * The age in milliseconds of the oldest commit that is not yet flushed to disk, or 0 if all are
+   * flushed.
+   */
   readonly unflushedMs: number;
-  /** The latest flush failed. */
+  /** True if the most recent flush to disk failed. */
   readonly flushFailing: boolean;
-  /** Worker threads of the provider. */
+  /** The number of worker threads that the provider runs. */
   readonly workers: number;
 }
 
 export interface ProviderStatistics {
-  /** Bytes charged (memory) or of the file (sqlite). */
+  /** The bytes counted against `max_bytes` for a memory provider, or the size of the database. */
   readonly bytes: number;
   /** For a memory provider: `bytes` plus the estimated overhead of its message objects. */
   readonly estimatedMemory?: number;
-  /** Calls that failed since the start: transactions, reads and flushes; not a provider at its bound. */
+  /**
+   * The number of transactions, reads and flushes that have failed since startup. Writes refused
+   * because of `max_bytes` are not counted.
+   */
   readonly errors: number;
-  /** Undefined for a memory provider. */
+  /** The database statistics. Undefined for a memory provider. */
   readonly file: FileStatistics | undefined;
-  /** Publish entries submitted and not yet settled, and their bytes. */
+  /**
+   * The number of publish entries that are submitted but not yet settled. `waitingBytes` is their
+   * size.
+   */
   readonly waitingEntries: number;
   readonly waitingBytes: number;
-  /** Transactions committed since the start, and the publish entries in them. */
+  /**
+   * The number of transactions committed since startup. `entries` is the number of publish entries
+   * in them.
+   */
   readonly commits: number;
   readonly entries: number;
 }
 
-/** A named place where channels are kept. One object per configured provider in use. */
+/**
+ * A named storage backend that holds channels. There is one object for each configured provider
+ * that is in use.
+ */
 export interface Provider {
   readonly name: string;
   readonly kind: "memory" | "sqlite" | "postgresql";
-  /** Before `open`: waits until no other broker holds the provider. @throws when `stop` is aborted */
+  /**
+   * Waits until no other broker is using the provider. Call it before `open`.
+   * @throws if `stop` is aborted
+   */
   standBy?(stop: AbortSignal): Promise<void>;
-  /** The lease has run out, so another broker may have taken over. */
+  /** True if this broker's ownership lease has expired, so another broker may have taken over. */
   readonly unconfirmed?: boolean;
-  /** The broker is stopping: a database that does not answer is not waited for without end. */
+  /**
+   * Called at shutdown, so that the provider does not wait forever for an unresponsive database.
+   */
   stopWaiting?(): void;
   /**
-   * Takes the lock, opens or creates what is stored, loads the counters of `stores`.
-   * @throws StorageFailure with one sentence naming what and where; nothing is then held or created
-   *   that was not there
+   * Locks the provider, opens or creates its data, and loads the counters of `stores`.
+   * @throws StorageFailure with one sentence that names the problem and its location. In that case
+   *   the lock is not held and no new files remain.
    */
   open(stores: readonly StoreSpec[]): Promise<void>;
-  /** The stores of `open`, by channel name: always the same object. */
+  /**
+   * `append`, `latest` and `queue` return a store that was listed in `open`. A channel name always
+   * gives the same object.
+   */
   append(channel: string): AppendStore;
   latest(channel: string): LatestStore;
   queue(channel: string): QueueStore;
-  /** The session store; asked for only of the session provider. */
+  /** Returns the session store. Call it only on the provider that is configured for sessions. */
   sessions(): SessionStore;
-  /** The durable half of AMQP; asked for only of a database provider that was made with it. */
+  /**
+   * Returns the store for durable AMQP state. Call it only on a database provider that was created
+   * with AMQP tables.
+   */
   amqp(): AmqpStore;
-  /** The ingest tables; asked for only of a database provider that was made with them. */
+  /** Returns the ingest tables. Call it only on a database provider that was created with them. */
   ingest(): IngestStore;
-  /** Queues a publish entry. Never throws; the entry hears the outcome. */
+  /**
+   * Queues a publish entry for writing. It never throws: the result is passed to `entry.settled`.
+   */
   submit(entry: PublishEntry): void;
-  /** Only where entries wait for `publish_commit_interval`: commits what waits now. */
+  /**
+   * Commits the waiting entries now. It is defined only if entries wait for
+   * `publish_commit_interval`.
+   */
   readonly hurry?: () => void;
   /**
-   * True while the entries waiting are under the provider's bound; past it, connections with a
-   * publish waiting on this provider are not read.
+   * False while too many entries wait to be written. The broker then applies backpressure: it stops
+   * reading from connections that have a publish waiting on this provider.
    */
   readonly accepting: boolean;
-  /** Runs once when `accepting` turns true again. */
+  /** Calls `resume` once, as soon as `accepting` is true again. */
   onceAccepting(resume: () => void): void;
   /**
-   * Drops the positions of ended sessions: those `held` denies and whose expiry passed.
-   * An expiry counts as `maxExpiry` seconds at most.
+   * Deletes the positions of expired sessions and returns how many it deleted. Sessions for which
+   * `held` returns true are skipped. Each stored expiry is capped at `maxExpiry` seconds.
    */
   sweepPositions(
     held: (clientId: string) => boolean,
@@ -473,8 +612,8 @@ export interface Provider {
     maxExpiry?: number,
   ): Promise<number>;
   /**
-   * The holds found at the start, whether or not their channel is configured; those `keep` refuses, and
-   * those of channels not configured, are deleted and counted abandoned.
+   * Loads the QoS 2 publishes that waited for PUBREL when the broker stopped. A publish is deleted
+   * and counted as abandoned if `keep` returns false or its channel is no longer configured.
    */
   recoverHolds(
     keep: (channel: string, hold: Omit<Hold, "message">) => boolean,
@@ -483,13 +622,17 @@ export interface Provider {
     readonly abandoned: number;
   }>;
   /**
-   * The wall clock has stepped. Once this has answered, the provider judges and keeps this run's stamps as
-   * `putRight` gives them. Whoever reads a stamp still puts it right.
+   * Corrects the timestamps stored during this run after the wall clock has jumped. Once it
+   * resolves, the provider stores and compares timestamps as `adjustForClockStep` returns them.
+   * Callers must still apply `adjustForClockStep` to the timestamps that they read.
    */
   restamp(step: ClockStep): Promise<void>;
   statistics(): ProviderStatistics;
-  /** Settles what is queued, checkpoints or snapshots, releases the lock last. */
+  /** Finishes the queued writes, writes a checkpoint or snapshots, and then releases the lock. */
   close(): Promise<void>;
-  /** Ends a start that is refused after `open`: no snapshot is written over the one it read. */
+  /**
+   * Closes the provider when startup fails after `open`. Unlike `close`, it does not overwrite the
+   * snapshots.
+   */
   abandon(): Promise<void>;
 }

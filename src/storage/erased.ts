@@ -1,10 +1,14 @@
 /**
- * What stands in a log in the place of a record that an operator deleted. Its offset and time stay, so
- * that no position falls below the floor and a hole in a log still means damage.
+ * The placeholder for a log record that an operator has deleted. It keeps the record's offset and
+ * timestamp. This way no reader's position falls below the floor, and a gap in a log always means
+ * corruption.
  */
 import { type Message, NO_HEADERS, NO_PROPERTIES } from "./record.ts";
 
-/** No wildcard matches it, and no record is smaller than one that holds only this. */
+/**
+ * The topic of a placeholder. No wildcard filter matches it, and a placeholder is never larger than
+ * the record that it replaces.
+ */
 export const ERASED_TOPIC = "$";
 export const ERASED_SIZE = ERASED_TOPIC.length;
 

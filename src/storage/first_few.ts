@@ -1,8 +1,11 @@
-/** The first of many things in an order, without holding or sorting the others. */
+/** Collects the first `most` items in sort order, without storing or sorting the other items. */
 export class FirstFew<T> {
   readonly #kept: T[] = [];
 
-  /** `compare` as for `Array.sort`; `most` at least 1. */
+  /**
+   * @param most the number of items to keep, at least 1
+   * @param compare a comparator as for `Array.sort`
+   */
   constructor(
     private readonly most: number,
     private readonly compare: (a: T, b: T) => number,
@@ -24,7 +27,7 @@ export class FirstFew<T> {
     kept.splice(low, 0, item);
   }
 
-  /** In order; equals in the order in which they came. */
+  /** Returns the kept items in sort order. Equal items are in insertion order. */
   values(): readonly T[] {
     return this.#kept;
   }

@@ -1,5 +1,5 @@
 /**
- * How databases and snapshots say where a delivery in flight came from. They have one text for it:
+ * The source of an in-flight delivery. Databases and snapshots store it as one string:
  *
  * ```
  * (empty)                       the broadcast log
@@ -14,7 +14,10 @@ type InFlightOrigin = Pick<InFlight, "channel" | "group">;
 
 const CHANNEL = "$channel/";
 
-/** The SQL condition, for both databases, that a row of `session_inflight` refers to the broadcast log. */
+/**
+ * An SQL condition that selects the rows of `session_inflight` that refer to the broadcast log. It
+ * works in SQLite and PostgreSQL.
+ */
 export const IN_BROADCAST_LOG = `coalesce(share_group, '') NOT LIKE '${CHANNEL}%'`;
 
 export function originText({ channel, group }: InFlightOrigin): string {
@@ -24,7 +27,7 @@ export function originText({ channel, group }: InFlightOrigin): string {
 
 export function readOrigin(text: string): InFlightOrigin {
   if (!text.startsWith(CHANNEL)) return { group: text };
-  // The name of a channel has no slash.
+  // A channel name cannot contain a slash.
   const [channel, ...group] = text.slice(CHANNEL.length).split("/");
   return { channel, group: group.join("/") };
 }

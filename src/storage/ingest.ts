@@ -1,6 +1,7 @@
 /**
- * Tables that publishes become rows of. A database stores and finds rows; buckets, figures and the
- * decoding of payloads that are no text are the business of `src/ingest`.
+ * The storage interface for ingest tables, which store publishes as SQL rows. The database only
+ * stores and finds rows. `src/ingest` computes time buckets and aggregates, and decodes binary
+ * payloads.
  */
 import type { IngestTable } from "../config/ingest_table.ts";
 import type { Message } from "./record.ts";
@@ -8,27 +9,30 @@ import type { Figures } from "./tables/figures.ts";
 
 export type { ColumnType, IngestTable } from "../config/ingest_table.ts";
 
-/** A publish as a row of a table: a publish row like the others, so one transaction with them. */
+/** Adds a publish to an ingest table, in the same transaction as the other rows of the publish. */
 export interface IngestRow {
   readonly kind: "ingest";
   readonly store: IngestStore;
-  /** Its place among the tables of the store. */
+  /** The table's index in `IngestStore.tables`. */
   readonly table: number;
   readonly message: Message;
-  /** Stays 0. */
+  /** Always 0, because ingest rows get no offset. */
   offset: number;
 }
 
-/** A condition on a column of the table; the value is bound, never written into a statement. */
+/**
+ * A condition on a table column. The value is passed as a bound parameter and never becomes part of
+ * the SQL text.
+ */
 export interface IngestCondition {
   readonly column: string;
   readonly is: "=" | ">=" | "<=" | ">" | "<";
   readonly value: string | number | bigint;
 }
 
-/** A place among the rows of a table, which are read from the newest on. */
+/** A paging cursor in an ingest table. Rows are read newest first. */
 export interface IngestPlace {
-  /** Epoch ms. */
+  /** The time when the row was received, in Unix milliseconds. */
   readonly receivedAt: number;
   readonly id: number;
 }
@@ -36,12 +40,12 @@ export interface IngestPlace {
 export interface IngestQuery {
   readonly table: number;
   readonly topic?: string;
-  /** Received at or after, and before; epoch ms. */
+  /** The range of receipt times in Unix milliseconds. `from` is inclusive and `to` is exclusive. */
   readonly from?: number;
   readonly to?: number;
-  /** Only what comes behind it. */
+  /** The paging cursor. Only rows older than it are returned. */
   readonly before?: IngestPlace;
-  /** On columns of the configuration. */
+  /** Conditions on the table's configured columns. */
   readonly conditions: readonly IngestCondition[];
   readonly limit: number;
 }
@@ -49,34 +53,37 @@ export interface IngestQuery {
 export interface IngestedRow {
   readonly id: number;
   readonly topic: string;
-  /** Epoch ms. */
+  /** The time when the row was received, in Unix milliseconds. */
   readonly receivedAt: number;
   readonly messageId: string | null;
   readonly doc: string;
-  /** False where another program wrote something else than JSON. */
+  /** False if another program wrote a `doc` that is not valid JSON. */
   readonly isJson: boolean;
 }
 
 export interface IngestAnswer {
-  /** Newest first. */
+  /** The matching rows, newest first. */
   readonly rows: readonly IngestedRow[];
   /**
-   * Where the search ended before the table did: at the limit, or at the bound of size or time of an
-   * answer. Undefined when there is no more.
+   * The cursor for the next page, if the query stopped at its row, size or time limit. Undefined if
+   * there are no more rows.
    */
   readonly next: IngestPlace | undefined;
 }
 
-/** A whole number beyond 2^53 is its digits. Text of a payload is cut at `LONGEST_CELL` characters. */
+/**
+ * A value read from a table. An integer beyond 2^53 is returned as a string of digits. Payload text
+ * is truncated to `LONGEST_CELL` characters.
+ */
 export type Cell = string | number | null;
 
 export const LONGEST_CELL = 4096;
 
-/** A row is chosen if all of this holds. */
+/** Selects the rows that meet all of these conditions. */
 export interface RowChoice {
-  /** A topic filter that `_topic` matches. */
+  /** A topic filter that the `_topic` column must match. */
   readonly filter?: string;
-  /** By column, the values of which it holds one. */
+  /** The allowed values for each column, as in SQL `IN`. */
   readonly among: ReadonlyMap<string, readonly (Cell | bigint)[]>;
   readonly conditions: readonly IngestCondition[];
 }
@@ -84,41 +91,59 @@ export interface RowChoice {
 export interface IngestScan extends RowChoice {
   /** The name of an ingest table or of a rollup. */
   readonly table: string;
-  /** A column that holds a number at or above `from` and below `to`. With `_id`, rows come in its order. */
+  /**
+   * The numeric column whose value must be at least `from` and less than `to`. If it is `_id`, rows
+   * are returned in `_id` order.
+   */
   readonly time: string;
   readonly from?: number;
   readonly to?: number;
   readonly columns: readonly string[];
-  /** Rows that are left out. */
+  /** Selects rows to exclude from the scan. */
   readonly except?: RowChoice;
-  /** A column that is not NULL. */
+  /** The name of a column that must not be NULL. */
   readonly present?: string;
-  /** Only the rows with the highest time of each group of these columns are needed; others may come too. */
+  /**
+   * A hint that the caller needs only the newest rows of each group, grouped by these columns. The
+   * scan may still return other rows.
+   */
   readonly newestBy?: readonly string[];
 }
 
-/** `_id`, the time, then the columns that were asked for. */
+/** A row of a scan: its `_id`, its time, and then the requested columns. */
 export type ScannedRow = readonly [id: number, time: number, ...cells: Cell[]];
 
 export interface RollupState {
-  /** The rows up to this `_id` are in its figures. Rows become visible in the order of their ids. */
+  /**
+   * The highest `_id` that the rollup's aggregates include. Rows become visible in the order of
+   * their ids.
+   */
   readonly upTo: number;
-  /** Retention has removed the buckets that begin before this; undefined where it never ran. */
+  /**
+   * Retention has removed the buckets that begin before this time. Undefined if retention has never
+   * run.
+   */
   readonly since: number | undefined;
 }
 
 export interface RollupRow {
   readonly bucket: number;
-  /** In the order of the rollup's `by` and `values`. */
+  /**
+   * The group's key, in the order of the rollup's `by` columns. `figures` follows the order of its
+   * `values` columns.
+   */
   readonly group: readonly Cell[];
   readonly figures: readonly (Figures | undefined)[];
 }
 
-/** One transaction on a rollup's table and its state. */
+/** An atomic update of a rollup's table and state. */
 export interface RollupChange {
   readonly rollup: string;
   readonly rows: readonly RollupRow[];
-  /** Whether they take the place of the stored rows of their bucket and group, or are `merged` into them. */
+  /**
+   * If true, `rows` replace the stored rows with the same bucket and group. Otherwise they are
+   * merged into them.
+   */
   readonly replace: boolean;
   readonly state: RollupState;
 }
@@ -126,31 +151,39 @@ export interface RollupChange {
 export interface IndexProgress {
   readonly table: string;
   readonly index: string;
-  /** From 0 to 1, which means that the index is in use. */
+  /** The progress from 0 to 1. At 1 the index is in use. */
   readonly done: number;
 }
 
-/** All calls reject with StorageFailure. */
+/** Stores and queries ingest tables. Every method rejects with a StorageFailure if it fails. */
 export interface IngestStore {
   readonly tables: readonly IngestTable[];
   /**
-   * Deletes some of the rows received before `before` (epoch ms), the oldest, and of those that earlier runs
-   * stamped after `after`; how many, 0 at the end.
+   * Deletes one batch of the oldest rows received before `before` (Unix ms). It also deletes rows
+   * from earlier runs whose timestamp is later than `after`. Returns the number deleted, which is 0
+   * when none remain.
    */
   trim(table: number, before: number, after?: number): Promise<number>;
-  /** Reads in pieces, so that nothing else waits for long. */
+  /** Runs a query in small steps, so that it does not block other reads for long. */
   query(query: IngestQuery): Promise<IngestAnswer>;
   /**
-   * The chosen rows in any order, in pieces of some thousands at most, read on connections that serve no
-   * client. The work for one piece is bounded, so a piece may be empty. The caller may stop at any piece.
+   * Yields the selected rows in any order, in batches of at most a few thousand. It reads on
+   * connections that do not serve clients. The work per batch is limited, so a batch may be empty.
+   * The caller may stop after any batch.
    */
   scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]>;
-  /** Deletes rows of an ingest table or a rollup in one transaction; how many there were. */
+  /**
+   * Deletes rows of an ingest table or a rollup in one transaction. Returns the number of rows
+   * deleted.
+   */
   remove(table: string, ids: readonly number[]): Promise<number>;
   rollupState(rollup: string): Promise<RollupState>;
   changeRollup(change: RollupChange): Promise<void>;
-  /** A new column lacks its values in older rows, and `buildIndexes` fills them in. */
+  /** True if a new column has no values yet in older rows. `buildIndexes` fills them in. */
   readonly unfilled?: boolean;
-  /** Does a piece of the work on indexes that the start left for later; undefined when none is left. */
+  /**
+   * Does one step of the index building that was deferred at startup. Returns undefined when no
+   * work remains.
+   */
   buildIndexes(): Promise<IndexProgress | undefined>;
 }

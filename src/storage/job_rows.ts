@@ -3,21 +3,25 @@ import type { AppendStore, Job, JobSketch, RecordStore } from "./contract.ts";
 import type { Message, Offset, StoredRecord } from "./record.ts";
 
 /**
- * The stored half of a queue: what a provider keeps, and nothing about who holds a job. Every
- * call that writes is one transaction and may use the reserve.
+ * The stored rows of a queue. Leases are tracked separately, by `QueueLeases`. Each write is atomic
+ * and may use reserved space.
  *
- * The floor of a queue stays where it is: jobs leave in any order and nothing reads them by offset,
- * so a resolution is one deletion and writes no counter row.
+ * A queue's floor never moves, because jobs are removed in any order and no consumer reads them by
+ * offset. Resolving a job is therefore a single deletion that updates no counter row.
  */
 export interface JobRows extends RecordStore {
   bytes(): number;
   depth(): number;
   setMaxBytes(bytes: number | undefined): void;
-  /** Jobs from `from` on, inclusive, ascending: at most `max` and about `maxBytes`, always one if there is one. */
+  /**
+   * Reads up to `max` jobs and about `maxBytes` bytes in offset order, starting at `from`. It
+   * returns at least one job if there is one.
+   */
   read(from: Offset, max: number, maxBytes: number): Promise<readonly Job[]>;
   /**
-   * Jobs from `from` on, ascending, at most `max`: received before `before` (unset times are never too
-   * old; `0n` finds none), or with at least `spentAttempts` attempts made.
+   * Returns up to `max` jobs in offset order, starting at `from`, that were received before
+   * `before` or have at least `spentAttempts` attempts. A job without a timestamp is never too old.
+   * A `before` of `0n` means no age limit.
    */
   overdue(
     before: Nanoseconds,
@@ -25,13 +29,19 @@ export interface JobRows extends RecordStore {
     from: Offset,
     max: number,
   ): Promise<readonly Job[]>;
-  /** As `QueueStore.worst`. */
+  /** Returns up to `max` jobs, ordered by most attempts. See `QueueStore.worst`. */
   worst(max: number): Promise<readonly JobSketch[]>;
-  /** Rewrites a job's delivery history. `firstDelivered` is kept where the job has one already. */
+  /**
+   * Stores a job's attempt count and last delivery time. It sets `firstDelivered` only if it is not
+   * set yet.
+   */
   recordAttempt(offset: Offset, attempts: number, at: Nanoseconds): Promise<void>;
-  /** Deletes a job; bytes and depth go down with it. False: it was gone already. */
+  /** Deletes a job and updates `bytes` and `depth`. Returns false if the job did not exist. */
   remove(offset: Offset): Promise<boolean>;
-  /** Undefined when there is no such job. */
+  /**
+   * Atomically deletes a job and appends its dead letter to `into`. Returns undefined if the job
+   * does not exist.
+   */
   deadLetter(
     offset: Offset,
     deadLetter: Message,

@@ -12,10 +12,11 @@ const SQLITE_CANTOPEN = 14;
 const SQLITE_NOTADB = 26;
 
 /**
- * One broker at a time on what a provider keeps: a small SQLite database beside it,
- * held by an exclusive lock that the kernel gives back when the process ends, however it ends.
+ * Ensures that only one broker at a time uses a provider's files. The lock file is a small SQLite
+ * database that is locked exclusively. The kernel releases the lock when the process ends, even
+ * after a crash.
  *
- * Does not keep other programs from reading or writing the provider's own file.
+ * The lock does not stop other programs from reading or writing the provider's own files.
  */
 export class ProviderLock {
   #database: DatabaseSync | undefined;
@@ -29,17 +30,20 @@ export class ProviderLock {
   }
 
   /**
-   * Claims `path` for the provider called `provider`, before anything of the provider is touched.
-   * Blocks for one small write, so it is called before the listeners are open.
+   * Takes the lock file at `path`. Call it before accessing any of the provider's files. It blocks
+   * for one small write, so it is called before the listeners open.
    *
-   * @throws StorageFailure naming the provider and the lock, when another broker holds it or it cannot
-   *   be written; a lock file that was not there is then not there either
+   * @throws StorageFailure if another broker holds the lock or the file cannot be written. A lock
+   *   file that this call created is removed again.
    */
   static take(path: string, provider: string): ProviderLock {
     return ProviderLock.takeFor(path, `storage provider "${provider}"`);
   }
 
-  /** As `take`, but waits for as long as another broker holds it. @throws when `stop` is aborted */
+  /**
+   * Like `take`, but waits while another broker holds the lock.
+   * @throws if `stop` is aborted
+   */
   static async whenFree(path: string, provider: string, stop: AbortSignal): Promise<ProviderLock> {
     for (;; await sleep(TRY_EVERY_MS, undefined, { signal: stop })) {
       try {
@@ -50,7 +54,10 @@ export class ProviderLock {
     }
   }
 
-  /** As `take`, for what has a place and no name: `guarded` begins the sentence of a refusal. */
+  /**
+   * Like `take`, for files that do not belong to a named provider.
+   * @param guarded describes the locked files at the start of error messages
+   */
   static takeFor(path: string, guarded: string): ProviderLock {
     const refused = (why: string, cause?: unknown) =>
       new StorageFailure("failed", `${guarded}: lock ${path} ${why}`, { cause });
@@ -61,8 +68,8 @@ export class ProviderLock {
       const inode = Deno.statSync(path).ino;
       database = new DatabaseSync(path);
       claim(database);
-      // Whoever holds a file that is no longer at this path holds nothing (a refused start takes its
-      // own lock file away again).
+      // A lock on a file that was deleted or replaced protects nothing. This can happen because a
+      // broker that fails to start removes the lock file that it created.
       if (inodeAt(path) !== inode) {
         throw refused("was replaced while it was being taken; start again");
       }
@@ -84,8 +91,8 @@ export class ProviderLock {
   }
 
   /**
-   * As `takeFor`, for who only reads. Undefined on a read-only medium, where no lock can be written; a
-   * broker that holds it through another mount is still found.
+   * Like `takeFor`, for callers that only read. Returns undefined on a read-only file system, where
+   * no lock can be written. It still detects a broker that holds the lock through another mount.
    */
   static takeToRead(path: string, guarded: string): ProviderLock | undefined {
     try {
@@ -96,13 +103,13 @@ export class ProviderLock {
     }
   }
 
-  /** Gives the lock back. The file stays: the next start finds an ordinary file. */
+  /** Releases the lock. The lock file is not removed, and the next start reuses it. */
   release(): void {
     this.#database?.close();
     this.#database = undefined;
   }
 
-  /** Gives the lock of a start that was refused back, and takes away the file that start created. */
+  /** Releases the lock after a failed start, and removes the lock file if that start created it. */
   abandon(): void {
     if (this.created && this.#database !== undefined) Deno.removeSync(this.path);
     this.release();
@@ -110,10 +117,11 @@ export class ProviderLock {
 }
 
 /**
- * The write is unconditional: a conditional one writes nothing on an existing file, takes a shared
- * lock only, and two brokers would both start. Where the disk has no room for it, the exclusive
- * transaction itself stays open instead: a broker that a full disk brought down must be able to start
- * on it, for only a running one can remove anything.
+ * Takes the exclusive SQLite lock by writing a row. The write must be unconditional. Otherwise an
+ * existing file would get only a shared lock, and two brokers could start.
+ *
+ * If the disk is full, an exclusive transaction is left open instead. The broker must be able to
+ * start on a full disk, because only a running broker can delete messages.
  */
 function claim(database: DatabaseSync): void {
   database.prepare("PRAGMA locking_mode=EXCLUSIVE").all();
@@ -126,14 +134,14 @@ function claim(database: DatabaseSync): void {
     database.prepare("COMMIT").run();
   } catch (error) {
     if (sqliteCode(error) !== SQLITE_FULL) throw error;
-    // SQLite has ended the transaction that found no room.
+    // SQLite rolled the transaction back when the disk was full, so begin a new one.
     database.prepare("BEGIN EXCLUSIVE").run();
   }
 }
 
 /**
- * Creates an empty file that only its owner may read and closes it before SQLite opens it.
- * False when there is one already; that one is not opened.
+ * Creates an empty file with mode 0600 and closes it, so that SQLite can open it. Returns false,
+ * without opening the file, if it exists already.
  */
 export function createPrivate(path: string): boolean {
   try {
@@ -145,7 +153,7 @@ export function createPrivate(path: string): boolean {
   }
 }
 
-/** Whether the system or SQLite refused because nothing may be written there. */
+/** Returns true if an operating system or SQLite error means that the location is not writable. */
 export function isReadOnly(error: unknown): boolean {
   const code = sqliteCode(error);
   return code === SQLITE_READONLY || code === SQLITE_CANTOPEN ||
@@ -161,7 +169,7 @@ function inodeAt(path: string): number | null | undefined {
   }
 }
 
-/** The primary result code of a SQLite error; undefined for any other one. */
+/** Returns the primary result code of a SQLite error, or undefined for other errors. */
 export function sqliteCode(error: unknown): number | undefined {
   const code = (error as { errcode?: unknown } | undefined)?.errcode;
   return typeof code === "number" ? code & 0xff : undefined;

@@ -1,6 +1,9 @@
 import type { Login } from "./contract.ts";
 
-/** A session's login as every provider stores it, in JSON; undefined when the text is none. */
+/**
+ * Parses a session's login from the JSON text that all providers store. Returns undefined if the
+ * text is invalid.
+ */
 export function parseLogin(text: string): Login | undefined {
   let login: Login | null;
   try {

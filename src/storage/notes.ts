@@ -1,14 +1,19 @@
-/** What the broker writes down for itself: small values in a reserved `latest` store. */
+/**
+ * Notes are small JSON values that the broker stores for its own use in a reserved `latest` store.
+ */
 import type { Nanoseconds } from "../platform/clock.ts";
 import type { LatestStore, Provider, RecordRow } from "./contract.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "./record.ts";
 
-/** The store of the page's history, and of the dead letters that an operator has dealt with. */
+/**
+ * The name of the store that holds the dashboard's history and the dead letters that an operator
+ * has resolved.
+ */
 export const OPERATIONS_NOTES = "$saguin/operations";
 
 export type MessageRecordRow = Exclude<RecordRow, { kind: "hold" }>;
 
-/** A message of the broker's own making. */
+/** Builds a retained message that originates in the broker and has `text` as its payload. */
 export function retainedText(topic: string, text: string, timestamp: Nanoseconds = 0n): Message {
   return {
     topic,
@@ -35,7 +40,7 @@ export function noteRow(
   return { kind: "set", store, message: retainedText(topic, JSON.stringify(value), at), offset: 0 };
 }
 
-/** What `noteRow` was given; undefined for a note that is no JSON. */
+/** Parses the value that `noteRow` stored. Returns undefined if the payload is not valid JSON. */
 export function noted({ payload }: Message): unknown {
   try {
     return JSON.parse(new TextDecoder().decode(payload));
@@ -44,7 +49,10 @@ export function noted({ payload }: Message): unknown {
   }
 }
 
-/** Stores all of the rows or none. @throws StorageFailure */
+/**
+ * Stores the rows atomically.
+ * @throws StorageFailure
+ */
 export function storeRows(provider: Provider, rows: readonly MessageRecordRow[]): Promise<void> {
   return new Promise((resolve, reject) =>
     provider.submit({

@@ -17,32 +17,44 @@ import { TurnoverMap } from "../platform/turnover_map.ts";
 
 export type { JobRows };
 
-/** Jobs of one read, and their bytes: what offers to come are served from, so kept in memory meanwhile. */
+/** The limits of the job prefetch buffer, in jobs and in bytes. */
 const READ_JOBS = 64;
 const READ_BYTES = 64 * 1024;
 
-/** Jobs asked for at once while looking for overdue ones: this many payloads are in memory. */
+/**
+ * The page size when searching for overdue jobs. It limits how many payloads one read loads into
+ * memory.
+ */
 const OVERDUE_READ_JOBS = 32;
 
-/** A job that no offer may choose: with a worker, spent and waiting for its move, or being moved. */
+/**
+ * The state of a job that must not be offered: a worker has it, it has no attempts left (`spent`),
+ * or it is being removed (`moving`).
+ */
 interface LeaseState {
   readonly epoch: number;
   state: "delivering" | "leased" | "spent" | "moving";
   attempts: number;
-  /** 0n until this delivery was counted, or is to be counted by a move (`spent`). */
+  /**
+   * The time when this delivery was counted as an attempt, or 0n if it was not counted yet. For a
+   * `spent` job, the attempt is stored only with its dead letter.
+   */
   countedAt: Nanoseconds;
-  /** Settles when the running write of this job has ended, however it ended. */
+  /** Resolves when the job's current write has finished, whether it succeeded or failed. */
   writing: Promise<void> | undefined;
 }
 
-/** What one read found and no offer has looked at yet. */
+/** A buffer of prefetched jobs that have not been considered for an offer yet. */
 interface Ahead {
   readonly jobs: readonly Job[];
-  /** Place of the next one. */
+  /** The index of the next job in `jobs`. */
   at: number;
-  /** The next offset to be looked at; nothing between it and that of the next job is stored. */
+  /** The next offset to consider. No job is stored between it and the next job in `jobs`. */
   from: Offset;
-  /** Jobs whose entry ended since the read began: it may be older than that. */
+  /**
+   * The offsets of jobs whose lease ended after the read began. The prefetched copies of these jobs
+   * may be out of date.
+   */
   readonly ended: Set<Offset>;
 }
 
@@ -57,9 +69,8 @@ function moving(epoch: number): LeaseState {
 }
 
 /**
- * The volatile half of a queue, the same for both providers: which job is out with which delivery,
- * until when, and which one may be offered next. Nothing of it is
- * stored, so a restart finds every job available.
+ * The in-memory state of a queue, used by all providers. It tracks which jobs are being delivered
+ * and which job to offer next. None of this is stored, so every job is available after a restart.
  *
  * ```
  *            offer               lease (attempt counted)        resolve
@@ -69,10 +80,10 @@ function moving(epoch: number): LeaseState {
  *                        +-- release, no attempt left --> spent --deadLetter--> gone
  * ```
  *
- * Operations on one delivery follow each other: one that comes while a write of the same job is under
- * way waits for its outcome and then looks again. A failed write leaves the entry as it was.
+ * Operations on one job are serialized. An operation waits for the job's running write and then
+ * checks the state again. A failed write leaves the state unchanged.
  *
- * Does not know workers, Delivery IDs, or expiry at hand-over: the broker does.
+ * Workers, Delivery IDs and message expiry at delivery are handled by the broker, not here.
  */
 export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   readonly kind = "queue";
@@ -80,18 +91,29 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
 
   #out = new TurnoverMap<Offset, LeaseState>();
   #returned = new ReturnedJobs();
-  /** Every job below is out, returned, spent or gone; those from here on were not looked at. */
+  /**
+   * The offset at which the search for new jobs continues. Every job below it is leased, returned,
+   * spent or deleted.
+   */
   #scanFrom: Offset = 0;
   #epoch = 0;
   #maxAttempts = Infinity;
   #backoff: Backoff = { kind: "none" };
-  /** The running offer pass and those behind it. */
+  /** Serializes the calls of `offer`. */
   readonly #scans = new Serial();
-  /** Jobs of `#out` whose deletion is under way: the depth may or may not count them any more. */
+  /**
+   * The number of jobs in `#out` that are being deleted. `depth()` may or may not still count them.
+   */
   #leaving = 0;
-  /** For each read under way or not used up, the jobs whose entry ended meanwhile. */
+  /**
+   * One set for each running or buffered read. It collects the jobs whose lease has ended since
+   * that read began.
+   */
   #reads = new Set<Set<Offset>>();
-  /** Read from `#scanFrom` on: offers follow each other, and a read for each would bound their rate. */
+  /**
+   * The jobs prefetched from `#scanFrom`. Offers run one at a time, so a database read for each
+   * offer would limit throughput.
+   */
   #ahead: Ahead | undefined;
 
   constructor(readonly rows: Rows) {
@@ -110,7 +132,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   depth(): number {
     return this.rows.depth();
   }
-  /** Jobs out with a worker, or spent and not moved yet. */
+  /** Returns the number of jobs that a worker has or that wait to be dead-lettered. */
   out(): number {
     return this.#out.size;
   }
@@ -131,10 +153,13 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     return this.rows.abandonHold(clientId, packetId, priority);
   }
 
-  /** One pass at a time: the next one chooses against what this one marked. */
+  /**
+   * Offers the next available job. Calls run one at a time, so that two calls never choose the same
+   * job.
+   */
   offer(now: number): Promise<Offer | undefined> {
     return this.#scans.run(async () => {
-      // What this turn gives back is available to the pass.
+      // Yield once, so that jobs released by the currently running code can be offered.
       await Promise.resolve();
       return await this.#offerOne(now);
     });
@@ -150,18 +175,21 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
       const read = below ? await this.#readAt(returned.offset, 1) : await this.#readOn();
       const found = read.jobs.length > read.at;
       const reached = below ? found && read.jobs[0].offset === returned.offset : found;
-      // From here to the answer is one turn.
+      // There is no `await` between choosing the job and returning it.
       const offer = this.#chooseOf(read, now);
       if (read !== this.#ahead) this.#reads.delete(read.ended);
       if (offer !== undefined) return offer;
       if (reached) continue;
       if (returned === undefined) return undefined;
-      // Its row went without this class, by an outside writer: it is no job any more.
+      // Another program has deleted the job's row, so forget the job.
       this.#returned.remove(returned.offset);
     }
   }
 
-  /** What lies from the mark on: of the last read as long as it goes on there. */
+  /**
+   * Returns the jobs from `#scanFrom` on. It reuses the prefetch buffer if the buffer continues at
+   * that offset.
+   */
   async #readOn(): Promise<Ahead> {
     const ahead = this.#ahead;
     if (ahead !== undefined) {
@@ -186,7 +214,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     this.#ahead = undefined;
   }
 
-  /** The first of them that may be offered. */
+  /** Offers the first available job in `read`, if there is one. */
   #chooseOf(read: Ahead, now: number): Offer | undefined {
     while (read.at < read.jobs.length) {
       const job = read.jobs[read.at];
@@ -209,12 +237,14 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Marks `job`, of a read that started at `readFrom`, as out unless it is out already, waits for its
-   * gap, or has no attempt left.
+   * Marks `job` as being delivered and returns the offer. Returns undefined if the job is already
+   * being delivered, waits for its retry delay, or has no attempts left.
+   * @param readFrom the offset at which the read that found the job started
    */
   #choose(job: Job, readFrom: Offset, now: number): Offer | undefined {
     const { offset } = job;
-    // A mark that was lowered below this read stays: what lies between was not looked at.
+    // If `#scanFrom` was lowered during the read, keep it: the jobs in between have not been
+    // examined.
     if (readFrom <= this.#scanFrom && this.#scanFrom <= offset) this.#scanFrom = offset + 1;
     if (this.#out.has(offset)) return undefined;
     const { attempts } = job;
@@ -270,9 +300,9 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * `gapFrom` is -Infinity for a delivery that never reached the wire: it is available at once.
-   * A delivery that spends the last attempt writes nothing here: the move carries it, so that a move
-   * that fails leaves the stored attempts as they were.
+   * Makes a job available again. `gapFrom` is -Infinity for a delivery that was never sent, so the
+   * job is available immediately. The last attempt is not written here but with the dead letter, so
+   * a failed dead-letter write leaves the stored attempts unchanged.
    */
   async release(
     lease: Lease,
@@ -338,7 +368,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
         this.#reads.delete(ended);
       }
       for (const job of jobs) {
-        // Spent ones are added below, with the attempt that their move still owes.
+        // Spent jobs are added below, together with their last attempt, which is not stored yet.
         if (!this.#out.has(job.offset) && !ended.has(job.offset)) found.push(job);
       }
       if (jobs.length < pageSize) break;
@@ -366,7 +396,10 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     return await this.#takeOut(offset, undefined, () => this.rows.remove(offset)) ?? false;
   }
 
-  /** Runs the write that removes a job, unless it is out with a worker under another lease. */
+  /**
+   * Runs `write`, which removes a job. Returns undefined without writing if a worker has the job
+   * under a different lease.
+   */
   async #takeOut<T>(
     offset: Offset,
     lease: Lease | undefined,
@@ -397,22 +430,25 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
       () => {
         this.#leaving--;
         if (!nobodys) return;
-        // A pass may have gone over it meanwhile.
+        // A scan may have skipped the job during the failed write, so make it visible again.
         this.#forget(offset);
         if (returned !== undefined) this.#giveBack(offset, returned.readyAt);
       },
     );
   }
 
-  /** The entry of a delivery that is still the current one; a write of it may be under way. */
+  /**
+   * Returns the state of a lease, or undefined if the lease is stale. The job may have a write in
+   * progress.
+   */
   #current(lease: Lease): LeaseState | undefined {
     const out = this.#out.get(lease.offset);
     return out?.epoch === lease.epoch ? out : undefined;
   }
 
   /**
-   * Keeps `out` busy from this turn until the write has ended. What changes with it changes in
-   * `done` or `failed`, before whoever waits for the write looks again.
+   * Runs `write` and marks the job as busy until it finishes. `done` or `failed` updates the state
+   * before any waiting operation resumes.
    */
   async #write<T>(
     out: LeaseState,
@@ -459,7 +495,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     if (givenUp !== undefined) this.#forget(givenUp.offset);
   }
 
-  /** Milliseconds between two deliveries after `attempts` of them. */
+  /** Returns the retry delay in milliseconds after `attempts` delivery attempts. */
   #gap(attempts: number): number {
     if (attempts === 0) return 0;
     switch (this.#backoff.kind) {

@@ -12,10 +12,10 @@ import type { Offset } from "./record.ts";
 const SESSION_PREFIX = sessionReader("");
 
 /**
- * Whether a stored position belongs to a session that is over, so that it is dropped: no session is
- * held under its client id, and its expiry passed, counted from when the session was last seen. An expiry
- * of 0 ended with its connection. A bridge states none and is never swept.
- * @param maxExpiry the longest expiry in seconds that applies now, which may be lower than the stored one
+ * Returns true if a position belongs to an expired session and can be deleted. That is the case if
+ * no session exists for the client id and the expiry has passed since `lastSeen`. A session with
+ * expiry 0 ends with its connection. Positions of bridges and groups never expire here.
+ * @param maxExpiry the current maximum expiry in seconds, which may be lower than the stored expiry
  */
 export function readerEnded(
   position: Position,
@@ -30,19 +30,24 @@ export function readerEnded(
   return expiry === 0 || lastSeen + BigInt(expiry) * 1000n * NANOSECONDS_PER_MS < now;
 }
 
-/** The name under which the positions of `$share/<ShareName>/<filter>` are stored. */
+/**
+ * Returns the reader name under which the positions of `$share/<ShareName>/<filter>` are stored.
+ */
 export function groupReader(group: string): string {
   return "group:" + group.slice("$share/".length);
 }
 
 /**
- * The name of a position that belongs to no reader: new groups of its channel start there at the earliest.
- * The first release stored nothing for a group of clean sessions, so an upgrade has to assume that every
- * stored record was delivered. No group has this name, because it contains no filter.
+ * The name of a marker position: new groups of the channel do not start below it. The oldest
+ * storage format has no positions for groups of clean sessions, so an upgrade must assume that
+ * every stored record was delivered. No real group has this name, because it contains no filter.
  */
 export const GROUP_START = "group:$start";
 
-/** The `GROUP_START` position for a channel that the first release stored; none if it has no records. */
+/**
+ * Returns the `GROUP_START` marker for a channel that is upgraded from the oldest format. The list
+ * is empty unless it is an append channel with records.
+ */
 export function groupStartMark(
   { name, kind, next, floor }: { name: string; kind: StoreKind; next: Offset; floor: Offset },
 ): Position[] {
@@ -50,18 +55,25 @@ export function groupStartMark(
   return [{ reader: GROUP_START, offset: next, expiry: 0, lastSeen: 0n }];
 }
 
-/** The group whose position this is; undefined for any other reader. */
+/**
+ * Returns the shared group that a reader name refers to, or undefined if the reader is not a group.
+ */
 export function groupOfReader(reader: string): string | undefined {
   if (reader === GROUP_START) return undefined;
   return reader.startsWith("group:") ? "$share/" + reader.slice("group:".length) : undefined;
 }
 
-/** The client whose position this is; undefined for any other reader. */
+/**
+ * Returns the client id that a reader name refers to, or undefined if the reader is not a session.
+ */
 export function clientOfReader(reader: string): string | undefined {
   return reader.startsWith(SESSION_PREFIX) ? reader.slice(SESSION_PREFIX.length) : undefined;
 }
 
-/** Files and tables keep each session's cursor as a position of the broadcast log. This adds them. */
+/**
+ * Adds the sessions' cursors to the positions of the broadcast log, which is how snapshots and
+ * databases store them. Other channels are returned unchanged.
+ */
 export function withSessionCursors<Channel extends ChannelImage>(
   channel: Channel,
   sessions: readonly SessionImage[],

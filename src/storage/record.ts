@@ -2,8 +2,8 @@ import { Buffer } from "node:buffer";
 import type { Nanoseconds } from "../platform/clock.ts";
 
 /**
- * A channel's address of a record: 1, 2, 3, ... per channel, never reused. Held as a
- * Number; a stored value above 2^53-1 is refused when read.
+ * The sequence number of a record in its channel. Offsets start at 1 and are never reused. A stored
+ * offset above 2^53-1 does not fit a Number and is rejected when it is read.
  */
 export type Offset = number;
 
@@ -11,49 +11,61 @@ export const FIRST_OFFSET: Offset = 1;
 
 export type QoS = 0 | 1 | 2;
 
-/** The publish properties a record keeps; each absent when the publisher sent none. */
+/**
+ * The MQTT 5 publish properties that are stored with a message. A property is absent if the
+ * publisher did not send it.
+ */
 export interface PublishProperties {
   readonly contentType?: string;
   readonly responseTopic?: string;
   readonly correlationData?: Uint8Array;
-  /** 0 bytes, 1 UTF-8 (MQTT 5 3.3.2.3.2). */
+  /** The Payload Format Indicator: 0 for bytes, 1 for UTF-8 (MQTT 5 3.3.2.3.2). */
   readonly payloadFormat?: 0 | 1;
-  /** Seconds, as the publisher wrote it; counted from `Message.timestamp`. */
+  /** The Message Expiry Interval in seconds as published. It counts from `Message.timestamp`. */
   readonly messageExpiry?: number;
 }
 
 export const NO_PROPERTIES: PublishProperties = Object.freeze({});
 
-/** User Properties in publisher order, repeats kept. */
+/** The MQTT User Properties in the publisher's order, including repeated names. */
 export type Headers = readonly (readonly [name: string, value: string])[];
 
 export const NO_HEADERS: Headers = Object.freeze([]);
 
-/** What was published: everything of a record but its offset. Immutable once made. */
+/** An immutable published message. A stored record is a message plus its offset. */
 export interface Message {
-  /** `saguin-id` of the publisher, else a UUIDv7 of the broker. */
+  /** The `saguin-id` property that the publisher sent, or a UUIDv7 that the broker generated. */
   readonly messageId: string;
-  /** Byte for byte as published. */
+  /** The topic name, exactly as it was published. */
   readonly topic: string;
-  /** Receipt time; `0n` is unset. */
+  /** The time when the broker received the message, or `0n` if it is not set. */
   readonly timestamp: Nanoseconds;
   readonly headers: Headers;
   readonly properties: PublishProperties;
   /**
-   * Opaque. May be a view of a read buffer: whoever keeps the message beyond the store's answer keeps
-   * `ownedMessage(message)`.
+   * The payload. It may be a view of a socket read buffer, so call `ownedMessage` before keeping
+   * the message after its write has completed.
    */
   readonly payload: Uint8Array;
-  /** The publisher's RETAIN flag: stored, and acted on only for Retain As Published. */
+  /** The publisher's RETAIN flag. It is stored only to support Retain As Published. */
   readonly retain: boolean;
-  /** The bridge it arrived on; empty for none. */
+  /** The name of the bridge that the message arrived through, or an empty string. */
   readonly bridge: string;
-  /** The publishing client; empty for none. For No Local only, never on a wire. */
+  /**
+   * The publisher's client id, or an empty string. It is used only for No Local and is never sent
+   * to clients.
+   */
   readonly clientId: string;
   readonly qos: QoS;
-  /** On the broadcast log only: a channel record copied for the shared groups over it. */
+  /**
+   * True if this broadcast log message is a copy of a channel record, made for shared groups that
+   * subscribe to the channel.
+   */
   readonly groupCopy: boolean;
-  /** On the broadcast log only: the one session it is owed to; empty for none. */
+  /**
+   * The client id of the only session that must receive this broadcast log message, or an empty
+   * string.
+   */
   readonly onlyFor: string;
 }
 
@@ -62,16 +74,19 @@ export interface StoredRecord {
   readonly message: Message;
 }
 
-/** A message whose payload no longer shares memory with a read buffer. */
+/**
+ * Returns the message with its own copy of the payload, if the payload shares memory with a larger
+ * buffer.
+ */
 export function ownedMessage(message: Message): Message {
   const { payload } = message;
   if (payload.byteLength === payload.buffer.byteLength) return message;
   return { ...message, payload: payload.slice() };
 }
 
-/** UTF-8 length of `text`, without encoding it. */
+/** Returns the length of `text` in UTF-8 bytes, without encoding it. */
 export function utf8Length(text: string): number {
-  // The call costs as much as a look at a dozen characters.
+  // Calling `Buffer.byteLength` costs about as much as checking twelve characters in a loop.
   if (text.length > 12) return Buffer.byteLength(text);
   for (let i = 0; i < text.length; i++) {
     if (text.charCodeAt(i) >= 0x80) return Buffer.byteLength(text);
@@ -80,8 +95,9 @@ export function utf8Length(text: string): number {
 }
 
 /**
- * What a record counts against a bound: payload, topic, message id and User Properties. Of the
- * payload only the length is looked at, so a store counts a row without reading it.
+ * Returns the bytes that a record counts against size limits: its payload, topic, message id and
+ * User Properties. Only the payload's length is needed, so a store can size a row without reading
+ * the payload.
  */
 export function recordSize(
   message: Pick<Message, "topic" | "messageId" | "headers"> & {

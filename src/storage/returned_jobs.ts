@@ -1,29 +1,31 @@
 import type { Offset } from "./record.ts";
 
 /**
- * The most returned jobs one queue remembers. One costs about 150 bytes here, so a queue whose every
- * job waits for its next attempt holds 10 MB at most; past it the gap that ends soonest is cut short.
+ * The maximum number of returned jobs that one queue tracks. Each takes about 150 bytes, so the
+ * total is at most 10 MB. Above this limit, the retry delay that ends soonest is cut short.
  */
 export const MOST_RETURNED_JOBS = 65_536;
 
-/** A job that came back from a worker and was not offered again yet. */
+/** A job that a worker returned and that has not been offered again yet. */
 export interface ReturnedJob {
   readonly offset: Offset;
-  /** Monotonic ms from which it may be offered. */
+  /** The earliest time at which the job may be offered, in monotonic milliseconds. */
   readonly readyAt: number;
 }
 
 interface ReturnedJobSlot extends ReturnedJob {
   due: boolean;
-  /** Place in the heap it is in: `#waiting` until due, `#ready` from then on. */
+  /**
+   * The index in the heap that holds this slot: `#ready` if `due` is true, otherwise `#waiting`.
+   */
   index: number;
 }
 
 type Before = (a: ReturnedJobSlot, b: ReturnedJobSlot) => boolean;
 
 /**
- * The jobs of one queue that are available again, or will be once their backoff gap is over. Two heaps:
- * those that wait, by the end of the gap; those that are ready, by offset.
+ * Tracks the returned jobs of one queue in two heaps. Jobs that wait for their retry delay are
+ * ordered by the end of the delay. Jobs that are ready are ordered by offset.
  */
 export class ReturnedJobs {
   #byOffset = new Map<Offset, ReturnedJobSlot>();
@@ -38,7 +40,10 @@ export class ReturnedJobs {
     return this.#byOffset.has(offset);
   }
 
-  /** The job that was given up to stay under `MOST_RETURNED_JOBS`; undefined when there was room. */
+  /**
+   * Adds a job. If that exceeds `MOST_RETURNED_JOBS`, it evicts the job whose delay ends soonest
+   * and returns that job.
+   */
   add(job: ReturnedJob): ReturnedJob | undefined {
     const slot: ReturnedJobSlot = { ...job, due: false, index: 0 };
     this.#byOffset.set(job.offset, slot);
@@ -58,7 +63,10 @@ export class ReturnedJobs {
     return slot;
   }
 
-  /** The lowest job whose gap is over at `now`. It stays until `remove`. */
+  /**
+   * Returns the job with the lowest offset whose retry delay has ended at `now`. The job is not
+   * removed.
+   */
   lowestReady(now: number): ReturnedJob | undefined {
     while (this.#waiting.length > 0 && this.#waiting[0].readyAt <= now) {
       const slot = this.#waiting[0];

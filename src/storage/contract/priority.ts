@@ -1,5 +1,8 @@
 /**
- * Who waits for a session write: `answering` a packet that is pending on the store,
- * `departed` sessions that are gone, `connected` ones that go on meanwhile.
+ * The scheduling priority of a session write, from highest to lowest:
+ *
+ * - `answering`: the reply to a client's packet waits for the write.
+ * - `departed`: the session's client has disconnected.
+ * - `connected`: the client is connected and does not wait for the write.
  */
 export type Priority = "answering" | "departed" | "connected";

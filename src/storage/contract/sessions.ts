@@ -1,10 +1,10 @@
-/** What a provider keeps of sessions and of shared groups. */
+/** The storage interface for MQTT sessions and shared subscription groups. */
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Message, Offset, QoS } from "../record.ts";
 import type { Priority } from "./priority.ts";
 import type { AcknowledgedRanges } from "../acknowledged_ranges.ts";
 
-/** One granted filter with its options. */
+/** A granted topic filter with its subscription options. */
 export interface StoredSubscription {
   readonly filter: string;
   readonly qos: QoS;
@@ -12,9 +12,12 @@ export interface StoredSubscription {
   readonly retainAsPublished: boolean;
   readonly retainHandling: 0 | 1 | 2;
   readonly identifier?: number;
-  /** Declared slices. */
+  /**
+   * The partitions that the subscriber asked for: the total number, and the indices that it
+   * receives.
+   */
   readonly partitions?: { readonly count: number; readonly indices: readonly number[] };
-  /** Next offset of the broadcast log when the subscription was made. */
+  /** The next offset of the broadcast log at the time when the subscription was made. */
   readonly logOffset: Offset;
 }
 
@@ -23,22 +26,22 @@ export interface StoredWill {
   readonly payload: Uint8Array;
   readonly qos: QoS;
   readonly retain: boolean;
-  /** Seconds. */
+  /** The Will Delay Interval in seconds. */
   readonly delay: number;
   readonly properties: Message["properties"];
   readonly headers: Message["headers"];
-  /** The authenticated name; empty for none. */
+  /** The authenticated user name, or an empty string for an anonymous client. */
   readonly user: string;
 }
 
-/** Who connected to a session last, and by what right. */
+/** Describes the client that last connected to a session, and how it authenticated. */
 export interface Login {
-  /** The proved name, whose the session is; empty for none. */
+  /** The authenticated user who owns the session, or an empty string for an anonymous client. */
   readonly user: string;
   readonly listener: string;
-  /** Seconds, as in force. */
+  /** The effective Keep Alive in seconds. */
   readonly keepAlive: number;
-  /** The CONNECT had no client id, and the broker made one. */
+  /** True if the CONNECT had no client id and the broker assigned one. */
   readonly assignedId?: boolean;
   readonly passwordMark?: string;
   readonly certificate?: {
@@ -47,31 +50,37 @@ export interface Login {
   };
 }
 
-/** What is kept of a session that outlives its connection, or that has a Will. */
+/** The stored state of a session that outlives its connection or has a Will. */
 export interface SessionRecord {
   readonly clientId: string;
-  /** Granted expiry in seconds. */
+  /** The granted Session Expiry Interval in seconds. */
   readonly expiry: number;
-  /** 0n while connected. */
+  /** The time when the client disconnected, or 0n while it is connected. */
   readonly awaySince: Nanoseconds;
   readonly subscriptions: readonly StoredSubscription[];
-  /** Absent where the first release stored the session. */
+  /** The last login. It is absent in sessions that were stored in the oldest format. */
   readonly login?: Login;
   readonly will: StoredWill | undefined;
-  /** When a waiting Will fires; 0n when none waits. */
+  /** The time when a delayed Will must be published, or 0n if no Will is pending. */
   readonly willDue: Nanoseconds;
-  /** The Receive Maximum the in-flight table is written under. */
+  /** The client's Receive Maximum, which limits the number of in-flight rows. */
   readonly window: number;
 }
 
-/** A delivery in flight to a session: a message of the broadcast log, or a record of a channel. */
+/**
+ * An unacknowledged delivery to a session. It refers to a message of the broadcast log or a record
+ * of a channel.
+ */
 export interface InFlight {
   readonly packetId: number;
   readonly offset: Offset;
   readonly qos: 1 | 2;
-  /** `sent` awaits PUBACK or PUBREC; `received` has PUBREC and owes PUBREL. */
+  /**
+   * `sent` means that the broker waits for PUBACK or PUBREC. `received` means that PUBREC has
+   * arrived, so PUBREL is sent and not the PUBLISH.
+   */
   readonly state: "sent" | "received";
-  /** The shared group that handed it over; empty for none. */
+  /** The shared group through which the message was delivered, or an empty string. */
   readonly group: string;
   /**
    * The channel that `offset` refers to; absent for the broadcast log. Another provider may hold that
@@ -82,9 +91,12 @@ export interface InFlight {
 
 export interface SessionImage {
   readonly record: SessionRecord;
-  /** Log cursor: lowest unacknowledged log offset. */
+  /** The lowest offset of the broadcast log that the session has not acknowledged. */
   readonly cursor: Offset;
-  /** What has left above the cursor: of that, only what is in flight is still owed. */
+  /**
+   * The offset ranges above the cursor that were already sent. Within these ranges, only the
+   * messages in `inFlight` must be sent again.
+   */
   readonly acknowledgedRanges?: AcknowledgedRanges;
   readonly inFlight: readonly InFlight[];
 }
@@ -95,44 +107,51 @@ export interface GroupImage {
   readonly returned: readonly Offset[];
 }
 
-/** A change of one session's window; everything in one transaction. */
+/** An atomic update of one session's in-flight deliveries and cursors. */
 export interface WindowChange {
   readonly clientId: string;
-  /** Rows added, or replaced under their packet id. */
+  /** The in-flight rows to add. A row replaces an existing row with the same packet id. */
   readonly put: readonly InFlight[];
-  /** Rows removed, matched on packet id and offset. */
+  /** The in-flight rows to delete. Both the packet id and the offset must match. */
   readonly drop: readonly { readonly packetId: number; readonly offset: Offset }[];
-  /** The session's log cursor afterwards; undefined leaves it. */
+  /** The session's new cursor in the broadcast log, or undefined to leave it unchanged. */
   readonly cursor?: Offset;
-  /** Replaces `SessionImage.beyond` whenever a cursor is given. */
+  /** Replaces `SessionImage.acknowledgedRanges` whenever `cursor` is given. */
   readonly acknowledgedRanges?: AcknowledgedRanges;
-  /** Group cursors moved by a hand-over. */
+  /** The new cursors of the shared groups whose messages this update assigns to the session. */
   readonly groups?: readonly { readonly name: string; readonly cursor: Offset }[];
-  /** Returned deliveries taken by this hand-over. */
+  /**
+   * Requeued messages of shared groups that this update assigns to the session. They are removed
+   * from `GroupImage.returned`.
+   */
   readonly taken?: readonly { readonly group: string; readonly offset: Offset }[];
 }
 
-/** What a SUBSCRIBE or an UNSUBSCRIBE changes; everything in one transaction. */
+/** An atomic update of a session's subscriptions, caused by a SUBSCRIBE or UNSUBSCRIBE. */
 export interface SubscriptionChange {
   readonly clientId: string;
-  /** Added, or replaced under their filter. */
+  /** The subscriptions to add. Each replaces an existing subscription with the same filter. */
   readonly put: readonly StoredSubscription[];
   readonly drop: readonly string[];
-  /** Shared groups that begin with it, and that end. */
+  /** The shared groups to create. `end` names the groups to delete. */
   readonly found: readonly GroupImage[];
   readonly end: readonly string[];
 }
 
-/** The sessions of the provider named by `broker.session.storage`. */
+/** Stores MQTT sessions in the provider that `broker.session.storage` names. */
 export interface SessionStore {
-  /** Every session and group as stored, with what a crash left half put right. Once, after `open`. */
+  /**
+   * Loads all sessions and shared groups, and repairs any state that a crash left incomplete. Call
+   * it once, after `open`.
+   */
   load(): Promise<{
     readonly sessions: readonly SessionImage[];
     readonly groups: readonly GroupImage[];
   }>;
   /**
-   * Stores a session as new: whatever is kept under its id (record, window, log cursor, groups it was
-   * the last member of) goes in the same write. `groups` are cursors it founds.
+   * Stores a new session and creates the shared groups in `groups`. The same transaction deletes
+   * any previous session with this client id: its record, in-flight rows and cursor, and the groups
+   * in which it was the last member.
    */
   begin(
     record: SessionRecord,
@@ -140,15 +159,21 @@ export interface SessionStore {
     priority: Priority,
     groups?: readonly GroupImage[],
   ): Promise<void>;
-  /** Rewrites the record of a held session; the window and cursor stay. */
+  /** Replaces the record of an existing session. Its in-flight rows and cursor do not change. */
   save(
     record: SessionRecord,
     priority: Priority,
     groups?: { readonly found: readonly GroupImage[]; readonly end: readonly string[] },
   ): Promise<void>;
-  /** Changes some filters of a held session, at a cost that does not grow with its others. */
+  /**
+   * Adds or removes subscriptions of an existing session. The cost does not depend on how many
+   * other subscriptions the session has.
+   */
   resubscribe(change: SubscriptionChange, priority: Priority): Promise<void>;
-  /** Record, window, cursor and the groups named, all in one transaction. */
+  /**
+   * Deletes a session's record, in-flight rows and cursor. The same transaction deletes the shared
+   * groups in `groups.end` and requeues the messages in `groups.returned`.
+   */
   end(
     clientId: string,
     priority: Priority,
@@ -157,11 +182,14 @@ export interface SessionStore {
       readonly returned: readonly { readonly group: string; readonly offset: Offset }[];
     },
   ): Promise<void>;
-  /** Applies a change of a window. Acknowledgements may use the reserve. */
+  /**
+   * Updates a session's in-flight rows and cursors. It may use reserved space, so that
+   * acknowledgements can be stored in a full provider.
+   */
   change(change: WindowChange, priority: Priority): Promise<void>;
   /**
-   * A packet of this client waits for the store: its queued writes are answering from now on, until
-   * `unmark`. Calls nest.
+   * Raises this client's queued and future writes to the `answering` priority until `unmark` is
+   * called. Use it while a packet of the client waits for the store. Calls can be nested.
    */
   mark(clientId: string): void;
   unmark(clientId: string): void;

@@ -1,17 +1,20 @@
 /**
- * How the contents of a stopped provider are exported and imported. Everything that a restart reads
- * travels in one shape, whether it comes from snapshots, from a SQLite file or from another broker.
+ * Interfaces for exporting and importing the contents of a stopped provider. All stored data uses
+ * one representation, whether it comes from snapshots, a SQLite file or another broker.
  */
 import type { Hold, Job, Position, StoreKind } from "../contract.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import type { GroupImage, SessionImage } from "./sessions.ts";
 
-/** A list that is walked once and need not fit in memory. Its length is known beforehand. */
+/** A list of known length that can be iterated once. It does not have to fit in memory. */
 export interface Listed<T> extends Iterable<T> {
   readonly length: number;
 }
 
-/** A channel, the retained store or the broadcast log. Lists that its kind does not have are empty. */
+/**
+ * The contents of a channel, the retained store or the broadcast log. Lists that do not apply to
+ * its kind are empty.
+ */
 export interface ChannelImage {
   readonly name: string;
   readonly kind: StoreKind;
@@ -21,36 +24,47 @@ export interface ChannelImage {
   readonly records: Listed<StoredRecord>;
   /** Jobs, in ascending order of offset. */
   readonly jobs: Listed<Job>;
-  /** A session's cursor in the broadcast log is not listed here, but in its `SessionImage`. */
+  /**
+   * The readers' positions. A session's cursor in the broadcast log is in its `SessionImage`
+   * instead.
+   */
   readonly positions: readonly Position[];
   /** QoS 2 publishes that were answered with PUBREC and wait for PUBREL. */
   readonly holds: Listed<Hold>;
 }
 
 /**
- * Stored data that must arrive together: a channel, a queue with its dead letters, or the broadcast log
- * with the sessions and shared groups. A message is in the log once, however many sessions are owed it.
- * Their cursors and in-flight rows refer to it by offset.
+ * Data that must be imported atomically: a channel, a queue with its dead letters, or the broadcast
+ * log with the sessions and shared groups. The log holds each message once, and the sessions'
+ * cursors and in-flight rows refer to it by offset.
  */
 export interface StorageImage {
   readonly channels: readonly ChannelImage[];
-  /** Empty unless the broadcast log is one of `channels`. The same holds for `groups`. */
+  /**
+   * The stored sessions. This list and `groups` are empty unless `channels` contains the broadcast
+   * log.
+   */
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
 }
 
 /** Reads a stopped provider, one image at a time, and does not change it. */
 export interface StorageExport {
-  /** The names of the images. Each is named like the snapshot file that holds or would hold it. */
+  /** The names of the images. Each image has the name of its snapshot file. */
   readonly names: readonly string[];
-  /** @throws Error if the image is damaged. Walking its lists may throw too. */
+  /**
+   * Reads one image.
+   * @throws Error if the image is damaged. Iterating over its lists may also throw.
+   */
   read(name: string): Promise<StorageImage>;
 }
 
-/** Fills a new provider. It creates nothing before the first write. */
+/** Imports data into a new provider. It creates no files before the first write. */
 export interface StorageImport {
-  /** Stores the whole image or, if it throws, none of it. Other images can still be written. */
+  /** Stores an image atomically. If it throws, other images can still be written. */
   write(image: StorageImage): Promise<void>;
-  /** Makes what was written durable. If no write succeeded, it removes what it created. */
+  /**
+   * Makes the written data durable. If no write succeeded, it removes the files that it created.
+   */
   finish(): Promise<void>;
 }

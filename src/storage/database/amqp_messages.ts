@@ -1,6 +1,6 @@
 import type { AmqpChange, AmqpPosition, AmqpSettlement, StoredAmqpMessage } from "../amqp.ts";
 
-/** What a provider asks its writer for the AMQP tables, beside publish rows. */
+/** The writes to the AMQP tables that are not part of a publish. */
 export type AmqpWrite =
   | AmqpChange
   | { readonly change: "load" }
@@ -16,7 +16,7 @@ export type AmqpRead =
     readonly seqs: readonly number[];
   };
 
-/** Whether a write takes rather than gives, so that it may use the reserve. */
+/** Returns true if a write frees space, which allows it to use reserved space. */
 export function amqpWriteRelieves(write: AmqpWrite): boolean {
   switch (write.change) {
     case "settle":
@@ -30,12 +30,18 @@ export function amqpWriteRelieves(write: AmqpWrite): boolean {
   }
 }
 
-/** What a read hands to the loop: bodies one after another in one buffer. */
+/** AMQP messages as a read worker returns them, with all contents concatenated in one buffer. */
 export interface AmqpMessagesAnswer {
-  /** Three numbers each: position, bytes of the properties, bytes of properties and body. */
+  /**
+   * Three numbers per message: the sequence number, the size of the properties, and the size of
+   * properties plus body.
+   */
   readonly numbers: readonly number[];
   readonly addresses: readonly string[];
-  /** `buffer` under a name that `worker.ts` hands over instead of copying. */
+  /**
+   * The contents. The field is named `records` so that `worker.ts` transfers the buffer instead of
+   * copying it.
+   */
   readonly records: { readonly buffer: ArrayBuffer };
 }
 
@@ -64,7 +70,7 @@ export function packMessages(taken: readonly AmqpMessageRow[]): AmqpMessagesAnsw
   return { numbers, addresses, records: { buffer } };
 }
 
-/** The messages of an answer; their contents share its buffer. */
+/** Unpacks the messages of a read. Their contents are views of the answer's buffer. */
 export function unpackMessages(answer: AmqpMessagesAnswer): StoredAmqpMessage[] {
   const { numbers, addresses, records } = answer;
   const messages: StoredAmqpMessage[] = [];

@@ -3,35 +3,35 @@ import type { Offset } from "../record.ts";
 import { COUNTERS, type Eviction, type StoreCounters } from "./messages.ts";
 
 /**
- * What the event loop knows of one store: fields that neither wait nor fail, set from what is stored
- * when the provider opens and afterwards only by the answer to a commit.
+ * The counters of one store, cached on the event loop. They are loaded when the provider opens, and
+ * afterwards change only when the writer reports a commit.
  */
 export class ChannelState {
   next: Offset = 1;
   floor: Offset = 1;
   bytes = 0;
   depth = 0;
-  /** Undefined for no bound. */
+  /** The channel's size limit in bytes, or undefined if it has none. */
   maxBytes: number | undefined;
-  /** Bytes of records in groups that are formed and not answered yet. */
+  /** The size of the records in batches that the writer has not answered yet. */
   formingBytes = 0;
-  /** Only the broadcast log has this listener. */
+  /** The callback for evicted records. Only the broadcast log sets it. */
   evicted: ((offsets: readonly Offset[]) => void) | undefined;
 
   constructor(readonly index: number, readonly channel: string, readonly kind: StoreKind) {}
 
-  /** Whether one more record of `size` bytes stays under the channel's bound. */
+  /** Returns true if a new record of `size` bytes fits within the channel's limit. */
   hasRoomFor(size: number): boolean {
     return this.maxBytes === undefined || this.bytes + this.formingBytes + size <= this.maxBytes;
   }
 }
 
-/** Tells the broadcast log which of its messages made room for the writes of an answer. */
+/** Notifies the broadcast log of the messages that the writer evicted to make space. */
 export function reportEviction(states: readonly ChannelState[], { evicted }: Eviction): void {
   if (evicted !== undefined) { for (const state of states) state.evicted?.(evicted); }
 }
 
-/** Takes over the counters of an answer. */
+/** Updates the cached counters from the writer's reply. */
 export function applyCounters(states: readonly ChannelState[], counters: StoreCounters): void {
   for (let i = 0; i < counters.length; i += COUNTERS) {
     const state = states[counters[i]];

@@ -1,25 +1,31 @@
 import type { Timer, Timers } from "../../platform/timers.ts";
 import type { PublishEntry } from "../contract.ts";
 
-/** A client that publishes this soon after its answer has waited for it; a delayed TCP ACK is 40 ms. */
+/**
+ * A client that publishes within this many milliseconds of an acknowledgement is assumed to have
+ * waited for it. The value allows for a delayed TCP ACK of 40 ms.
+ */
 const PROMPT_MS = 150;
 
 /**
- * `publish_commit_interval`: how long the next transaction waits for more publishes.
+ * Implements `publish_commit_interval`: the time that a transaction waits for more publishes.
  *
- * It does not wait where a client announces retained messages one by one, each upon the answer to the
- * last. Zigbee2MQTT starts so: nothing more of it would come, and a thousand entities would take a
- * thousand intervals.
+ * The wait is skipped for a client that sends retained messages one at a time and waits for each
+ * acknowledgement. Zigbee2MQTT does this at startup. Waiting would collect nothing more from it,
+ * and a thousand entities would take a thousand intervals.
  */
 export class CommitInterval {
   #timer: Timer | undefined;
   #over = false;
-  /** Retained messages that want an answer, by client: of the open transaction, and of the last. */
+  /**
+   * The number of retained QoS 1 and 2 publishes per client in the next transaction. `#answered`
+   * has the same counts for the last one.
+   */
   #announced = new Map<string, number>();
   #answered: Map<string, number> | undefined;
   #forget: Timer | undefined;
 
-  /** @param ended runs when the interval has passed */
+  /** @param ended called when the interval has passed */
   constructor(
     private readonly intervalMs: number,
     private readonly timers: Timers,
@@ -35,20 +41,20 @@ export class CommitInterval {
     this.#announced.set(clientId, (this.#announced.get(clientId) ?? 0) + 1);
   }
 
-  /** Whether what waits may be committed. The first question begins the interval. */
+  /** Returns true if the waiting publishes may be committed. The first call starts the interval. */
   isOver(): boolean {
     if (this.#over) return true;
     this.#timer ??= this.timers.after(this.intervalMs, () => this.end());
     return false;
   }
 
-  /** What waits has waited long enough. */
+  /** Ends the interval now, so that the waiting publishes are committed. */
   end(): void {
     this.#over = true;
     this.ended();
   }
 
-  /** A transaction takes what waited. Returns what is to be called when it has committed. */
+  /** Resets the interval when a transaction starts. Returns a function to call after the commit. */
   next(): () => void {
     this.#timer?.cancel();
     this.#timer = undefined;

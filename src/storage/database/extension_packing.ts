@@ -7,10 +7,12 @@ import type { Packer, RowFields } from "./packing.ts";
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * Puts a row of a table outside the eleven into a pack. Of an AMQP row the queue is the tag, the length
- * of the properties the extra number, the position the second time, exchange and key are id and topic,
- * the priority is the size and the time to live, which may pass 32 bits, the client;
- * of an ingest row the table is the tag.
+ * Adds an AMQP or ingest row to a pack by reusing the fields of a message row.
+ *
+ * For an AMQP row, `tag` is the queue id, `extra` the size of the properties, `heldAt` the sequence
+ * number and `size` the priority. The message id and topic hold the exchange and routing key. The
+ * client id holds the time to live, which may exceed 32 bits. For an ingest row, `tag` is the table
+ * index.
  *
  * @param first `FIRST_OF_ENTRY`, or 0
  */
@@ -34,7 +36,7 @@ export function packExtensionRow(packer: Packer, row: ExtensionRow, first: numbe
   }
 }
 
-/** The copy that `packExtensionRow` made this row of. */
+/** Decodes an AMQP message from a row that `packExtensionRow` packed. */
 export function amqpCopyOf(row: RowFields): AmqpCopy {
   return {
     queue: row.tag,
@@ -53,7 +55,7 @@ function seqOf({ seq }: { readonly seq: number }): bigint {
   return BigInt(seq);
 }
 
-/** A message that only carries fields of a row which is none. */
+/** Builds a dummy message that carries the fields of another kind of row through a pack. */
 export function carrier(
   messageId: string,
   topic: string,

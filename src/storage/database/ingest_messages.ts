@@ -1,21 +1,30 @@
 import type { IngestedRow, IngestPlace, IngestQuery, IngestScan, RollupChange } from "../ingest.ts";
 
-/** One piece of a query. Names of table, columns and indexes come from the configuration. */
+/**
+ * One step of a query on an ingest table. The names of the table, columns and indexes come from the
+ * configuration.
+ */
 export interface IngestRead extends Omit<IngestQuery, "table"> {
   readonly table: string;
-  /** Indexes, by their columns with commas between: tried at the first piece, empty for the others. */
+  /**
+   * The candidate indexes, keyed by their comma-separated columns. They are tried in the first step
+   * only, so the map is empty in later steps.
+   */
   readonly indexes: ReadonlyMap<string, string>;
-  /** Rows to look at, newest first. */
+  /** The maximum number of rows to examine, newest first. */
   readonly scan: number;
-  /** Characters of documents that there is room for; one document always fits. */
+  /**
+   * The maximum total length of the returned documents, in characters. The first document is always
+   * returned.
+   */
   readonly room: number;
 }
 
 export interface IngestPiece {
   readonly rows: readonly IngestedRow[];
-  /** Where to go on; undefined at the end of the table. */
+  /** The cursor for the next step, or undefined at the end of the table. */
   readonly next: IngestPlace | undefined;
-  /** It ended at `limit` or for want of `room`. */
+  /** True if the step stopped because it reached `limit` or `room`. */
   readonly full: boolean;
 }
 
@@ -26,6 +35,6 @@ export type TableWrite =
 
 export type TableRead =
   | { readonly op: "ingested"; readonly read: IngestRead }
-  /** The cursor is what the piece before answered with. */
+  /** Reads one batch of a scan. `cursor` is the value that the previous batch returned. */
   | { readonly op: "scanIngested"; readonly scan: IngestScan; readonly cursor: unknown }
   | { readonly op: "rollupState"; readonly rollup: string };

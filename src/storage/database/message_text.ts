@@ -3,8 +3,8 @@ import type { Headers, PublishProperties } from "../record.ts";
 import { NO_HEADERS, NO_PROPERTIES } from "../record.ts";
 
 /**
- * User Properties as an operator reads them: a JSON array of `[name, value]`, publisher order, repeats
- * kept; empty for none, which becomes NULL.
+ * Encodes User Properties as a JSON array of `[name, value]` pairs, keeping their order and
+ * repeated names. Returns an empty string if there are none, which is stored as NULL.
  */
 export function headersText(headers: Headers): string {
   return headers.length === 0 ? "" : JSON.stringify(headers);
@@ -14,7 +14,10 @@ export function parseHeaders(text: string): Headers {
   return text === "" ? NO_HEADERS : JSON.parse(text);
 }
 
-/** One JSON object of the publish properties, correlation data in base64; empty for none. */
+/**
+ * Encodes publish properties as a JSON object, with the correlation data in base64. Returns an
+ * empty string if there are none.
+ */
 export function propertiesText(properties: PublishProperties): string {
   if (properties === NO_PROPERTIES) return "";
   const { correlationData, ...plain } = properties;

@@ -20,11 +20,14 @@ import type { Unclaimed } from "./unclaimed.ts";
 import type { Pack, RecordPack } from "./packing.ts";
 
 /**
- * What the stores of a provider and the connections to its database say to each other. A connection
- * answers its requests in the order it got them, one answer each, so nothing carries a number.
+ * The requests and replies between a provider's stores and its database connections. A connection
+ * sends exactly one reply per request, in request order, so requests need no ids.
  */
 
-/** Kinds of publish rows, the `kind` of a packed row; `tag` is the store, `extra` a packet id. */
+/**
+ * The values for the `kind` of a packed publish row. In channel rows, `tag` is the store index and
+ * `extra` is a packet id.
+ */
 export const RowKind = {
   Append: 0,
   Set: 1,
@@ -37,18 +40,24 @@ export const RowKind = {
   Release: 8,
 } as const;
 
-/** In `kind` of a packed row, beside one of `RowKind`: the first row of an entry. */
+/** A flag that is combined with a `RowKind` to mark the first row of a publish entry. */
 export const FIRST_OF_ENTRY = 16;
 
-/** A group of publish entries; all in one transaction. */
+/** A request to write a batch of publish entries in one transaction. */
 export interface PackedPublishes {
   readonly ask: "publish";
   readonly pack: Pack;
-  /** One client has the store to itself, so nobody would join a group while this one commits. */
+  /**
+   * True if all recent publishes came from one client, so no other publishes are expected during
+   * this commit.
+   */
   readonly lone?: boolean;
 }
 
-/** Writes with an answer each, in one transaction that gives way where `yields`. */
+/**
+ * A request to run several writes in one transaction, each with its own result. If `yields` is
+ * true, the writer may stop early when publishes are waiting.
+ */
 export interface WriteGroup {
   readonly ask: "write";
   readonly writes: readonly Write[];
@@ -76,7 +85,10 @@ export type Write =
     readonly op: "deadLetter";
     readonly store: number;
     readonly offset: Offset;
-    /** One row: `tag` is the dead-letter channel, `size` its record size. */
+    /**
+     * The dead letter as a pack of one row. Its `tag` is the index of the dead-letter channel, and
+     * `size` is its record size.
+     */
     readonly deadLetter: Pack;
   }
   | {
@@ -137,7 +149,7 @@ export interface StoredHold extends Omit<Hold, "message"> {
   readonly channel: string;
 }
 
-/** Reads, of a read worker or of the writer (`read_connections: 0`). */
+/** A read operation. It runs on a read worker, or on the writer if `read_connections` is 0. */
 export type Read =
   | {
     readonly op: "window";
@@ -171,17 +183,17 @@ export type Read =
     readonly max: number;
   }
   | {
-    /** Topics of values that none of the filters `outside` matches. */
+    /** Lists the topics that have a value and match none of the filters in `outside`. */
     readonly op: "topics";
     readonly store: number;
     readonly outside: readonly string[];
-    /** The last topic examined; empty at the start. */
+    /** The last topic examined, or an empty string in the first request. */
     readonly after: string;
     readonly max: number;
   }
   | { readonly op: "dueValues" } & ValueScanStep & RemovalCutoffs
   | {
-    /** Asked of the writer alone. */
+    /** Finds the topic ranges that may hold the wanted values. Only the writer can answer this. */
     readonly op: "valueRanges";
     readonly store: number;
     readonly range: TopicRange;
@@ -215,7 +227,7 @@ export type Read =
     readonly op: "holds";
     readonly after: readonly [channel: string, clientId: string, packetId: number];
   }
-  /** Asked of a server alone: a file tells its size with its commits. */
+  /** Used only with a database server. SQLite reports its file size with each commit. */
   | { readonly op: "bytesOnDisk" }
   | { readonly op: "amqp"; readonly read: AmqpRead }
   | TableRead;
@@ -229,9 +241,12 @@ export type WindowAnswer = { readonly floor: Offset; readonly records?: RecordPa
 
 export interface MatchingAnswer {
   readonly floor: Offset;
-  /** Of the first reads, one after the other. */
+  /** The records found by the reads that were answered, concatenated in request order. */
   readonly records: RecordPack;
-  /** For each of those, how many of the records are its own, and where it goes on. */
+  /**
+   * The number of records for each answered read. `nexts` has the offset at which each read
+   * continues.
+   */
   readonly counts: readonly number[];
   readonly nexts: readonly Offset[];
 }

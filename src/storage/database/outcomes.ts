@@ -3,20 +3,20 @@ import { DiskFull, type PublishEntry, StorageFailure, Unstorable } from "../cont
 import type { Failure } from "./messages.ts";
 
 /**
- * `PublishEntry.reach` after which the loop looks at sockets and timers again: what is owed to as many
- * sessions takes about five milliseconds. It is counted and not timed, so that groups of ordinary publishes
- * are settled in one turn on any machine.
+ * The total `PublishEntry.reach` to settle before yielding to sockets and timers. Delivering to
+ * this many sessions takes about five milliseconds. The budget is a count and not a time, so that
+ * ordinary batches settle in one event-loop turn on any machine.
  */
 const REACH_OF_TURN = 32 * 1024;
 
-/** How much of a turn is left. */
+/** The remaining work budget of the current event-loop turn. */
 export interface SettleBudget {
   reach: number;
 }
 
-/** What follows the outcome of one request to the writer. */
+/** The result of one writer request, waiting to be reported to its callers. */
 export interface Hearing {
-  /** Tells whoever waits, one after another, until the turn is used up; false: some are left. */
+  /** Runs the callbacks in order until the budget is used up. Returns false if some remain. */
   tell(turn: SettleBudget): boolean;
 }
 
@@ -25,25 +25,25 @@ export function errorOf({ kind, text, unstorable, diskFull }: Failure): StorageF
   return unstorable ? new Unstorable(kind, text) : new StorageFailure(kind, text);
 }
 
-/** Counts an entry that was told; false: the turn is used up. */
+/** Subtracts a settled entry from the budget. Returns false if the budget is used up. */
 export function goesOn(turn: SettleBudget, { reach }: PublishEntry): boolean {
   if (reach !== undefined) turn.reach -= reach;
   return turn.reach > 0;
 }
 
 /**
- * Outcomes on their way to those who wait for them, in the order in which they came: told in the turn that
- * brings them, and where they reach very many, in as many turns as it takes.
+ * Reports write results to their callers in arrival order. Results are normally reported
+ * immediately. Publishes with a very large fan-out are spread over several event-loop turns.
  */
 export class Outcomes {
   readonly #waiting = new Fifo<Hearing>();
-  /** A turn is to come, or under way. */
+  /** True while results are being reported or a later run is scheduled. */
   #hasTurn = false;
 
-  /** @param done runs whenever nobody is left to be told */
+  /** @param done called whenever all results have been reported */
   constructor(private readonly done: () => void) {}
 
-  /** Nobody is left to be told. */
+  /** True if all results have been reported. */
   get empty(): boolean {
     return this.#waiting.length === 0;
   }
@@ -53,7 +53,7 @@ export class Outcomes {
     if (!this.#hasTurn) this.#turn();
   }
 
-  /** Tells all that wait, however many they reach. */
+  /** Reports all remaining results now, ignoring the budget. */
   finish(): void {
     while (!this.empty) this.#tell({ reach: Infinity });
   }
@@ -64,7 +64,7 @@ export class Outcomes {
     try {
       this.#tell(turn);
     } finally {
-      // Where the turn is used up, what comes in it has to wait as well.
+      // If the budget is used up, results that arrive later in this event-loop turn must also wait.
       this.#hasTurn = !this.empty || turn.reach <= 0;
       if (this.#hasTurn) setImmediate(() => this.#turn());
     }

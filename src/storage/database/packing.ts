@@ -3,8 +3,9 @@ import type { Message, Offset, QoS, StoredRecord } from "../record.ts";
 import { headersText, parseHeaders, parseProperties, propertiesText } from "./message_text.ts";
 
 /**
- * Messages on their way between the event loop and a worker. All text of a pack is one string, all
- * numbers and payloads one buffer: cloning 256 message objects costs the loop three times as much.
+ * A batch of messages, serialized for transfer between the event loop and a worker thread. All text
+ * is in one string, and all numbers and payloads are in one buffer. A structured clone of 256
+ * message objects would cost the event loop three times as much.
  *
  * ```
  * buffer   times     BigInt64[rows * 2]      receipt time, second time (when held)
@@ -28,8 +29,8 @@ const RETAIN = 1, QOS_SHIFT = 1, GROUP_COPY = 8;
 const USER_FLAGS_SHIFT = 4;
 
 /**
- * The flags of a message as one number, the same in a pack and in every SELECT of this module. SQLite
- * gives all bit operators one precedence.
+ * An SQL expression that combines a message's flags into one number, in the same layout as in a
+ * pack. The parentheses are needed because all bit operators have the same precedence in SQLite.
  */
 export const FLAGS_SQL = "retain | (qos << 1)";
 export const RECORD_FLAGS_SQL = "retain | (qos << 1) | (group_copy << 3)";
@@ -39,15 +40,18 @@ function flagsOf(message: Message): number {
     (message.groupCopy ? GROUP_COPY : 0);
 }
 
-/** Collects rows, then makes one pack of them. Used again after `finish`. */
+/** Collects rows and serializes them into a pack. It can be reused after `finish`. */
 export class Packer {
   #messages: Message[] = [];
-  /** Per row: flags of the caller, tag, extra number, size, second time. */
+  /** Four numbers per row: kind, tag, extra and size. */
   #numbers: number[] = [];
   #heldAt: bigint[] = [];
   #payloadBytes = 0;
   #client = "";
-  /** How many of the latest rows, of earlier packs too, are of one client. */
+  /**
+   * The number of consecutive recent rows that came from the same client, including rows of earlier
+   * packs.
+   */
   streak = 0;
 
   get rows(): number {
@@ -55,9 +59,10 @@ export class Packer {
   }
 
   /**
-   * @param kind up to 27 bits of the caller's
-   * @param tag any 32-bit number of the caller's
-   * @param extra another one
+   * Adds a row to the pack.
+   * @param kind a caller-defined value of up to 27 bits
+   * @param tag a caller-defined 32-bit number
+   * @param extra a second caller-defined 32-bit number
    */
   add(
     message: Message,
@@ -75,7 +80,10 @@ export class Packer {
     this.#payloadBytes += message.payload.byteLength;
   }
 
-  /** The pack of what was added. Copies the payloads: their buffers are free afterwards. */
+  /**
+   * Serializes the added rows and resets the packer. Payloads are copied, so their buffers can be
+   * reused afterwards.
+   */
   finish(): Pack {
     const messages = this.#messages;
     const given = this.#numbers;
@@ -119,13 +127,16 @@ export class Packer {
   }
 }
 
-/** What a row of a pack consists of. */
+/** The fields of one row of a pack. */
 export type RowFields = Omit<
   Unpacker,
   "rows" | "rewind" | "next" | "message" | "retain" | "qos" | "groupCopy"
 >;
 
-/** Walks the rows of a pack in the thread that received it; the fields are those of the current row. */
+/**
+ * Iterates over the rows of a pack in the receiving thread. The public fields hold the values of
+ * the current row.
+ */
 export class Unpacker {
   kind = 0;
   flags = 0;
@@ -135,7 +146,7 @@ export class Unpacker {
   timestamp = 0n;
   messageId = "";
   topic = "";
-  /** Null where there is none, as in the tables. */
+  /** This field and the next four are null when empty, like their database columns. */
   headers: string | null = null;
   props: string | null = null;
   bridge: string | null = null;
@@ -161,14 +172,14 @@ export class Unpacker {
     this.#payloads = new Uint8Array(buffer, rows * (8 * TIMES + 4 * NUMBERS));
   }
 
-  /** Back to before the first row. */
+  /** Moves back to before the first row. */
   rewind(): void {
     this.#row = -1;
     this.#textAt = 0;
     this.#payloadAt = 0;
   }
 
-  /** Moves to the next row; false at the end. */
+  /** Moves to the next row. Returns false if there are no more rows. */
   next(): boolean {
     const row = ++this.#row;
     if (row >= this.rows) return false;
@@ -206,7 +217,7 @@ export class Unpacker {
     return this.flags & GROUP_COPY ? 1 : 0;
   }
 
-  /** The current row as a message; its payload is a view of the pack. */
+  /** Returns the current row as a message. Its payload is a view of the pack's buffer. */
   message(): Message {
     const { flags } = this;
     return {
@@ -236,8 +247,8 @@ export class Unpacker {
 }
 
 /**
- * Columns of a message as every SELECT of this module names them, for `RowPacker.add`: the time in two
- * halves, since a Number holds neither and a BigInt for every integer column would be slow.
+ * Returns the SELECT column list for a `MessageRow`. The timestamp is split into two 32-bit halves,
+ * because it does not fit a Number and reading all integer columns as BigInt would be slow.
  */
 export function messageColumns(flagsSql: string, client = "client", onlyFor = "NULL"): string {
   return `topic, message_id, timestamp >> 32, timestamp & 4294967295, headers, props, payload, ` +
@@ -264,12 +275,12 @@ export type MessageRow = [
 export const TOPIC_COLUMN = 1;
 export const PAYLOAD_COLUMN = 7;
 
-/** Records on their way from a worker to the event loop. */
+/** A pack of stored records that a worker thread sends to the event loop. */
 export interface RecordPack extends Pack {
   readonly offsets: Float64Array;
 }
 
-/** Makes a pack of selected rows. */
+/** Serializes selected database rows into a pack. */
 export function packRows(rows: readonly MessageRow[]): RecordPack {
   const count = rows.length;
   let payloadBytes = 0;
@@ -318,7 +329,10 @@ export function packRows(rows: readonly MessageRow[]): RecordPack {
   return { rows: count, text, buffer, offsets };
 }
 
-/** @throws SyntaxError when a stored header or property text is damaged */
+/**
+ * Deserializes the records of a pack.
+ * @throws SyntaxError if the stored JSON of headers or properties is damaged
+ */
 export function unpackRecords(pack: RecordPack): StoredRecord[] {
   const records = new Array<StoredRecord>(pack.rows);
   const row = new Unpacker(pack);

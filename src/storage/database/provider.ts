@@ -29,7 +29,7 @@ import { DatabaseLatest } from "./stores/latest.ts";
 import type { StoreDependencies } from "./stores/record_store.ts";
 import { DatabaseSessions } from "./stores/sessions.ts";
 
-/** What every provider has while its database is open. */
+/** The stores and queues that a database provider has while it is open. */
 export interface OpenDatabase extends StoreDependencies {
   readonly stores: ReadonlyMap<string, AppendStore | LatestStore | QueueStore>;
   readonly restamping: Restamping;
@@ -38,7 +38,7 @@ export interface OpenDatabase extends StoreDependencies {
   readonly ingest: IngestStore | undefined;
 }
 
-/** The statistics that each kind of database finds in its own way. */
+/** The statistics that SQLite and PostgreSQL each measure in their own way. */
 export type Measured = Pick<FileStatistics, "unflushedMs" | "flushFailing" | "workers"> & {
   readonly bytes: number;
 };
@@ -72,12 +72,12 @@ export function makeStores(
   return { ...deps, stores, restamping, sessions, amqp, ingest };
 }
 
-/** A provider in any SQL database, as the broker knows it. Statements and connections are the subclass's. */
+/** The base class of the SQL providers. Subclasses supply the connections and SQL statements. */
 export abstract class DatabaseProvider<Open extends OpenDatabase> implements Provider {
   abstract readonly kind: Provider["kind"];
   protected deps: Open | undefined;
   protected failures = 0;
-  /** No transaction has committed since one failed. */
+  /** True from a failed transaction until the next successful commit. */
   protected failing = false;
 
   constructor(readonly name: string, private readonly log: Log) {}
@@ -87,7 +87,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   abstract abandon(): Promise<void>;
   protected abstract measure(): Measured;
 
-  /** Counted each time, said once per streak. */
+  /** Counts a failed transaction. Only the first of consecutive failures is logged. */
   protected notWritten(text: string): void {
     this.failures++;
     if (this.failing) return;
@@ -105,7 +105,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     });
   }
 
-  /** Transactions and reads that failed since the start. */
+  /** The number of transactions and reads that have failed since startup. */
   get errors(): number {
     return this.failures + (this.deps?.reads.failures ?? 0);
   }

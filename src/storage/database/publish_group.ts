@@ -13,7 +13,7 @@ import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "./messages.ts";
 import { errorOf, goesOn, type Hearing, type SettleBudget } from "./outcomes.ts";
 import { type Pack, Packer } from "./packing.ts";
 
-/** A store of this provider as its publish rows name it. */
+/** A store of a database provider, which gives access to its cached counters. */
 export interface StateHolder {
   readonly state: ChannelState;
 }
@@ -26,33 +26,36 @@ interface GroupResult {
 }
 
 /**
- * Publish entries on their way through one transaction. Formed in one turn, when the writer is free;
- * a record that would pass its channel's bound is turned away here and its neighbours go on.
+ * A batch of publish entries that is written in one transaction. It is built synchronously when the
+ * writer is free. An entry that would exceed its channel's `max_bytes` is rejected here, and the
+ * other entries are still written.
  */
 export class PublishGroup implements Hearing {
   #entries: PublishEntry[] = [];
-  /** By place in `#entries`. */
+  /** The failures of rejected entries, by index in `#entries`. */
   #refused: Map<number, StorageFailure> | undefined;
-  /** Store and size of each record that counts against a bound until the answer. */
+  /** The bytes that each record reserves in its channel until the writer replies. */
   #forming: { state: ChannelState; size: number }[] = [];
   #decision: GroupResult | undefined;
-  /** Entries that heard of it, and the rows of those that were written. */
+  /**
+   * The number of entries settled so far. `#row` is the index of the next entry's first packed row.
+   */
   #told = 0;
   #row = 0;
 
   constructor(private readonly packer: Packer) {}
 
-  /** Entries of the group. */
+  /** The number of entries in the batch, including rejected ones. */
   get length(): number {
     return this.#entries.length;
   }
 
-  /** Entries that were turned away. */
+  /** The number of entries rejected because of a channel's size limit. */
   get refused(): number {
     return this.#refused?.size ?? 0;
   }
 
-  /** Rows to be written; 0 when every entry was turned away. */
+  /** The number of rows to write. It is 0 if every entry was rejected. */
   get rows(): number {
     return this.packer.rows;
   }
@@ -84,7 +87,10 @@ export class PublishGroup implements Hearing {
     return undefined;
   }
 
-  /** All rows of an entry or none: what one of them is refused for, the others give back. */
+  /**
+   * Adds all rows of an entry or none. If one row does not fit, the bytes reserved for the others
+   * are released.
+   */
   #addRows(rows: readonly PublishRow[]): StorageFailure | undefined {
     const before = this.#forming.length;
     for (const row of rows) {
@@ -110,7 +116,10 @@ export class PublishGroup implements Hearing {
     this.packer.add(holder, RowKind.Release | first, stateOf(row).index, row.packetId, 0, 0n);
   }
 
-  /** False when the channel has no room. A hold only asks: it is counted by the provider. */
+  /**
+   * Reserves `size` bytes in the channel. Returns false if they do not fit. A held QoS 2 publish
+   * must fit but reserves nothing, because it counts only against the provider's limit.
+   */
   #charge(row: RecordRow, state: ChannelState, size: number): boolean {
     if (!state.hasRoomFor(size)) return false;
     if (row.kind === "hold") return true;
@@ -134,7 +143,10 @@ export class PublishGroup implements Hearing {
     }
   }
 
-  /** What became of it, which is told by `tell`. `heard`: an entry waits no longer, and hears of it next. */
+  /**
+   * Records the result of the transaction, which `tell` then reports to the entries.
+   * @param heard called for each entry just before its `settled` callback
+   */
   decided(
     answer: PublishAnswer | undefined,
     failure: StorageFailure | undefined,
@@ -146,8 +158,9 @@ export class PublishGroup implements Hearing {
   }
 
   /**
-   * Hands the answer out: offsets into the rows, and `settled` in the order of submission. The counters were
-   * applied before. A `settled` that throws is reported; the others are settled all the same.
+   * Sets the rows' offsets and calls `settled` on the entries in submission order. The store
+   * counters are already updated. If a callback throws, the error is reported and the other entries
+   * are still settled. Returns false if the budget ran out before the last entry.
    */
   tell(turn: SettleBudget): boolean {
     const { answer, failure, heard, thrown } = this.#decision!;
@@ -176,7 +189,10 @@ export class PublishGroup implements Hearing {
     return true;
   }
 
-  /** The group is answered: its records count in the channels' own counters now, or not at all. */
+  /**
+   * Releases the reserved bytes once the writer has replied. Stored records are counted in their
+   * channel's `bytes` from then on.
+   */
   discharge(): void {
     for (const { state, size } of this.#forming) state.formingBytes -= size;
     this.#forming.length = 0;
@@ -192,7 +208,10 @@ const KINDS = {
   enqueue: RowKind.Enqueue,
 } as const;
 
-/** Other rows count against no channel and take no offset. */
+/**
+ * Returns true if a row stores a message in a channel. Other rows get no offset and count against
+ * no channel.
+ */
 function isRecord(row: PublishRow): row is RecordRow {
   return row.kind !== "amqp-copy" && row.kind !== "amqp-drop" && row.kind !== "ingest" &&
     row.kind !== "release";
@@ -210,7 +229,10 @@ function stateOf(row: RecordRow | ReleaseRow): ChannelState {
   return (store as unknown as StateHolder).state;
 }
 
-/** Whether a row is asked for its channel's bound at all; `latest` has none. */
+/**
+ * Returns true if a row must be checked against its channel's `max_bytes`. Latest stores have no
+ * such limit.
+ */
 function bounded(row: RecordRow, state: ChannelState): boolean {
   return state.maxBytes !== undefined && row.kind !== "set" && row.kind !== "retain";
 }

@@ -9,26 +9,26 @@ interface QueuedRead {
 }
 
 export interface ReadPoolOptions {
-  /** How failures name the database. */
+  /** The name of the database in error messages. */
   readonly place: string;
-  /** Read workers that may run at once; 0: the writer reads. */
+  /** The maximum number of read workers. If it is 0, the writer runs all reads. */
   readonly most: number;
-  /** The first of them, opened; without it, the first read starts one. */
+  /** The first read worker, already open. If it is undefined, the first read starts one. */
   readonly reader: Link<ReadRequest> | undefined;
-  /** Starts and opens another one. */
+  /** Starts another read worker and opens its connection. */
   another(): Promise<Link<ReadRequest>>;
   readonly writer: Link<ReadRequest>;
-  /** Another one could not be started; those that run go on. */
+  /** Called if a read worker fails to start. The running workers continue. */
   notStarted?(error: unknown): void;
 }
 
 /**
- * Hands reads to whichever read worker is free, one at a time each; with none, to the writer, where a
- * read waits for the running commit only. Workers past the first start when a read has to
- * wait: each costs some 10 MB.
+ * Distributes reads over a pool of read workers, one read per worker at a time. Without read
+ * workers, the writer runs each read after its current commit. Further workers start only when a
+ * read has to wait, because each takes about 10 MB.
  */
 export class ReadPool {
-  /** Reads that failed since the start (`saguin_storage_errors_total`). */
+  /** The number of reads that have failed since startup (see `saguin_storage_errors_total`). */
   failures = 0;
   #waiting = new Fifo<QueuedRead>();
   #idle: Link<ReadRequest>[] = [];
@@ -45,12 +45,18 @@ export class ReadPool {
     this.#started = 1;
   }
 
-  /** @throws StorageFailure */
+  /**
+   * Runs a read on a free worker.
+   * @throws StorageFailure
+   */
   read<T>(read: Read): Promise<T> {
     return this.#submit(read, this.options.most === 0);
   }
 
-  /** A read of what the writer alone knows. @throws StorageFailure */
+  /**
+   * Runs a read on the writer, for data that only the writer has.
+   * @throws StorageFailure
+   */
   askWriter<T>(read: Read): Promise<T> {
     return this.#submit(read, true);
   }
@@ -65,7 +71,10 @@ export class ReadPool {
     });
   }
 
-  /** Holds new reads back while the log is started again, which waits for those that run. */
+  /**
+   * Queues new reads until `resume`. Restarting the write-ahead log has to wait for all running
+   * reads.
+   */
   pause(): void {
     this.#paused = true;
   }
@@ -75,7 +84,7 @@ export class ReadPool {
     this.#next();
   }
 
-  /** Refuses new reads; resolves when those that run are answered. */
+  /** Rejects new and queued reads. Resolves when the running reads have finished. */
   drain(closed: StorageFailure): Promise<void> {
     this.#closed = closed;
     for (let queued = this.#waiting.shift(); queued; queued = this.#waiting.shift()) {
@@ -105,7 +114,7 @@ export class ReadPool {
       this.#idle.push(reader);
       this.#next();
     }, (error) => {
-      // Where one runs it serves all, and no other is tried.
+      // If a worker is already running, it serves all reads and no further worker is started.
       if (this.#closed === undefined) this.options.notStarted?.(error);
       if (this.#started > 0) return;
       this.#starting = false;

@@ -1,7 +1,10 @@
 import { amqpWriteRelieves } from "./amqp_messages.ts";
 import type { Write } from "./messages.ts";
 
-/** Writes that relieve a full provider. */
+/**
+ * Returns true if a write may use the space that is reserved below `max_bytes`. These writes help
+ * to empty a full provider.
+ */
 export function mayUseReserve(write: Write): boolean {
   switch (write.op) {
     case "savePosition":

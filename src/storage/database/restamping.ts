@@ -7,7 +7,10 @@ import type { Write } from "./messages.ts";
 import { STAMP_COLUMNS, type Stamped, type StampedTable } from "./stamp_columns.ts";
 import type { ChannelState } from "./channel_state.ts";
 
-/** A write may have waited through a step, or carry a stamp that a session has kept from before one. */
+/**
+ * Corrects the timestamps in a write for jumps of the wall clock. The clock may have jumped while
+ * the write was queued, or since the session recorded the timestamp.
+ */
 export function withStampsPutRight(write: Write): Write {
   if ("record" in write) {
     const { awaySince, willDue } = write.record;
@@ -25,9 +28,9 @@ export function withStampsPutRight(write: Write): Write {
   };
 }
 
-/** Takes a file's stamps through a step of the clock. */
+/** Corrects the timestamps in a database after the wall clock has jumped. */
 export class Restamping {
-  /** Where this run's records begin in each log. Those below are not even read. */
+  /** The first offset that each log stored during this run. Earlier records are not examined. */
   readonly #firsts: readonly (readonly [ChannelState, Offset])[];
   #running: Promise<void> = Promise.resolve();
   #closing = false;
@@ -45,7 +48,9 @@ export class Restamping {
     return this.#running = this.#run(step);
   }
 
-  /** Lets a step that is under way come to its end; a failure is told to whoever asked for it. */
+  /**
+   * Waits for a running correction to finish. If it fails, the error goes to the caller of `run`.
+   */
   async close(): Promise<void> {
     this.#closing = true;
     await Promise.allSettled([this.#running]);
@@ -63,7 +68,10 @@ export class Restamping {
     }
   }
 
-  /** A piece that fails is tried again: retention would take what stayed behind for old. */
+  /**
+   * Corrects one table in batches. It retries a failed batch, because retention could otherwise
+   * delete the uncorrected rows as too old.
+   */
   async #walk(what: Stamped, step: ClockStep, at: number | undefined): Promise<void> {
     while (at !== undefined) {
       try {

@@ -1,4 +1,4 @@
-/** The parts of a session that a table keeps as JSON. */
+/** Encodes and decodes the parts of a session that are stored as JSON columns. */
 import type { Login, StoredSubscription, StoredWill } from "../contract.ts";
 import { parseLogin } from "../login_text.ts";
 import { decodeBase64, encodeBase64 } from "./base64.ts";

@@ -2,27 +2,26 @@ import type { Priority } from "../contract.ts";
 import { Fifo } from "../../platform/fifo.ts";
 import type { OperationOutcome, Write } from "./messages.ts";
 
-/** Writes of one session transaction. */
+/** The default maximum number of session writes in one transaction. */
 const WRITES_PER_GROUP = 8;
-/** Answering groups before one of the others, and departed ones before a connected one. */
+/**
+ * The number of consecutive batches that one priority may run before a lower priority gets a batch.
+ */
 const TURNS_IN_A_ROW = 4;
 
 export interface QueuedWrite {
   readonly write: Write;
-  /** Whose write it is, where a session's packet may wait for it. */
+  /** The client that the write belongs to, if a packet of that client may wait for it. */
   readonly clientId: string | undefined;
-  /** Called once; undefined when the writer is gone. */
+  /** Called once with the result, or with undefined if the writer has stopped. */
   answered(outcome: OperationOutcome | undefined): void;
-  /** The class it waits in; undefined while it runs. */
+  /** The priority at which the write is queued, or undefined while it runs. */
   waitsAs?: Priority;
 }
 
 /**
- * Session writes that wait for their turn, in three classes.
- *
- * ```
- * mark(client): its writes in "departed" and "connected" ---> "answering", as do those that join
- * ```
+ * Queues session writes at three priorities and chooses the next batch. `mark` raises a client's
+ * queued and future writes from `departed` or `connected` to `answering`.
  */
 export class SessionTurns {
   #lists: Record<Priority, Fifo<QueuedWrite>> = {
@@ -31,9 +30,9 @@ export class SessionTurns {
     connected: new Fifo(),
   };
   #counts: Record<Priority, number> = { answering: 0, departed: 0, connected: 0 };
-  /** Packets pending per client. */
+  /** The number of packets per client that wait for the store. */
   #marks = new Map<string, number>();
-  /** Writes that wait in a class a mark would move them out of. */
+  /** The queued writes of each client that `mark` would raise to `answering`. */
   #movable = new Map<string, Set<QueuedWrite>>();
   #answeringInARow = 0;
   #departedInARow = 0;
@@ -46,7 +45,7 @@ export class SessionTurns {
     this.#lists[this.#place(queued, priority)].push(queued);
   }
 
-  /** What a transaction that gave way did not run: first in line again. */
+  /** Returns unexecuted writes to the front of the queue after a transaction ended early. */
   putBack(left: readonly QueuedWrite[], priority: Priority): void {
     const byPlace: Record<Priority, QueuedWrite[]> = { answering: [], departed: [], connected: [] };
     for (const queued of left) byPlace[this.#place(queued, priority)].push(queued);
@@ -55,7 +54,9 @@ export class SessionTurns {
     }
   }
 
-  /** The next group and its class; undefined when nothing waits. */
+  /**
+   * Takes the next batch of writes, all of one priority. Returns undefined if the queue is empty.
+   */
   next(
     most = WRITES_PER_GROUP,
   ): { readonly group: QueuedWrite[]; readonly priority: Priority } | undefined {
@@ -65,7 +66,7 @@ export class SessionTurns {
     const group: QueuedWrite[] = [];
     while (group.length < most && this.#counts[priority] > 0) {
       const queued = list.shift()!;
-      // One that a mark moved up left its old place behind.
+      // Skip the stale list entry of a write that `mark` has moved to a higher priority.
       if (queued.waitsAs !== priority) continue;
       this.#leave(queued);
       group.push(queued);

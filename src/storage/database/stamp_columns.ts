@@ -1,8 +1,9 @@
 import type { ClockStep } from "../../platform/stepping_clock.ts";
 
 /**
- * Every column that holds a reading of the wall clock, apart from those of records and ingest tables. Rows
- * move on from the holds and the jobs while this is walked, so those come first and the records last.
+ * The columns that hold wall-clock timestamps, except those of log records and ingest tables. The
+ * order matters: held publishes and jobs can become records during a correction, so they are
+ * corrected first and records last.
  */
 export const STAMP_COLUMNS = {
   held_publishes: ["held_at", "timestamp"],
@@ -15,7 +16,10 @@ export const STAMP_COLUMNS = {
 
 export type StampedTable = keyof typeof STAMP_COLUMNS;
 
-/** Rows of one transaction: publishes have their turn in between. */
+/**
+ * The number of rows whose timestamps one transaction corrects. Publishes are written between these
+ * transactions.
+ */
 export const RESTAMP_ROWS = 1000;
 
 export type Stamped =
@@ -23,10 +27,16 @@ export type Stamped =
   | { readonly op: "restampRecords"; readonly store: number }
   | { readonly op: "restampIngested"; readonly table: number };
 
-/** Answered with the `at` of the next piece, or with undefined after the last one. */
+/**
+ * A write that corrects the timestamps of one batch of rows. It returns the `at` of the next batch,
+ * or undefined after the last one.
+ */
 export type Restamp = Stamped & { readonly step: ClockStep; readonly at: number };
 
-/** `SteppingClock.putRight` for one step, as a statement that further conditions can be added to. */
+/**
+ * Returns an UPDATE statement that does what `adjustForClockStep` does, for one clock step. The
+ * caller can append more `AND` conditions.
+ */
 export function restampSql(
   table: string,
   column: string,

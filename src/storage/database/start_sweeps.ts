@@ -7,17 +7,17 @@ import type { ChannelPosition, StoredHold } from "./messages.ts";
 import type { ReadPool } from "./read_pool.ts";
 import type { WriteQueue } from "./write_queue.ts";
 
-/** Rows of positions or holds one transaction drops. */
+/** The maximum number of positions or held publishes that one transaction deletes. */
 const ROWS_PER_DROP = 500;
 
-/** The parts of an open provider that a start looks through. */
+/** The parts of an open provider that the cleanup at startup needs. */
 export interface SweepDependencies {
   readonly reads: ReadPool;
   readonly writes: WriteQueue;
   readonly stores: ReadonlyMap<string, unknown>;
 }
 
-/** Drops the positions of ended sessions, page by page. @return how many */
+/** Deletes the positions of expired sessions, a page at a time. Returns the number deleted. */
 export async function sweepPositions(
   { reads, writes, stores }: SweepDependencies,
   held: (clientId: string) => boolean,
@@ -31,7 +31,7 @@ export async function sweepPositions(
     if (page.length === 0) return dropped;
     const last = page[page.length - 1];
     after = [last.channel, last.reader];
-    // The cursors on the log live and go with their session.
+    // Cursors in the broadcast log are deleted together with their session, not here.
     const ended = page.filter((row) =>
       row.channel !== BROADCAST_LOG && readerEnded(row, held, now, maxExpiry)
     );
@@ -46,7 +46,10 @@ export async function sweepPositions(
   }
 }
 
-/** The holds there are; those of channels not kept here, and those `keep` refuses, go. */
+/**
+ * Loads the held QoS 2 publishes. It deletes a publish if its channel is not in this provider or
+ * `keep` returns false.
+ */
 export async function recoverHolds(
   { reads, writes, stores }: SweepDependencies,
   keep: (channel: string, hold: Omit<Hold, "message">) => boolean,
@@ -71,7 +74,10 @@ export async function recoverHolds(
   }
 }
 
-/** A file that was edited or put together may have such positions; their readers would skip what comes next. */
+/**
+ * Moves positions that are past the end of their channel back to the end. An edited or merged
+ * database can contain such positions, and their readers would skip new records.
+ */
 export async function pullBackPositions({ stores }: SweepDependencies, log: Log): Promise<void> {
   for (const [channel, store] of stores) {
     if (!(store instanceof DatabaseAppend) || channel === BROADCAST_LOG) continue;

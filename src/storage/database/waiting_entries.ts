@@ -1,8 +1,14 @@
-/** Bounds on what waits: past either, publishers are not read; at half they are again. */
+/**
+ * The backpressure limits for publishes that wait to be written. The broker stops reading from
+ * publishers at either limit, and resumes when both values have fallen to half.
+ */
 export const MOST_WAITING_ENTRIES = 16_384;
 export const MOST_WAITING_BYTES = 32 * 1024 * 1024;
 
-/** The publish entries that were submitted and not yet settled, against their bounds. */
+/**
+ * Counts the publish entries that are submitted but not yet settled, and applies backpressure at
+ * the limits.
+ */
 export class WaitingEntries {
   entries = 0;
   bytes = 0;
@@ -17,7 +23,10 @@ export class WaitingEntries {
     }
   }
 
-  /** Called before the entry hears of its outcome, so that its publisher may submit again. */
+  /**
+   * Removes an entry from the count. Call it before the entry's `settled` callback, so that the
+   * publisher can submit again from there.
+   */
   settled(bytes: number): void {
     this.entries--;
     this.bytes -= bytes;

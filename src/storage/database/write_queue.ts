@@ -22,43 +22,65 @@ import { type QueuedWrite, SessionTurns } from "./session_turns.ts";
 import { withStampsPutRight } from "./restamping.ts";
 import { WaitingEntries } from "./waiting_entries.ts";
 
-/** Entries of one transaction where `publish_commit_max_records` says nothing. */
+/**
+ * The maximum number of publish entries per transaction if `publish_commit_max_records` is not set.
+ */
 const ENTRIES_PER_GROUP = 256;
-/** Bytes of records after which a group is closed: what one group may copy. */
+/**
+ * The maximum size of the records in one publish transaction. It limits how much is copied to the
+ * writer at once.
+ */
 const BYTES_PER_GROUP = 8 * 1024 * 1024;
-/** Writes that relieve, of one transaction. */
+/** The maximum number of `relief` writes in one transaction. */
 const RELIEFS_PER_GROUP = 64;
 
-/** Where a write stands that is no publish: sessions by urgency, the rest in publish turns. */
+/**
+ * How a write other than a publish is scheduled. Session writes are scheduled by their priority.
+ * `relief` writes (job updates and removals) are batched, and each `maintenance` write runs alone.
+ * Both of these alternate with the publishes.
+ */
 export type WriteClass = Priority | "relief" | "maintenance";
 
 export interface WriteQueueOptions {
-  /** How failures name the database. */
+  /** The name of the database in error messages. */
   readonly place: string;
   readonly writer: Link<WriteRequest>;
   readonly states: readonly ChannelState[];
   readonly publishCommit: PublishCommit;
-  /** Shared with a writer that can give way: not 0 while a publish turn waits. */
+  /**
+   * A flag in memory shared with the writer. It is nonzero while publishes or other non-session
+   * writes wait, so that the writer can end a session transaction early.
+   */
   readonly publishWaits?: Int32Array;
-  /** Entries of one collecting transaction, and writes of one of sessions, where a commit is dear. */
+  /**
+   * Batch sizes for databases with expensive commits: the publish entries and the session writes
+   * per transaction.
+   */
   readonly groupSizes?: { readonly entries: number; readonly writes?: number };
-  /** The writer takes a second publish group while it commits one, and so never waits for the loop. */
+  /**
+   * If true, a second batch of publishes may be sent while the writer commits the first, so the
+   * writer never waits for the event loop.
+   */
   readonly runsAhead?: boolean;
   readonly timers: Timers;
-  /** A transaction has committed; runs in the turn of its answer, before anybody hears of it. */
+  /** Called when a transaction has committed, before any caller gets its result. */
   committed(): void;
-  /** Calls back once everything committed so far may be answered; undefined: at once. */
+  /**
+   * Delays the results of publishes: it calls `then` once all commits so far may be acknowledged,
+   * for example after a flush. If it is undefined, results are reported immediately.
+   */
   readonly answerable?: ((then: (failure: StorageFailure | undefined) => void) => void) | undefined;
   looked?(sizes: Sizes): void;
-  /** The file did not take a transaction; once for each of them. */
+  /** Called once for each transaction that the database failed to commit. */
   failed(failure: Failure): void;
-  /** A `settled` threw. */
+  /** Called when an entry's `settled` callback throws. */
   thrown(error: unknown): void;
 }
 
 /**
- * What a provider's writer does next. Everything here runs on the event loop; the writer does one
- * request at a time, whole, and what arrives while it commits is the next group.
+ * Schedules the writes of a database provider. This class runs on the event loop. The writer
+ * executes one request at a time, and the writes that arrive during a commit form the next batch
+ * (group commit). Publish turns and session turns alternate, so neither kind can starve the other.
  *
  * ```
  * submit ----> publishes --+
@@ -72,19 +94,22 @@ export class WriteQueue {
   #ungrouped = new Fifo<QueuedWrite & { readonly alone: boolean }>();
   readonly sessions = new SessionTurns();
 
-  /** Requests with the writer. */
+  /** The number of requests that the writer has not answered yet. */
   #running = 0;
   #lastAsked: WriteRequest["ask"] | undefined;
   #pumpIsDue = false;
   #held = false;
   #lastTurn: "publish" | "session" = "session";
   #publishesRanLast = false;
-  /** Releases among the publishes that wait: they are due whatever the interval says. */
+  /**
+   * The number of queued entries that release a QoS 2 publish. They do not wait for the commit
+   * interval.
+   */
   #releases = 0;
   #resets: ((answer: WorkerReply | undefined) => void)[] = [];
   #packer = new Packer();
   #closed: StorageFailure | undefined;
-  /** Why nothing new is taken for the time being. */
+  /** While this is set, new writes are rejected with this failure. */
   #refusing: StorageFailure | undefined;
   #onceIdle: (() => void) | undefined;
 
@@ -93,7 +118,10 @@ export class WriteQueue {
   readonly waiting = new WaitingEntries();
   commits = 0;
   entries = 0;
-  /** Publish transactions by what closed them, and the entries they stored. */
+  /**
+   * The number of publish transactions by the reason for the commit. `publishRecords` counts the
+   * entries that they stored.
+   */
   readonly publishCommits: Record<ClosedBy, number> = {
     records: 0,
     interval: 0,
@@ -102,7 +130,7 @@ export class WriteQueue {
   };
   publishRecords = 0;
   #groupsUnanswered = 0;
-  /** Publish groups, which are told in the order of their commits. */
+  /** Reports the results of publish batches in commit order. */
   readonly #outcomes = new Outcomes(() => {
     if (this.#onceIdle !== undefined) this.#pumpSoon();
   });
@@ -117,7 +145,7 @@ export class WriteQueue {
     });
   }
 
-  /** Most entries of one publish transaction; 0 where each has its own. */
+  /** The maximum number of entries in one publish transaction, or 0 if batching is off. */
   get publishMost(): number {
     const { publishCommit } = this.options;
     if (publishCommit.kind === "each") return 0;
@@ -141,8 +169,9 @@ export class WriteQueue {
   }
 
   /**
-   * Queues a write and answers with what it came to. `heard` is told first, in the turn of the writer's
-   * answer; what it throws is what the write came to.
+   * Queues a write and resolves with its result.
+   * @param heard called with the result as soon as the writer replies, before the promise resolves.
+   *   If it throws, the promise rejects with that error.
    * @throws StorageFailure
    */
   write<T>(
@@ -173,20 +202,20 @@ export class WriteQueue {
     });
   }
 
-  /** Asks for the writer's next turn to start the log again from its beginning. */
+  /** Asks the writer to restart the write-ahead log before it runs any other queued write. */
   resetLog(answered: (answer: WorkerReply | undefined) => void): void {
     if (this.#closed !== undefined) return answered(undefined);
     this.#resets.push(answered);
     this.#pumpSoon();
   }
 
-  /** While `held`, writes wait and none is refused. */
+  /** Pauses or resumes writing. While `held` is true, writes are queued and not rejected. */
   hold(held: boolean): void {
     this.#held = held;
     this.#pumpSoon();
   }
 
-  /** Refuses new work, and resolves when all that is queued has been answered. */
+  /** Rejects new writes, and resolves when all queued writes have completed. */
   drain(closed: StorageFailure): Promise<void> {
     this.#closed = closed;
     return new Promise((resolve) => {
@@ -195,7 +224,9 @@ export class WriteQueue {
     });
   }
 
-  /** Nothing that is written from now on is kept, until this is called with undefined. */
+  /**
+   * Rejects all queued and new writes with `failure`, until this is called again with undefined.
+   */
   refuse(failure: StorageFailure | undefined): void {
     this.#refusing = failure;
     if (failure === undefined) return;
@@ -203,7 +234,7 @@ export class WriteQueue {
     this.#signal();
   }
 
-  /** The writer is gone: nothing that waits was kept. */
+  /** Closes the queue and rejects all queued writes, because the writer has stopped. */
   fail(failure: StorageFailure): void {
     this.#closed = failure;
     this.#interval?.stop();
@@ -213,7 +244,7 @@ export class WriteQueue {
     this.#onceIdle?.();
   }
 
-  /** Answers all that waits and was not handed to the writer. */
+  /** Rejects every queued write that has not been sent to the writer. */
   #dismiss(failure: StorageFailure): void {
     const refused: OperationOutcome = { failure: { kind: failure.kind, text: failure.message } };
     for (let entry = this.#publishes.shift(); entry; entry = this.#publishes.shift()) {
@@ -229,7 +260,10 @@ export class WriteQueue {
 
   // -------------------------------------------------------------------------------------- turns
 
-  /** All that is submitted in this turn of the loop joins one group. */
+  /**
+   * Starts the next write in a microtask, so that everything submitted until then joins the same
+   * batch.
+   */
   #pumpSoon(): void {
     if (this.#pumpIsDue || this.#running > 0 && !this.#mayRunAhead()) return;
     this.#pumpIsDue = true;
@@ -254,7 +288,10 @@ export class WriteQueue {
     } else this.#idle();
   }
 
-  /** A full group waits at the writer, unless something else waits for a turn. */
+  /**
+   * Returns true if a second full batch of publishes may be sent while the first commits. That is
+   * allowed only if no other kind of write waits.
+   */
   #mayRunAhead(): boolean {
     return this.#running === 1 && this.#lastAsked === "publish" &&
       this.options.runsAhead === true &&
@@ -353,7 +390,7 @@ export class WriteQueue {
       const refusal = failure === undefined ? this.#refusing : errorOf(failure);
       const { answerable } = this.options;
       if (refusal !== undefined || answerable === undefined) {
-        // The writer works on what waited while this group hears its outcome.
+        // Start the next batch first, so that the writer is busy while this batch's callbacks run.
         this.#groupsUnanswered++;
         this.#pump();
         this.#groupsUnanswered--;

@@ -3,13 +3,13 @@ import { Serial } from "../../platform/serial.ts";
 import type { Job } from "../contract.ts";
 import type { Offset } from "../record.ts";
 
-/** Jobs that one summary is made for. */
+/** The maximum number of jobs that one summary covers. */
 export const SUMMARY_JOBS = 512;
 
 export interface JobSummary {
   readonly count: number;
   readonly last: Offset;
-  /** The earliest receipt time. */
+  /** The earliest time at which one of the jobs was received. */
   readonly oldest: Nanoseconds;
   readonly mostAttempts: number;
 }
@@ -18,31 +18,40 @@ interface JobRange {
   readonly from: Offset;
   end: Offset;
   summary: JobSummary | undefined;
-  /** One of its jobs has changed since its summary was asked for. */
+  /** True if a job in the range has changed since the summary was requested. */
   stale: boolean;
 }
 
 const OPEN_END = Number.MAX_SAFE_INTEGER;
 
-/** The jobs of a queue in stretches with a summary each, so that a sweep reads only where one is overdue. */
+/**
+ * An index for finding overdue jobs. It splits a queue into offset ranges and keeps a summary of
+ * each, so a search reads only the ranges that contain an overdue job.
+ */
 export class JobAges {
   readonly #stretches: JobRange[] = [{ from: 0, end: OPEN_END, summary: undefined, stale: true }];
   readonly #searches = new Serial();
 
-  /** @param summarize of the first `SUMMARY_JOBS` jobs of a stretch */
+  /** @param summarize returns a summary of the first `SUMMARY_JOBS` jobs in an offset range */
   constructor(private readonly summarize: (from: Offset, end: Offset) => Promise<JobSummary>) {}
 
-  /** A job was attempted or removed. Workers take the lowest first, so the search is short. */
+  /**
+   * Invalidates the summary of a job's range after the job was attempted or removed. The linear
+   * search is short, because workers take the lowest offsets first.
+   */
   changed(offset: Offset): void {
     this.#stretches.find(({ end }) => offset < end)!.stale = true;
   }
 
-  /** The clock has stepped. */
+  /** Invalidates all summaries after the wall clock has jumped. */
   restamp(): void {
     for (const stretch of this.#stretches) stretch.stale = true;
   }
 
-  /** `JobRows.overdue`, given how to read the overdue jobs of one stretch. */
+  /**
+   * Finds overdue jobs as `JobRows.overdue` describes.
+   * @param read returns the overdue jobs of one offset range
+   */
   overdue(
     { before, spentAttempts, from, max }: {
       before: Nanoseconds;

@@ -1,13 +1,19 @@
-/** Topics and filters as hashes of their levels. Segments store these hashes, so they never change. */
+/**
+ * Hashes the levels of topics and filters. The hashes are stored in index segments, so the hash
+ * function must never change.
+ */
 
-/** Levels of a topic that are hashed. A filter is held against deeper ones only when a record is read. */
+/**
+ * The number of topic levels that are hashed. Deeper levels are compared with a filter only when
+ * the record is read.
+ */
 export const HASHED_LEVELS = 16;
 
 const SLASH = 0x2f;
 const FNV_BASIS = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
 
-/** Puts the hash of each level into `hashes`, and returns how many there are. */
+/** Writes the hash of each topic level into `hashes` and returns the number of levels hashed. */
 export function hashLevels(topic: string, hashes: Int32Array): number {
   let level = 0;
   for (let at = 0; at <= topic.length && level < HASHED_LEVELS; at++) {
@@ -15,20 +21,21 @@ export function hashLevels(topic: string, hashes: Int32Array): number {
     for (; at < topic.length && topic.charCodeAt(at) !== SLASH; at++) {
       hash = Math.imul(hash ^ topic.charCodeAt(at), FNV_PRIME);
     }
-    // Serial numbers differ in one digit, and FNV alone leaves their hashes alike.
+    // Mix the bits further. FNV alone gives similar hashes for serial numbers that differ in one
+    // digit.
     hash = Math.imul(hash ^ hash >>> 16, 0x85ebca6b);
     hashes[level++] = hash ^ hash >>> 15;
   }
   return level;
 }
 
-/** A level of a filter that is no wildcard. */
+/** A level of a topic filter that is not a wildcard. */
 export interface Literal {
   readonly level: number;
   readonly hash: number;
 }
 
-/** What every topic has that `filter` matches. */
+/** Returns the non-wildcard levels of `filter`. Every matching topic has these levels. */
 export function literalsOf(filter: string): Literal[] {
   const hashes = new Int32Array(HASHED_LEVELS);
   hashLevels(filter, hashes);

@@ -1,10 +1,13 @@
 import type { Offset } from "../record.ts";
 import { HASHED_LEVELS, hashLevels, type Literal } from "./levels.ts";
 
-/** Offsets of one segment. Stored segments are numbered by it, so it never changes. */
+/**
+ * The number of offsets that one index segment covers. Stored segment numbers depend on it, so it
+ * must never change.
+ */
 export const SEGMENT_RECORDS = 2048;
 
-/** The number of the segment that an offset lies in. */
+/** Returns the number of the segment that contains `offset`. */
 export function segmentOf(offset: Offset): number {
   return Math.floor(offset / SEGMENT_RECORDS);
 }
@@ -12,13 +15,14 @@ export function segmentOf(offset: Offset): number {
 const hashes = new Int32Array(HASHED_LEVELS);
 
 /**
- * The topics of consecutive records of a log, as 16 bits of hash for each level. A level that is the same
- * in all of them is one number, so `fleet/<vehicle>/command` takes two bytes a record. A segment says
- * where a filter may match; whether it does is decided on the topic itself.
+ * A topic index for a range of consecutive log records. It stores a 16-bit hash of each topic
+ * level. A level that is the same in all records is stored once, so `fleet/<vehicle>/command` takes
+ * two bytes per record. Hashes can collide, so the caller must check each candidate against its
+ * real topic.
  */
 export class Segment {
   readonly first: Offset;
-  /** Every record below this offset was added. */
+  /** The offset up to which records have been added, exclusive. */
   end: Offset;
   readonly #columns: (Uint16Array | number)[] = [];
 
@@ -26,12 +30,12 @@ export class Segment {
     this.first = this.end = number * SEGMENT_RECORDS;
   }
 
-  /** About what it takes in memory. */
+  /** The approximate memory use of the segment in bytes. */
   get bytes(): number {
     return 256 + 2 * SEGMENT_RECORDS * this.#columns.filter((c) => typeof c !== "number").length;
   }
 
-  /** Records are added in the order of their offsets. */
+  /** Adds a record's topic. Records must be added in offset order. */
   add(offset: Offset, topic: string): void {
     const columns = this.#columns;
     const levels = hashLevels(topic, hashes);
@@ -49,7 +53,10 @@ export class Segment {
     this.end = offset + 1;
   }
 
-  /** Whether every filter that matches `topic` finds `offset`. */
+  /**
+   * Returns true if the hashes stored for `offset` agree with `topic`, so that every matching
+   * filter finds the record.
+   */
   has(offset: Offset, topic: string): boolean {
     return hashes.subarray(0, hashLevels(topic, hashes)).every((hash, level) => {
       const column = this.#columns[level];
@@ -58,7 +65,10 @@ export class Segment {
     });
   }
 
-  /** Marks the places from `from` on whose topics may have all of `literals`. False: there is none. */
+  /**
+   * Sets `marks[i]` for each index `i`, starting at `from`, whose topic may contain all of
+   * `literals`. Returns false if there is no such index.
+   */
   mark(literals: readonly Literal[], from: number, marks: Uint8Array): boolean {
     const varying: [column: Uint16Array, hash: number][] = [];
     for (const { level, hash } of literals) {
@@ -70,7 +80,8 @@ export class Segment {
       marks.fill(1, from);
       return true;
     }
-    // The columns take turns to leap to their next hit, until all stand at the same place.
+    // Leapfrog join: each column in turn advances to its next match, until all columns agree on an
+    // index.
     let any = false;
     for (let place = from, agreed = 0, turn = 0;; turn = (turn + 1) % varying.length) {
       const hit = varying[turn][0].indexOf(varying[turn][1], place);
@@ -84,7 +95,10 @@ export class Segment {
     }
   }
 
-  /** For each level, how many hashes it has and then those; 16 bits each, little-endian as every target is. */
+  /**
+   * Serializes the segment. Each level is written as a count followed by that many hashes. All
+   * values are 16-bit little-endian, which is the byte order of every supported platform.
+   */
   encode(): Uint8Array {
     const columns = this.#columns.map((column) => typeof column === "number" ? [column] : column);
     const words = new Uint16Array(columns.reduce((sum, { length }) => sum + 1 + length, 0));
@@ -97,7 +111,10 @@ export class Segment {
     return new Uint8Array(words.buffer);
   }
 
-  /** A whole segment as `encode` wrote it; undefined for other bytes. */
+  /**
+   * Deserializes a complete segment that `encode` wrote. Returns undefined if the bytes are
+   * invalid.
+   */
   static decode(number: number, bytes: Uint8Array): Segment | undefined {
     if (bytes.byteLength % 2 !== 0) return undefined;
     const words = new Uint16Array(new Uint8Array(bytes).buffer);

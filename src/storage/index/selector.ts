@@ -3,22 +3,36 @@ import type { Offset } from "../record.ts";
 import { literalsOf } from "./levels.ts";
 import { type Segment, SEGMENT_RECORDS, segmentOf } from "./segment.ts";
 
-/** Past so many filters, reading every record is cheaper than a search for each of them. */
+/**
+ * The maximum number of filters in an indexed read. With more filters, reading every record is
+ * cheaper.
+ */
 export const MOST_FILTERS = 1024;
 
-/** What one read may do, in searches of a segment for a filter: a few milliseconds. */
+/**
+ * The work limit of one read, which takes a few milliseconds. One unit is a search of one segment
+ * for one filter.
+ */
 export const WORK_A_READ = 4096;
 
-/** So few records are looked at without a segment, and a small channel never has one. */
+/**
+ * Up to this many records are checked directly, without the index. A small channel therefore never
+ * builds a segment.
+ */
 const FEW_RECORDS = 16;
 
-/** What a store has of a log, as of one moment. */
+/** A consistent view of a log and its topic index. */
 export interface IndexedLog<Row> {
-  /** The offset after its newest record. */
+  /** The offset after the log's newest record. */
   readonly end: Offset;
-  /** A segment with every record below `end` added, and how many had to be read for that. */
+  /**
+   * Returns a segment that covers all its records below `end`, and the number of records read to
+   * build it.
+   */
   segment(number: number, end: Offset): { readonly segment: Segment; readonly read: number };
-  /** Calls `visit` with the records of a stretch, ascending, until it answers false. */
+  /**
+   * Calls `visit` with each record from `from` up to but excluding `end`, until it returns false.
+   */
   walk(
     from: Offset,
     end: Offset,
@@ -39,7 +53,10 @@ export function matchesAny(filters: readonly string[], topic: string): boolean {
   return filters.some((filter) => matches(filter, topic));
 }
 
-/** `AppendStore.readMatching` for any store that has segments. */
+/**
+ * Uses the topic index to find the records that match the filters. It implements
+ * `AppendStore.readMatching`.
+ */
 export function select<Row>(
   log: IndexedLog<Row>,
   { from, filters, max, maxBytes }: Wanted,

@@ -2,41 +2,48 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Offset } from "../record.ts";
 import { HASHED_LEVELS, hashLevels, type Literal } from "./levels.ts";
 
-/** Values that one summary is made for. */
+/** The number of values that one summary covers. */
 export const SUMMARY_VALUES = 128;
 
-/** Later than every time. */
+/** A timestamp that is later than every real time. */
 export const NEVER: Nanoseconds = 2n ** 63n - 1n;
 
-/** What a sweep removes; 0n stands for none. */
+/** The cutoff times for removing values from a latest store. A cutoff of 0n removes nothing. */
 export interface RemovalCutoffs {
   readonly valuesBefore: Nanoseconds;
   readonly deletionsBefore: Nanoseconds;
-  /** Values whose Message Expiry Interval has run out at this time. */
+  /** Values whose Message Expiry Interval has run out at this time are removed. */
   readonly expiredAt: Nanoseconds;
 }
 
-/** With three probes, and two levels of its own in each topic, one summary in 200 is read in vain. */
+/**
+ * The size of the Bloom filter. With three probes and two unique levels per topic, the false
+ * positive rate is about 1 in 200.
+ */
 const BLOOM_BITS = 4096;
 const PROBES = 3;
 
 const hashes = new Int32Array(HASHED_LEVELS);
 
-/** When a message runs out that was received at `time` with an expiry of `seconds`. */
+/**
+ * Returns the expiry time of a message that was received at `time` with a Message Expiry Interval
+ * of `seconds`.
+ */
 export function expiryOf(time: Nanoseconds, seconds: number | undefined): Nanoseconds {
   return seconds === undefined ? NEVER : time + BigInt(seconds) * 1_000_000_000n;
 }
 
 /**
- * What can be said of some values of a latest store without reading them. It errs to one side only: what
- * was replaced, removed or rolled back may still be in it, and nothing that is there is missing.
+ * Summarizes a block of values in a latest store, so that scans can skip the block without reading
+ * it. It can give false positives, because replaced, removed or rolled-back values stay in it. It
+ * never gives false negatives.
  */
 export class ValueSummary {
   highestOffset: Offset = 0;
   oldestValue = NEVER;
   oldestDeletion = NEVER;
   firstExpiry = NEVER;
-  /** A Bloom filter of the levels of their topics. */
+  /** A Bloom filter of the topic levels of the values. */
   readonly #levels = new Uint8Array(BLOOM_BITS / 8);
 
   addTopic(topic: string): void {
@@ -57,7 +64,10 @@ export class ValueSummary {
     if (end < this.firstExpiry) this.firstExpiry = end;
   }
 
-  /** Whether a value at or above `from` may be here whose topic has all of `literals`. */
+  /**
+   * Returns true if the block may contain a value whose offset is at least `from` and whose topic
+   * has all of `literals`.
+   */
   mayHave(literals: readonly Literal[], from: Offset): boolean {
     if (this.highestOffset < from) return false;
     for (const { hash } of literals) {

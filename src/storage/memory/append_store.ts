@@ -33,10 +33,10 @@ import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
 
 const encoded = new ByteWriter();
 
-/** A log kept in process: append channels, dead-letter channels and the broadcast log. */
+/** An in-memory log. It is used for append channels, dead-letter channels and the broadcast log. */
 export class MemoryAppendStore extends MemoryStore implements AppendStore {
   readonly kind = "append";
-  /** All of `#records` is above it. */
+  /** The older records, encoded as bytes. Every record in `#records` has a higher offset. */
   #packed = PackedRecords.none();
   #records = new RecordList<StoredRecord>();
   #index = this.#newIndex();
@@ -44,9 +44,12 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   #maxBytes: number | undefined;
   #positions = new Map<string, Position>();
 
-  /** The log loses records from its middle, so they stay objects. */
+  /**
+   * True for the broadcast log. Its records are removed in any order, so they are kept as objects
+   * and not packed.
+   */
   readonly #isLog = this.channel === BROADCAST_LOG;
-  /** The first offset of this run. */
+  /** The first offset stored since the broker started. */
   #firstNew: Offset = 0;
   #evicted: ((offsets: readonly Offset[]) => void) | undefined;
 
@@ -123,7 +126,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
           return offset < end && visit(record, offset, message.topic, recordSize(message));
         }),
     }, { from, filters, max, maxBytes });
-    // A long search is many calls, and others have their turn in between.
+    // A long search takes many calls, so yield to the event loop between them.
     if (records.length < max && next < this.nextOffset && next - from >= SEGMENT_RECORDS) {
       await nextTurn();
     }
@@ -154,7 +157,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return { offset: this.nextOffset, found: false };
   }
 
-  /** The clock has stepped, and the index has the times from before. */
+  /** Corrects the timestamps and discards the time index after the wall clock has jumped. */
   restamp(): void {
     this.#packed.restamp(this.#firstNew);
     this.#index = this.#newIndex();
@@ -193,13 +196,13 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return Promise.resolve({ removed, freed });
   }
 
-  /** Receipt time of the lowest record. */
+  /** Returns the timestamp of the record with the lowest offset. */
   #firstTime(): Nanoseconds | undefined {
     if (this.#packed.length > 0) return this.#packed.firstTime();
     return this.#records.first()?.message.timestamp;
   }
 
-  /** Removes the lowest record. @return its size */
+  /** Removes the record with the lowest offset and returns its size. */
   #shift(): number {
     if (this.#packed.length === 0) return this.#discharge(this.#records.shift()!);
     const bytes = this.#packed.shift();
@@ -207,7 +210,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return bytes;
   }
 
-  /** Gives back what a removed record was charged. @return its size */
+  /** Subtracts a removed record from the provider's byte count and returns its size. */
   #discharge({ message }: StoredRecord): number {
     const bytes = recordSize(message);
     this.count.adjust(-bytes);
@@ -256,15 +259,15 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     this.#evicted = listener;
   }
 
-  /** Removes records to make room for another write. */
+  /** Evicts records to make space for another write, and notifies the eviction callback. */
   evict(offsets: readonly Offset[]): void {
     this.take(offsets);
     this.#evicted?.(offsets);
   }
 
   /**
-   * The oldest records that `spared` does not name, up to `bytes` of them: what a full provider takes
-   * from the broadcast log. Undefined when there are not so many.
+   * Chooses the oldest records to evict from the broadcast log in order to free `bytes` bytes. It
+   * skips records for which `spared` returns true. Returns undefined if not enough can be freed.
    */
   oldest(bytes: number, spared: (offset: Offset) => boolean): readonly Offset[] | undefined {
     const offsets: Offset[] = [];
@@ -278,7 +281,10 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return found < bytes ? undefined : offsets;
   }
 
-  /** What is packed goes from its front only. */
+  /**
+   * Converts the packed records to objects, because packed records can be removed only from the
+   * front.
+   */
   #unpack(): void {
     const records = new RecordList<StoredRecord>();
     this.#walk(0, (record) => {
@@ -328,7 +334,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   savePosition(position: Position, _priority: Priority): Promise<void> {
     const { reader, offset } = position;
     if (offset > this.nextOffset) {
-      // It may lag, never lead, and no start would load it.
+      // A position past the end of the log would make the snapshot fail to load.
       return Promise.reject(
         new StorageFailure(
           "failed",
@@ -344,7 +350,9 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return Promise.resolve(this.#positions.delete(reader));
   }
 
-  /** Drops the positions that `ended` names, in this turn. */
+  /**
+   * Synchronously deletes the positions for which `ended` returns true. Returns the number deleted.
+   */
   sweepPositions(ended: (position: Position) => boolean): number {
     let dropped = 0;
     for (const [reader, position] of this.#positions) {

@@ -2,17 +2,18 @@ import type { Message } from "../record.ts";
 import { messageOverhead } from "./message_overhead.ts";
 
 /**
- * What a memory provider holds against its `max_bytes`: one counter for all of its stores. Checking
- * and charging is one turn, so two stores are never both given the last bytes.
+ * Counts the bytes in all stores of a memory provider against its `max_bytes`. `charge` checks and
+ * adds in one synchronous step, so two stores never get the same free bytes.
  */
 export class ByteCount {
   #used = 0;
   #overhead = 0;
 
   /**
-   * @param maxBytes undefined: no bound
-   * @param reserveBytes the last part of `maxBytes`, for relief only
-   * @param makeRoom asked to free at least so many bytes when a write does not fit; false: it cannot
+   * @param maxBytes the size limit, or undefined for no limit
+   * @param reserveBytes the part of `maxBytes` that ordinary publishes may not use
+   * @param makeRoom called to free at least `bytes` when a write does not fit. It returns false if
+   *   it cannot.
    */
   constructor(
     readonly maxBytes: number | undefined,
@@ -29,15 +30,16 @@ export class ByteCount {
     return this.#used + this.#overhead;
   }
 
-  /** Updates the memory estimate when a store keeps `added` as an object, or lets `removed` go. */
+  /** Updates the memory estimate when a store adds or removes a message object. */
   track(added: Message | undefined, removed?: Message): void {
     if (added !== undefined) this.#overhead += messageOverhead(added);
     if (removed !== undefined) this.#overhead -= messageOverhead(removed);
   }
 
   /**
-   * Charges `bytes` if they fit under the ceiling of publishes. What takes the place of `freed` bytes,
-   * which the caller gives back next, may use the reserve. Growth of 0 or less always fits.
+   * Adds `bytes` to the count, or returns false if they do not fit below the reserve. A write that
+   * replaces `freed` bytes may use the reserve, and the caller must subtract those bytes next. A
+   * write that does not increase the total always fits.
    */
   charge(bytes: number, freed = 0): boolean {
     if (bytes > freed && this.maxBytes !== undefined) {
@@ -50,7 +52,10 @@ export class ByteCount {
     return true;
   }
 
-  /** Charges without asking: relief, and what a snapshot brings back. Negative gives back. */
+  /**
+   * Adds `bytes`, which may be negative, without checking the limit. It is used for removals, dead
+   * letters and data restored from snapshots.
+   */
   adjust(bytes: number): void {
     this.#used += bytes;
   }

@@ -17,11 +17,11 @@ import { RecordList } from "./record_list.ts";
 import type { ChannelSnapshot } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
 
-/** The jobs of a queue, kept in process. Who holds them is the business of `QueueLeases`. */
+/** The jobs of a queue, stored in memory. `QueueLeases` tracks which jobs are being delivered. */
 export class MemoryJobRows extends MemoryStore implements JobRows {
   #jobs = new RecordList<Job>();
   readonly ages = new JobAges((from, end) => this.#summarize(from, end));
-  /** Jobs that were summarized since others last had a turn. */
+  /** The number of jobs summarized since the last yield to the event loop. */
   #summarized = 0;
   #bytes = 0;
   #maxBytes: number | undefined;
@@ -150,7 +150,7 @@ export class MemoryJobRows extends MemoryStore implements JobRows {
     return Promise.resolve(job !== undefined);
   }
 
-  /** The job leaves the queue and then enters the log, within one turn. */
+  /** Removes the job and appends its dead letter in one synchronous step. */
   deadLetter(
     offset: Offset,
     deadLetter: Message,

@@ -17,7 +17,9 @@ import { ValueBlocks } from "./value_blocks.ts";
 
 const WILDCARD = /[+#]/;
 
-/** One value per topic, kept in process: `latest` channels and the retained store. */
+/**
+ * Stores one value per topic in memory. It is used for `latest` channels and the retained store.
+ */
 export class MemoryLatestStore extends MemoryStore implements LatestStore {
   readonly kind = "latest";
   #values = new ValueBlocks();
@@ -26,7 +28,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return this.#values.size;
   }
 
-  /** A latest store has no bound of its own. */
+  /** Never refuses a write, because a latest store has no size limit of its own. */
   refusal(): StorageFailure | undefined {
     return undefined;
   }
@@ -48,13 +50,16 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return record;
   }
 
-  /** Bytes that taking the topic's value out gives back. */
+  /** Returns the size of a topic's value in bytes, or 0 if it has none. */
   sizeOf(topic: string): number {
     const held = this.#values.get(topic);
     return held === undefined ? 0 : recordSize(held.message);
   }
 
-  /** Takes a value out altogether, without a stored deletion. The caller gives the bytes back. */
+  /**
+   * Removes a topic's value without storing a deletion marker. The caller must update the byte
+   * count.
+   */
   erase(topic: string): void {
     this.count.track(undefined, this.#values.get(topic)?.message);
     this.#values.delete(topic);
@@ -93,7 +98,10 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return this.#remove({ valuesBefore, deletionsBefore, expiredAt: 0n });
   }
 
-  /** The clock has stepped, and the summaries have the times from before. */
+  /**
+   * Rebuilds the block summaries after the wall clock has jumped, because they contain uncorrected
+   * timestamps.
+   */
   restamp(): void {
     for (const block of this.#values.blocks(() => true)) block.summarize();
   }
@@ -121,7 +129,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return { removed, freed };
   }
 
-  /** @return its size */
+  /** Removes a value, updates the byte count and returns the value's size. */
   #takeOut({ message }: StoredRecord): number {
     const bytes = recordSize(message);
     this.erase(message.topic);
@@ -178,7 +186,7 @@ function isDue(record: StoredRecord, due: RemovalCutoffs): boolean {
     expiryOf(timestamp, properties.messageExpiry) <= due.expiredAt;
 }
 
-/** Walks the living values in pieces, so nothing is copied but what a page returns. */
+/** Pages through the current values directly, without copying the store first. */
 class ValueScan implements Scan {
   constructor(
     private readonly values: Iterator<StoredRecord>,

@@ -2,19 +2,25 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 import { Segment, segmentOf } from "../index/segment.ts";
 import type { Offset } from "../record.ts";
 
-/** Calls `visit` with the records from `from` on, until it answers false. */
+/**
+ * Calls `visit` with the offset, time and topic of each record starting at `from`, until it returns
+ * false.
+ */
 export type HeadWalk = (
   from: Offset,
   visit: (offset: Offset, time: Nanoseconds, topic: string) => boolean,
 ) => void;
 
-/** The segments of a log in memory. Each is made from the records when it is first asked for. */
+/** The topic and time index of an in-memory log. Each segment is built on first use. */
 export class LogIndex {
   readonly #known = new Map<number, { readonly segment: Segment; newest: Nanoseconds }>();
 
   constructor(private readonly walk: HeadWalk) {}
 
-  /** `IndexedLog.segment`, with the newest time in it. */
+  /**
+   * Returns a segment that covers all records below `end`, its newest timestamp, and the number of
+   * records read to build it.
+   */
   segment(number: number, end: Offset): { segment: Segment; newest: Nanoseconds; read: number } {
     const known = this.#known.get(number) ?? { segment: new Segment(number), newest: 0n };
     const { segment } = known;
@@ -32,7 +38,10 @@ export class LogIndex {
     return { segment, newest: known.newest, read };
   }
 
-  /** Forgets the segments from that of `from` on that lie wholly below `end`. */
+  /**
+   * Deletes the segments from the one that contains `from` to the last one that is entirely below
+   * `end`.
+   */
   drop(from: Offset, end: Offset): void {
     for (let number = segmentOf(from); number < segmentOf(end); number++) {
       this.#known.delete(number);

@@ -10,8 +10,9 @@ import type { ByteCount } from "./byte_count.ts";
 import type { ChannelSnapshot } from "./state.ts";
 
 /**
- * What every store of a memory provider has: the two counters and the held publishes. Whatever changes
- * is changed in one turn; the promises are there because the contract's other implementation waits.
+ * The base class of the in-memory stores. It holds the offset counters and the held QoS 2
+ * publishes. All changes are synchronous. Methods return promises only because the interface is
+ * shared with the database providers.
  */
 export abstract class MemoryStore implements RecordStore {
   protected nextOffset: Offset = 1;
@@ -28,19 +29,23 @@ export abstract class MemoryStore implements RecordStore {
     return this.floorOffset;
   }
 
-  /** Why a record of `bytes` more than `pending` may not be stored here, whatever the provider says. */
+  /**
+   * Returns a failure if a record of `bytes` would exceed this store's own limit.
+   * @param pending the bytes that earlier rows of the same entry add to this store
+   */
   abstract refusal(bytes: number, pending: number): StorageFailure | undefined;
 
-  /** Bytes the store grows by when `message` is put. */
+  /** Returns the number of bytes by which storing `message` would grow the store. */
   abstract growth(message: Message, bytes: number): number;
 
   /**
-   * Stores a message of this module's own (`ownedMessage`) at the next offset. The bytes were charged by the
-   * caller. Undefined when there is nothing to store: a deletion of a topic without a value.
+   * Stores a message at the next offset. The caller has already added its bytes to the provider's
+   * count. Returns undefined if nothing was stored, which happens for the deletion of a topic that
+   * has no value.
    */
   abstract put(message: Message, bytes: number): StoredRecord | undefined;
 
-  /** What a hold is charged; undefined when there is none. */
+  /** Returns the size of a held QoS 2 publish, or undefined if there is none. */
   heldBytes(clientId: string, packetId: number): number | undefined {
     const hold = this.#holds.get(holdKey(clientId, packetId));
     return hold && recordSize(hold.message);
@@ -76,12 +81,12 @@ export abstract class MemoryStore implements RecordStore {
     return true;
   }
 
-  /** A copy of everything, in this turn. */
+  /** Returns a consistent copy of the store's contents. */
   abstract copy(): ChannelSnapshot;
 
   /**
-   * Takes what a snapshot held, before anything else was stored; its payloads are views of the file's bytes.
-   * Charged without asking.
+   * Loads the contents of a snapshot into an empty store, without checking size limits. The
+   * payloads in `state` are views of the file's buffer.
    */
   restore(state: ChannelSnapshot): void {
     this.nextOffset = state.next;
@@ -97,7 +102,7 @@ function holdKey(clientId: string, packetId: number): string {
   return packetId + ":" + clientId;
 }
 
-/** The refusal of a channel that is at its own `max_bytes`. */
+/** Creates the failure for a channel that has reached its own `max_bytes`. */
 export function overBound(channel: string, bound: number): StorageFailure {
   return new StorageFailure("full", `channel ${channel} is at its max_bytes of ${bound}`);
 }

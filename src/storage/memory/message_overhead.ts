@@ -1,6 +1,6 @@
 import type { Message } from "../record.ts";
 
-/** The measured memory that the runtime takes for the objects of a message and its payload buffer. */
+/** The measured heap overhead in bytes of one message's objects and payload buffer. */
 export const MESSAGE_BYTES = 700;
 const HEADER_BYTES = 120;
 

@@ -31,25 +31,26 @@ import type { ChannelSnapshot, ProviderState } from "./state.ts";
 
 export interface MemoryProviderOptions {
   readonly name: string;
-  /** Undefined: no bound. */
+  /** The provider's size limit in bytes, or undefined for no limit. */
   readonly maxBytes: number | undefined;
-  /** The reserve has room for one record of the largest size. */
+  /** The part of `maxBytes` that publishes may not use. It fits one record of the maximum size. */
   readonly reserveBytes: number;
   readonly clock: Clock;
   readonly log: Log;
-  /** Undefined: nothing outlives the process. */
+  /** The snapshot settings. If they are undefined, all data is lost when the process ends. */
   readonly snapshots?: SnapshotSettings;
 }
 
 /**
- * A provider that keeps everything in process: a write is done when the call returns. With snapshots, a
- * graceful stop writes it to a directory and a start reads it from there; a crash loses what came since.
+ * A provider that stores everything in memory, so writes complete synchronously. If snapshots are
+ * configured, it saves its data at a graceful shutdown and loads it at startup. A crash loses
+ * everything since the last snapshot.
  */
 export class MemoryProvider implements Provider {
   readonly kind = "memory";
   readonly name: string;
   readonly accepting = true;
-  /** While `close` writes snapshots: how many stores there are, and how many are on the disk. */
+  /** The progress while `close` writes snapshots: the number of stores written, and the total. */
   saving: { written: number; readonly stores: number } | undefined;
 
   #count: ByteCount;
@@ -59,7 +60,10 @@ export class MemoryProvider implements Provider {
   #sessions: MemorySessionStore;
   #entries = 0;
   #snapshots: SnapshotStore | undefined;
-  /** Holds that the snapshots had lost, until they are counted. */
+  /**
+   * The number of held QoS 2 publishes dropped while loading snapshots. `recoverHolds` reports and
+   * resets it.
+   */
   #abandonedHolds = 0;
 
   constructor(private readonly options: MemoryProviderOptions) {
@@ -73,7 +77,10 @@ export class MemoryProvider implements Provider {
     );
   }
 
-  /** A broker that hands over may still be writing its snapshots. */
+  /**
+   * Waits for the lock on the snapshot directory, because the previous broker may still be writing
+   * its snapshots.
+   */
   async standBy(stop: AbortSignal): Promise<void> {
     const folder = this.options.snapshots?.directory.path;
     if (folder === undefined) return;
@@ -114,7 +121,7 @@ export class MemoryProvider implements Provider {
     else this.#queues.get(name)?.rows.restore(state);
   }
 
-  /** Where publishes stop, and whether a snapshot brought more than that. */
+  /** Logs the provider's size limit, and warns if the loaded snapshots already exceed it. */
   #sayBound(): void {
     const { maxBytes, reserveBytes, log } = this.options;
     if (maxBytes === undefined) return;
@@ -149,7 +156,7 @@ export class MemoryProvider implements Provider {
     return this.#sessions;
   }
 
-  /** AMQP keeps nothing here: a `durable` queue would not be one. */
+  /** Always throws. A `durable` AMQP queue would not be durable in a memory provider. */
   amqp(): never {
     throw new TypeError(`provider ${this.name} is a memory provider, which has no AMQP tables`);
   }
@@ -159,9 +166,9 @@ export class MemoryProvider implements Provider {
     throw new TypeError(`provider ${this.name} is a memory provider, which has no ingest tables`);
   }
 
-  /** Settles `entry` before it returns. */
+  /** Stores the entry and calls its `settled` callback before returning. */
   submit(entry: PublishEntry): void {
-    // `amqp` and `ingest` hand no store out, so no row of one comes here.
+    // This provider has no AMQP or ingest store, so rows of those kinds never arrive here.
     const release = entry.rows[0]?.kind === "release" ? entry.rows[0] : undefined;
     const rows = (release === undefined ? entry.rows : entry.rows.slice(1)) as readonly RecordRow[];
     const failure = this.#refusal(rows, release);
@@ -182,7 +189,10 @@ export class MemoryProvider implements Provider {
     }
   }
 
-  /** Charges the whole entry, or says why it may not be stored. An entry has one value of a topic at most. */
+  /**
+   * Adds the whole entry to the byte count, or returns the reason why it cannot be stored. It
+   * assumes that an entry has at most one value per topic.
+   */
   #refusal(
     rows: readonly RecordRow[],
     release: ReleaseRow | undefined,
@@ -200,7 +210,7 @@ export class MemoryProvider implements Provider {
         if (store.heldBytes(clientId, packetId) !== undefined) {
           return new StorageFailure("failed", `packet ${packetId} of ${clientId} is held already`);
         }
-        // It counts in no channel, but a channel that is full takes no hold.
+        // A held publish does not count against its channel, but a full channel rejects it.
         const bytes = recordSize(message);
         const refusal = store.refusal(bytes, pendingIn(rows, i));
         if (refusal !== undefined) return refusal;
@@ -249,7 +259,10 @@ export class MemoryProvider implements Provider {
     queueMicrotask(resume);
   }
 
-  /** Takes the oldest messages that are on nobody's wire from the broadcast log. */
+  /**
+   * Frees `bytes` by evicting the oldest broadcast log messages that are not in flight. Returns
+   * false if it cannot free enough.
+   */
   #takeFromLog(bytes: number): boolean {
     const log = this.#appends.get(BROADCAST_LOG);
     const offsets = log?.oldest(bytes, (offset) => this.#sessions.isOnWire(offset));
@@ -296,14 +309,17 @@ export class MemoryProvider implements Provider {
     for (const queue of this.#queues.values()) yield queue.rows;
   }
 
-  /** A copy of everything kept, in one turn. */
+  /** Returns a consistent copy of all stores and sessions. */
   copy(): ProviderState {
     const channels = [];
     for (const store of this.#stores()) channels.push(store.copy());
     return { channels, ...this.#sessions.copy() };
   }
 
-  /** Stamps are put right where they are compared and where they are written to a snapshot. */
+  /**
+   * Refreshes the time indexes after the wall clock has jumped. Timestamps in message objects are
+   * corrected only when they are compared or written to a snapshot.
+   */
   restamp(): Promise<void> {
     for (const store of [...this.#appends.values(), ...this.#latests.values()]) store.restamp();
     for (const queue of this.#queues.values()) queue.rows.ages.restamp();
@@ -323,7 +339,10 @@ export class MemoryProvider implements Provider {
     };
   }
 
-  /** Writes the snapshots, if there are any. @throws StorageFailure when one did not land */
+  /**
+   * Writes the snapshots if they are configured.
+   * @throws StorageFailure if a snapshot could not be written
+   */
   async close(): Promise<void> {
     const snapshotStore = this.#snapshots;
     this.#snapshots = undefined;
@@ -344,7 +363,7 @@ export class MemoryProvider implements Provider {
   }
 }
 
-/** Bytes that earlier rows of one entry put into the store of row `at`. */
+/** Returns the bytes that the rows before index `at` add to the same store as that row. */
 function pendingIn(rows: readonly RecordRow[], at: number): number {
   let bytes = 0;
   for (let i = 0; i < at; i++) {

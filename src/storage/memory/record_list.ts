@@ -1,19 +1,19 @@
 import type { Offset } from "../record.ts";
 
-/** Slots below which a dead part is not worth moving records for. */
+/** Lists with fewer slots than this are not worth compacting. */
 const SMALLEST_COMPACTION = 64;
 
 /**
- * Records in ascending offset order, added at the end and removed mostly from the front.
+ * A list of records in ascending offset order. Records are added at the end and mostly removed from
+ * the front.
  *
- * A removed record leaves its bare offset in its slot, so its payload is unreachable at once and the
- * slots stay ordered. Whatever reads goes over those. The slots are copied to a new array, without
- * the dead ones, when half of them are dead: a removal costs the same wherever it happens and however
- * many are held.
+ * A removed record is replaced by its offset as a tombstone. This frees the payload immediately and
+ * keeps the slots sorted. Reads skip the tombstones. The array is compacted when half of its slots
+ * are tombstones, so the amortized cost of compaction per removal is constant.
  */
 export class RecordList<T extends { readonly offset: Offset }> {
   #slots: (T | Offset)[] = [];
-  /** Every slot before it is dead. */
+  /** The index of the first live slot. All slots before it are tombstones. */
   #head = 0;
   #live = 0;
 
@@ -21,12 +21,12 @@ export class RecordList<T extends { readonly offset: Offset }> {
     return this.#live;
   }
 
-  /** The lowest record held. */
+  /** Returns the record with the lowest offset. */
   first(): T | undefined {
     return this.#live === 0 ? undefined : this.#slots[this.#head] as T;
   }
 
-  /** `record.offset` is above every offset added before. */
+  /** Appends a record. Its offset must be higher than all offsets added before. */
   push(record: T): void {
     this.#slots.push(record);
     this.#live++;
@@ -37,7 +37,7 @@ export class RecordList<T extends { readonly offset: Offset }> {
     return typeof slot === "object" && slot.offset === offset ? slot : undefined;
   }
 
-  /** Puts another record in the place of the one at its offset. False when there is none. */
+  /** Replaces the record that has the same offset. Returns false if there is none. */
   replace(record: T): boolean {
     const at = this.#find(record.offset);
     const slot = this.#slots[at];
@@ -57,7 +57,7 @@ export class RecordList<T extends { readonly offset: Offset }> {
     return slot;
   }
 
-  /** Removes the lowest record. */
+  /** Removes and returns the record with the lowest offset. */
   shift(): T | undefined {
     const first = this.first();
     if (first === undefined) return undefined;
@@ -69,8 +69,8 @@ export class RecordList<T extends { readonly offset: Offset }> {
   }
 
   /**
-   * Calls `visit` with the records from `from` on, ascending, until it answers false.
-   * The list must not be changed meanwhile.
+   * Calls `visit` with each record in offset order, starting at `from`, until it returns false.
+   * `visit` must not change the list.
    */
   walk(from: Offset, visit: (record: T) => boolean): void {
     for (let at = this.#find(from); at < this.#slots.length; at++) {
@@ -79,7 +79,7 @@ export class RecordList<T extends { readonly offset: Offset }> {
     }
   }
 
-  /** Every record held, in a new array. */
+  /** Returns all records in a new array. */
   toArray(): T[] {
     if (this.#live === this.#slots.length - this.#head) {
       return this.#slots.slice(this.#head) as T[];
@@ -89,7 +89,7 @@ export class RecordList<T extends { readonly offset: Offset }> {
     return records;
   }
 
-  /** Slots allocated, the dead ones included. */
+  /** The number of allocated slots, including tombstones. */
   get slots(): number {
     return this.#slots.length;
   }
@@ -107,13 +107,13 @@ export class RecordList<T extends { readonly offset: Offset }> {
     this.#head = 0;
   }
 
-  /** Index of the first slot at or after `offset`. */
+  /** Returns the index of the first slot whose offset is at least `offset`. */
   #find(offset: Offset): number {
     const slots = this.#slots;
     let low = this.#head;
     let high = slots.length;
     if (low === high || offset <= offsetOf(slots[low])) return low;
-    // Without gaps in the numbers, the offset says where it is.
+    // If the offsets have no gaps, the index can be calculated without a search.
     const guess = low + (offset - offsetOf(slots[low]));
     if (guess < high && offsetOf(slots[guess]) === offset) return guess;
     while (low < high) {

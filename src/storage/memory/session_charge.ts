@@ -3,8 +3,9 @@ import type { SessionRecord, StoredWill } from "../contract.ts";
 import { utf8Length } from "../record.ts";
 
 /**
- * What a session counts against a memory provider: its cost in the whole
- * broker, not only in its store. Log messages on its wire are bounded by its window and charged nowhere.
+ * The bytes that a session and its filters count against a memory provider's limit. They estimate
+ * the memory use in the whole broker, not only in the store. In-flight messages are not counted
+ * here, because Receive Maximum limits them.
  */
 const SESSION_BYTES = 3_500;
 const FILTER_BYTES = 800;

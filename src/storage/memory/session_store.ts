@@ -17,14 +17,17 @@ import { filterCharge, sessionCharge } from "./session_charge.ts";
 import { type AcknowledgedRanges, rangesField } from "../acknowledged_ranges.ts";
 
 interface StoredSession {
-  /** Read through `recordOf`. */
+  /** The session record. Read it through `recordOf`, which applies pending subscription changes. */
   record: SessionRecord;
-  /** Its subscriptions by filter, while they are newer than those of `record`. */
+  /**
+   * The current subscriptions by filter. It is set only while they are newer than those in
+   * `record`.
+   */
   changed?: Map<string, StoredSubscription>;
   bytes: number;
   cursor: Offset;
   acknowledgedRanges?: AcknowledgedRanges;
-  /** By packet id, in the order they were put. */
+  /** The in-flight deliveries by packet id, in insertion order. */
   readonly inFlight: Map<number, InFlight>;
 }
 
@@ -34,18 +37,24 @@ interface StoredGroup {
 }
 
 /**
- * Sessions and shared groups kept in process. Each write is one turn: whatever can refuse it is looked
- * at before anything changes. A shared group is named by its filter, `$share` included.
+ * Stores sessions and shared groups in memory. Each write is synchronous and does all its checks
+ * before it changes anything. A shared group's name is its full filter, including `$share`.
  */
 export class MemorySessionStore implements SessionStore {
   #sessions = new Map<string, StoredSession>();
   #groups = new Map<string, StoredGroup>();
-  /** Held subscriptions of each filter that may be a group's. */
+  /** The number of persistent sessions that subscribe to each `$share/` filter. */
   #members = new Map<string, number>();
-  /** How many windows a log message is in: taken from the log for room only when in none. */
+  /**
+   * The number of sessions that have each broadcast log offset in flight. Such messages must not be
+   * evicted.
+   */
   #onWire = new Map<Offset, number>();
 
-  /** `logNext` is the next offset of the broadcast log: nothing points past it, or no start would load it. */
+  /**
+   * @param logNext returns the next offset of the broadcast log. Cursors and in-flight rows must
+   *   not point past it, or the snapshot would fail to load.
+   */
   constructor(
     private readonly count: ByteCount,
     private readonly clock: Clock,
@@ -56,7 +65,7 @@ export class MemorySessionStore implements SessionStore {
     return this.#onWire.has(offset);
   }
 
-  /** What the sessions are charged in all. */
+  /** Returns the total bytes that the sessions count against the provider's limit. */
   bytes(): number {
     let bytes = 0;
     for (const session of this.#sessions.values()) bytes += session.bytes;
@@ -69,7 +78,7 @@ export class MemorySessionStore implements SessionStore {
   }> {
     const { sessions, groups } = this.copy();
     const now = this.clock.wall();
-    // Whoever was connected when the last run ended is away from now on.
+    // Sessions that were connected when the broker stopped count as offline from now.
     const away = sessions.map((image) =>
       image.record.awaySince === 0n
         ? { ...image, record: { ...image.record, awaySince: now } }
@@ -109,7 +118,8 @@ export class MemorySessionStore implements SessionStore {
     const refusal = this.#charge(bytes - session.bytes);
     if (refusal !== undefined) return refusal;
     this.#countMembers(recordOf(session), -1);
-    // A client that came back with a smaller window still has on its wire what the larger one let out.
+    // A client that reconnects with a smaller Receive Maximum may still have more messages in
+    // flight than that.
     const used = session.inFlight.size;
     session.record = record.window < used ? { ...record, window: used } : record;
     session.bytes = bytes;
@@ -208,7 +218,7 @@ export class MemorySessionStore implements SessionStore {
     }
     for (const { name, cursor } of change.groups ?? []) {
       const group = this.#groups.get(name)!;
-      // Members' writes come in any order; a cursor that was further stays there.
+      // The members' writes can arrive in any order, so never move the cursor backwards.
       group.cursor = Math.max(group.cursor, cursor);
     }
     for (const { group, offset } of change.taken ?? []) {
@@ -217,11 +227,11 @@ export class MemorySessionStore implements SessionStore {
     return Promise.resolve();
   }
 
-  /** Nothing waits here, so nothing has to be moved ahead. */
+  /** Does nothing, because in-memory writes are never queued. */
   mark(_clientId: string): void {}
   unmark(_clientId: string): void {}
 
-  /** A copy of everything, in this turn. */
+  /** Returns a consistent copy of all sessions and shared groups. */
   copy(): { readonly sessions: readonly SessionImage[]; readonly groups: readonly GroupImage[] } {
     const sessions: SessionImage[] = [];
     for (const session of this.#sessions.values()) {
@@ -240,7 +250,10 @@ export class MemorySessionStore implements SessionStore {
     return { sessions, groups };
   }
 
-  /** Takes what a snapshot held; before anything else was stored. Charged without asking. */
+  /**
+   * Loads sessions and groups from a snapshot into the empty store, without checking the size
+   * limit.
+   */
   restore(sessions: readonly SessionImage[], groups: readonly GroupImage[]): void {
     for (const { record, cursor, acknowledgedRanges, inFlight } of sessions) {
       const bytes = sessionCharge(record);
@@ -275,7 +288,10 @@ export class MemorySessionStore implements SessionStore {
     this.#groups.set(group.name, { cursor: group.cursor, returned: new Set(group.returned) });
   }
 
-  /** Of each group, the sessions that outlive their connections: they alone hold it. */
+  /**
+   * Adds `by` to the member count of each shared group that the session subscribes to. Only
+   * persistent sessions count, because only they keep a group stored.
+   */
   #countMembers(record: SessionRecord, by: 1 | -1): void {
     for (const { filter } of record.subscriptions) this.#countMember(filter, record.expiry, by);
   }

@@ -3,27 +3,36 @@ import type { PackedRecords } from "../snapshot/packed_records.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 
 /**
- * One store of a memory provider as plain values: what a snapshot writes and what a start restores.
- * Records, jobs and holds are immutable, so the lists refer to them. Fields that the kind does not
- * have are empty.
+ * The contents of one in-memory store, as saved to and restored from a snapshot. Records, jobs and
+ * holds are immutable, so the lists share them with the store. Lists that do not apply to the
+ * store's kind are empty.
  */
 export interface ChannelSnapshot {
   readonly name: string;
   readonly kind: StoreKind;
   readonly next: Offset;
   readonly floor: Offset;
-  /** `append`: records below those of `records`, as a snapshot has them. */
+  /**
+   * The older records of an append store, in snapshot encoding. Their offsets are below those in
+   * `records`.
+   */
   readonly packed?: PackedRecords;
-  /** `append`: ascending by offset. `latest`: stored deletions included; ascending when restored. */
+  /**
+   * The records of an append store in offset order, or the values and deletion markers of a latest
+   * store. Values are in offset order only when restored from a snapshot.
+   */
   readonly records: readonly StoredRecord[];
-  /** `queue`: ascending by offset. */
+  /** The jobs of a queue in offset order. */
   readonly jobs: readonly Job[];
-  /** `append`. The sessions' cursors of the broadcast log are in their images. */
+  /**
+   * The reader positions of an append store. The sessions' cursors in the broadcast log are in
+   * `SessionImage` instead.
+   */
   readonly positions: readonly Position[];
   readonly holds: readonly Hold[];
 }
 
-/** Everything a memory provider keeps, copied in one turn. */
+/** A consistent copy of all data in a memory provider. */
 export interface ProviderState {
   readonly channels: readonly ChannelSnapshot[];
   readonly sessions: readonly SessionImage[];

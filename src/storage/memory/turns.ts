@@ -1,7 +1,10 @@
-/** Entries of a store looked at in one turn while walking all of it: under a millisecond here. */
+/**
+ * The number of entries that a long scan examines before it yields to the event loop. They take
+ * about a millisecond or less.
+ */
 export const ENTRIES_A_TURN = 4_096;
 
-/** Lets whatever else is ready run before a long walk goes on. */
+/** Yields to the event loop, so that other work can run during a long scan. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 0));
 }

@@ -2,9 +2,9 @@ import { adjustForClockStep } from "../../platform/clock.ts";
 import { SUMMARY_VALUES, ValueSummary } from "../index/value_summary.ts";
 import type { StoredRecord } from "../record.ts";
 
-/** Values whose topics came one after the other. */
+/** A block of values whose topics were added to the store consecutively. */
 export class ValueBlock {
-  /** A value that is taken out leaves its place empty. */
+  /** The values of the block. A removed value leaves its slot undefined. */
   readonly places: (StoredRecord | undefined)[] = [];
   live = 0;
   summary = new ValueSummary();
@@ -18,7 +18,7 @@ export class ValueBlock {
     this.#note(record);
   }
 
-  /** Takes out of the summary what is not there any more. */
+  /** Rebuilds the summary, so that it no longer covers removed or replaced values. */
   summarize(): void {
     this.summary = new ValueSummary();
     for (const record of this.places) {
@@ -39,8 +39,9 @@ export class ValueBlock {
 }
 
 /**
- * The values of a latest store by topic, in blocks that a search can leave out by their summaries. A value
- * that is replaced keeps its place; one that was taken out and set again moves to the end.
+ * The values of a latest store, indexed by topic and grouped into blocks. A scan uses each block's
+ * summary to skip blocks. A replaced value keeps its slot. A value that is removed and set again
+ * goes to the end.
  */
 export class ValueBlocks {
   readonly #places = new Map<string, number>();
@@ -75,14 +76,17 @@ export class ValueBlocks {
     if (--block.live === 0) this.#blocks.delete(blockOf(place));
   }
 
-  /** The blocks that there are now and that `may` does not rule out. */
+  /** Returns the blocks whose summary passes `may`. */
   blocks(may: (summary: ValueSummary) => boolean): ValueBlock[] {
     const blocks: ValueBlock[] = [];
     for (const block of this.#blocks.values()) if (may(block.summary)) blocks.push(block);
     return blocks;
   }
 
-  /** The values of those blocks, each as it is when its turn comes. The walk ends whatever is added. */
+  /**
+   * Yields the current values of the blocks whose summary passes `may`. Topics added during the
+   * iteration are skipped, so it always ends.
+   */
   *values(may: (summary: ValueSummary) => boolean = () => true): Generator<StoredRecord> {
     const end = this.#end;
     for (const [number, { summary, places }] of this.#blocks) {

@@ -1,13 +1,21 @@
-/** What a column holds for a topic and a parsed document. A test holds SQLite's expressions to this. */
+/**
+ * Computes the value of an ingest column from a topic and a parsed document. A test checks that
+ * SQLite's column expressions give the same results.
+ */
 import type { Column, ColumnSource } from "../../config/ingest_table.ts";
 import { readMoment } from "../../platform/moment.ts";
 
-/** A number below each bound is a time in seconds, ms, µs or ns; then what makes ms of it. */
+/**
+ * Detects whether a numeric timestamp is in seconds, ms, µs or ns. Each entry has the exclusive
+ * upper limit for that unit, and the multiplier and divisor that convert it to milliseconds.
+ */
 export const EPOCH_UNITS = [[1e11, 1000, 1], [1e14, 1, 1], [1e17, 1, 1e3], [9e18, 1, 1e6]] as const;
 
 const NUMBER = /^[ \t-\r]*[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?[ \t-\r]*$/i;
 
-/** What stands at a column's source; null where nothing does. */
+/**
+ * Returns the topic level or JSON value that a column's source refers to, or null if there is none.
+ */
 export function foundAt(source: ColumnSource, topic: string, document: unknown): unknown {
   if ("level" in source) return topic.split("/", source.level)[source.level - 1] ?? null;
   let found = document;
@@ -19,7 +27,10 @@ export function foundAt(source: ColumnSource, topic: string, document: unknown):
   return found;
 }
 
-/** Null where what was found does not fit the column. An INTEGER column keeps a fraction. */
+/**
+ * Converts an extracted value to the column's type. Returns null if it cannot be converted. An
+ * INTEGER column keeps any fractional part.
+ */
 export function columnValue({ type, source }: Column, found: unknown): string | number | null {
   if (found === null) return null;
   if (type === "TIMESTAMP") return timestampOf(found);
@@ -34,7 +45,10 @@ function numberOf(found: unknown): number | null {
   return typeof found === "string" && NUMBER.test(found) ? Number(found) : null;
 }
 
-/** 0 and 1 are no times: they are what a clock that was never set says, and false and true. */
+/**
+ * Converts a value to Unix milliseconds, or to null. 0 and 1 are rejected, because they come from
+ * an unset clock or stand for false and true.
+ */
 function timestampOf(found: unknown): number | null {
   const number = numberOf(found);
   if (number !== null) {

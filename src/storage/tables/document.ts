@@ -1,22 +1,28 @@
 import { encodeBase64 } from "../database/base64.ts";
 
-/** JSON nested deeper is kept as text: what SQLite takes differs from version to version. */
+/**
+ * The maximum JSON nesting depth. Deeper JSON is stored as text, because SQLite's own limit differs
+ * between versions.
+ */
 const DEEPEST = 256;
 
 const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** What a payload is in an ingest table. */
+/** A payload converted to the JSON document that an ingest table stores. */
 export interface Document {
   readonly doc: string;
-  /** The same as a value; undefined for bytes. */
+  /** The parsed form of `doc`. Undefined for a binary payload. */
   readonly parsed?: unknown;
-  /** Set where `doc` is JSON by the runtime's opinion: if SQLite has another, it is a text like any other. */
+  /**
+   * The original payload text, set if JavaScript parsed it as JSON. If SQLite rejects that JSON,
+   * this text is stored as a plain text document.
+   */
   readonly text?: string;
 }
 
 /**
- * What a payload is in an ingest table. An object keeps its text as it came; whatever
- * else is a member of one. Every payload becomes a document.
+ * Converts any payload to a JSON document. A JSON object keeps its original text. Other payloads
+ * are wrapped in an object, under `payload` or, if they are binary, `payload_b64`.
  */
 export function documentOf(payload: Uint8Array): Document {
   let text: string;
@@ -40,7 +46,7 @@ export function textDocument(text: string): string {
   return JSON.stringify({ payload: text });
 }
 
-/** Undefined for what is no JSON. */
+/** Parses JSON. Returns undefined if the text is invalid or nested too deeply. */
 function parse(text: string): unknown {
   if (!isShallow(text)) return undefined;
   try {
@@ -50,7 +56,10 @@ function parse(text: string): unknown {
   }
 }
 
-/** Whether brackets outside of strings nest no deeper than `DEEPEST`; decided before anybody parses. */
+/**
+ * Returns true if brackets outside strings nest no deeper than `DEEPEST`. It is checked before the
+ * text is parsed.
+ */
 function isShallow(text: string): boolean {
   if (text.length <= DEEPEST) return true;
   let depth = 0;

@@ -1,4 +1,6 @@
-/** What is known of the numbers of one column in one bucket, in a form that can be added up. */
+/**
+ * The aggregates of one numeric column in one time bucket. Two sets of aggregates can be merged.
+ */
 import type { Rollup } from "../../config/ingest_table.ts";
 
 export interface Figures {
@@ -14,17 +16,26 @@ export interface Figures {
 
 const FIELDS = ["count", "sum", "min", "max", "first", "first_at", "last", "last_at"] as const;
 
-/** The column of a rollup table that holds the start of a row's bucket, in epoch ms. */
+/**
+ * The name of the rollup table column that holds the start of a row's time bucket, in Unix
+ * milliseconds.
+ */
 export const BUCKET = "_bucket";
 
-/** The columns of a rollup table for these value columns, in the order of `figureCells`. */
+/**
+ * Returns the aggregate columns that a rollup table has for these value columns, in the same order
+ * as `figureCells`.
+ */
 export function figureColumns(values: readonly string[]): { name: string; whole: boolean }[] {
   return values.flatMap((value) =>
     FIELDS.map((field) => ({ name: `${value}_${field}`, whole: /count|_at/.test(field) }))
   );
 }
 
-/** Undefined stands for a column without a number in the bucket. */
+/**
+ * Flattens aggregates into the cells of a rollup row. An undefined entry means that the column had
+ * no numbers in the bucket.
+ */
 export function figureCells(all: readonly (Figures | undefined)[]): (number | null)[] {
   return all.flatMap((figures) => FIELDS.map((field, i) => figures?.[field] ?? (i ? null : 0)));
 }
@@ -42,7 +53,10 @@ export function figuresOf(n: number, at: number): Figures {
   return { count: 1, sum: n, min: n, max: n, first: n, first_at: at, last: n, last_at: at };
 }
 
-/** Adds figures of rows that were stored later, which decides between rows of one moment. Changes `into`. */
+/**
+ * Merges `later` into `into`, which it modifies. `later` must come from rows that were stored
+ * later, because storage order decides `first` and `last` when timestamps are equal.
+ */
 export function merged(into: Figures | undefined, later: Figures | undefined): Figures | undefined {
   if (into === undefined || later === undefined) return into ?? later;
   into.count += later.count;
@@ -60,7 +74,10 @@ export function merged(into: Figures | undefined, later: Figures | undefined): F
   return into;
 }
 
-/** Stored with a rollup: figures of one definition must not be added to those of another. */
+/**
+ * Returns a rollup's definition as text. It is stored with the rollup, so that aggregates from
+ * different definitions are never merged.
+ */
 export function definitionOf(table: string, { every, timeZone, time, by, values }: Rollup): string {
   return JSON.stringify({ of: table, every, time_zone: timeZone, time, by, values });
 }

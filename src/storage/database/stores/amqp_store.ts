@@ -11,7 +11,7 @@ import { type AmqpMessagesAnswer, unpackMessages } from "../amqp_messages.ts";
 import type { ReadPool } from "../read_pool.ts";
 import type { WriteQueue } from "../write_queue.ts";
 
-/** The AMQP tables of a database provider as the listener knows them. */
+/** Implements `AmqpStore` for a database provider. */
 export class DatabaseAmqp implements AmqpStore {
   constructor(private readonly writes: WriteQueue, private readonly reads: ReadPool) {}
 

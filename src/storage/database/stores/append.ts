@@ -15,14 +15,14 @@ import { MatchingReads } from "./matching_reads.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { clientOfReader, GROUP_START } from "../../readers.ts";
 
-/** Offsets one removal takes in one transaction. */
+/** The maximum number of records that `removeMany` deletes in one transaction. */
 const OFFSETS_PER_REMOVAL = 500;
 
 /** An append channel, a dead-letter channel or the broadcast log in a database. */
 export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   readonly kind = "append";
 
-  /** Every stored position, so that the lowest is known without a read. */
+  /** A cache of all stored positions, so that finding the lowest needs no database read. */
   readonly positions = new Map<string, Offset>();
 
   readonly #matching = new MatchingReads((reads) => this.#readTogether(reads));
@@ -33,7 +33,8 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
 
   async readFrom(offset: Offset, max: number, maxBytes: number): Promise<RecordPage | BelowFloor> {
     const { state } = this;
-    // Refused from what is committed: a consumer at the end costs no read.
+    // Answer from the cached counters if possible, so that a caught-up consumer causes no database
+    // read.
     if (offset < state.floor) return { belowFloor: true, floor: state.floor };
     if (offset >= state.next) return { belowFloor: false, floor: state.floor, records: [] };
     const { floor, records } = await this.deps.reads.read<WindowAnswer>({
@@ -96,7 +97,10 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     return { removed, freed };
   }
 
-  /** A channel under its bound reads nothing; an age is one read of the oldest. */
+  /**
+   * Returns true if retention has records to remove. The size check needs no database read, and the
+   * age check reads only the first record.
+   */
   async #hasSomethingToTrim(
     before: Nanoseconds,
     maxBytes: number | undefined,

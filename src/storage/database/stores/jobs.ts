@@ -8,7 +8,9 @@ import type { JobsAnswer } from "../messages.ts";
 import { Packer } from "../packing.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 
-/** The stored half of a queue in a database; who holds a job is for `QueueLeases`. */
+/**
+ * The stored jobs of a queue in a database. `QueueLeases` tracks which jobs are being delivered.
+ */
 export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
   readonly ages = new JobAges((from, end) =>
     this.deps.reads.read({ op: "jobSummary", store: this.state.index, from, end })

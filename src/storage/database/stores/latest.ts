@@ -10,7 +10,7 @@ import { ValueWalk } from "./value_walk.ts";
 
 const LITERAL_AFTER_WILDCARD = /\+\/(?![+#])/;
 
-/** Values one removal takes in one transaction. */
+/** The maximum number of values that `removeMany` deletes in one transaction. */
 const VALUES_PER_REMOVAL = 500;
 
 /** A latest channel, or the retained store, in a database. */
@@ -75,7 +75,10 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     return this.#remove({ valuesBefore: 0n, deletionsBefore: 0n, expiredAt: now });
   }
 
-  /** Looks on a read worker, and writes only what is to go, if it is still the value seen. */
+  /**
+   * Finds the values to remove on a read worker, and then deletes those that have not been replaced
+   * since.
+   */
   async #remove(due: RemovalCutoffs): Promise<Removed> {
     const { reads } = this.deps;
     const walk = new ValueWalk(reads, this.state.index, EVERY_TOPIC, due);

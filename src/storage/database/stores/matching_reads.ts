@@ -2,21 +2,22 @@ import { setImmediate } from "node:timers";
 import type { BelowFloor, Selection } from "../../contract.ts";
 import type { Wanted } from "../../index/selector.ts";
 
-/** Reads of one request. */
+/** The maximum number of reads in one request to a worker. */
 const MOST_TOGETHER = 128;
 
 type MatchingPage = Selection | BelowFloor;
 type Asked = PromiseWithResolvers<MatchingPage> & { readonly wanted: Wanted };
 
 /**
- * Reads by filters of one channel. Those that come while a request is under way share the next one: a fleet
- * that returns asks for a record or two each, and the way to a worker costs more than finding them.
+ * Batches the filtered reads of one channel. Reads that arrive during a request share the next
+ * request. When many devices reconnect, each reads only a record or two, and the round trip to a
+ * worker costs more than the search.
  */
 export class MatchingReads {
   readonly #waiting: Asked[] = [];
   #running = false;
 
-  /** @param ask answers the first of the reads, and as many more as little work finds */
+  /** @param ask runs the first read, and as many of the following reads as fit its work limit */
   constructor(
     private readonly ask: (reads: readonly Wanted[]) => Promise<readonly MatchingPage[]>,
   ) {}
@@ -36,7 +37,10 @@ export class MatchingReads {
     this.#running = false;
   }
 
-  /** What is left goes on in halves: long reads spread over the workers, and a failure finds its own read. */
+  /**
+   * Runs a batch of reads. The unanswered reads are split in half and sent again. This spreads slow
+   * reads over the workers and isolates a read that fails.
+   */
   async #together(group: Asked[]): Promise<void> {
     try {
       for (const found of await this.ask(group.map(({ wanted }) => wanted))) {

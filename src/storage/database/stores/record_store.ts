@@ -6,14 +6,17 @@ import type { StateHolder } from "../publish_group.ts";
 import type { ReadPool } from "../read_pool.ts";
 import type { WriteQueue } from "../write_queue.ts";
 
-/** What every store of a database provider works with. */
+/** The dependencies that all stores of a database provider share. */
 export interface StoreDependencies {
   readonly place: string;
   readonly writes: WriteQueue;
   readonly reads: ReadPool;
 }
 
-/** What the three kinds of store have in common: counters, and the holds. */
+/**
+ * The base class of the append, latest and queue stores. It provides the counters and the held QoS
+ * 2 publishes.
+ */
 export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
   constructor(protected readonly deps: StoreDependencies, readonly state: ChannelState) {}
 
@@ -54,8 +57,8 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
   }
 
   /**
-   * Records of a worker's answer, in memory of their own.
-   * @throws StorageFailure naming the file when what is stored is no record
+   * Deserializes the records in a worker's reply.
+   * @throws StorageFailure if a stored record is damaged
    */
   protected unpack(pack: RecordPack): StoredRecord[] {
     try {

@@ -14,9 +14,12 @@ import type { DatabaseAppend } from "./append.ts";
 import type { LoadedSessions } from "../messages.ts";
 import type { WriteQueue } from "../write_queue.ts";
 
-/** The sessions kept in a database. */
+/** Implements `SessionStore` for a database provider. */
 export class DatabaseSessions implements SessionStore {
-  /** @param broadcastLog where the sessions' log cursors are; undefined when it is kept elsewhere */
+  /**
+   * @param broadcastLog the store that caches the sessions' cursors, or undefined if this provider
+   *   does not hold the broadcast log
+   */
   constructor(
     private readonly writes: WriteQueue,
     private readonly clock: Clock,

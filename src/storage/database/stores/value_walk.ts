@@ -2,22 +2,28 @@ import type { TopicRange } from "../../index/topic_ranges.ts";
 import type { RangesAnswer, Sought, ValueScanStep } from "../messages.ts";
 import type { ReadPool } from "../read_pool.ts";
 
-/** Values of a range that a pass looks at. Most walks end with their first, and never ask the writer. */
+/**
+ * The number of values that the first step and each later step examine. Most scans finish in the
+ * first step, without a request to the writer.
+ */
 const FIRST_ROWS = 256;
 const LATER_ROWS = 1024;
 
 /**
- * Where a walk over the values of a latest store stands. The writer knows which ranges can be left out,
- * and read workers read the others. After a read that failed, the walk stands where it stood.
+ * Tracks the progress of a scan over a latest store. The writer finds the topic ranges that can be
+ * skipped, and read workers read the other ranges. A failed read does not advance the scan.
  */
 export class ValueWalk {
-  /** To be read next. */
+  /** The topic ranges to read next. */
   #ranges: readonly TopicRange[];
-  /** What comes after them, of which the writer was not asked yet. */
+  /** The remaining topics after `#ranges`, which the writer has not narrowed down yet. */
   #rest: TopicRange | undefined;
   #rows = FIRST_ROWS;
 
-  /** @param sought undefined where nearly every value of the ranges is wanted */
+  /**
+   * @param sought describes the wanted values, or is undefined if nearly all values in the ranges
+   *   are wanted
+   */
   constructor(
     private readonly reads: ReadPool,
     private readonly store: number,
@@ -27,7 +33,7 @@ export class ValueWalk {
     this.#ranges = ranges;
   }
 
-  /** The answer of the next pass; undefined at the end. */
+  /** Runs the next step of the scan and returns its result. Returns undefined at the end. */
   async step<Answer extends { readonly left: readonly TopicRange[] }>(
     read: (step: ValueScanStep) => Promise<Answer>,
   ): Promise<Answer | undefined> {
