@@ -133,11 +133,11 @@ function answerLine(
 }
 
 function tabLines({ user, grants, rates }: AclExplanation): string {
-  const figures = [
+  const limits = [
     rates.messagesPerSecond ?? "no bound",
     rates.bytesPerSecond ?? "no bound",
   ];
-  const row = (...cells: readonly string[]) => [user, ...cells, ...figures].map(cell).join("\t");
+  const row = (...cells: readonly string[]) => [user, ...cells, ...limits].map(cell).join("\t");
   const rows = grants.length === 0
     ? [row("-", "-", "-", "-")]
     : grants.map((grant) => row(grant.role, grant.kind, grant.subject, verbsOf(grant).join(",")));
@@ -157,13 +157,13 @@ function verbsOf({ verbs, denies }: GrantRow): readonly string[] {
 }
 
 function jsonLines({ user, grants, rates }: AclExplanation): string {
-  const figures = {
+  const limits = {
     publish_rate: rates.messagesPerSecond ?? null,
     publish_bytes: rates.bytesPerSecond ?? null,
   };
   const rows = grants.length === 0
-    ? [{ user, role: null, kind: null, subject: null, verbs: [], denies: [], ...figures }]
-    : grants.map((grant) => ({ user, ...grant, ...figures }));
+    ? [{ user, role: null, kind: null, subject: null, verbs: [], denies: [], ...limits }]
+    : grants.map((grant) => ({ user, ...grant, ...limits }));
   return rows.map((row) => `${visibleJson(row)}\n`).join("");
 }
 

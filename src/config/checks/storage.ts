@@ -88,13 +88,13 @@ function checkBound(
   const header = settings.at("broker.limits.max_header_bytes");
   if (bound === undefined || message === undefined || header === undefined) return;
   const reserve = Number(message.value) + Number(header.value);
-  const figures = `${message.path} (${message.text}) and ${header.path} (${header.text})`;
+  const limits = `${message.path} (${message.text}) and ${header.path} (${header.text})`;
   const larger = Number(message.value) >= Number(header.value) ? message.path : header.path;
   const sqlite = provider.text("type") === "sqlite";
   const least = 2 * reserve + (sqlite ? emptyDatabaseBytes : 0);
   if (Number(bound.value) < least || (sqlite && Number(bound.value) === least)) {
     const says = `leaves no room beside the reserve: ${sqlite ? "more than" : "at least"} ` +
-      `${writeSize(least)} is needed, twice ${figures} together` +
+      `${writeSize(least)} is needed, twice ${limits} together` +
       (sqlite ? ` plus an empty database of ${writeSize(emptyDatabaseBytes)}` : "") +
       `; raise it, or lower ${larger}`;
     findings.add(bound.place, bound.path, says, bound.text);
