@@ -96,19 +96,12 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
     private readonly arrival: NewConnection,
   ) {
     const { broker } = context;
-    const { clock, timers, limits } = broker.context;
+    const { clock, timers } = broker.context;
     this.#broker = broker;
     this.listener = context.listener;
     this.address = arrival.address;
     this.keepAlive = new KeepAlive(clock, timers, link, () => this.end(SILENT));
-    this.output = new OutputQueue(
-      link,
-      broker.context.counters,
-      clock,
-      timers,
-      limits,
-      this,
-    );
+    this.output = new OutputQueue(link, broker.context, this);
     this.#answers = new OrderedAnswers((kind, packetId, refusal) => {
       this.pacing.answered();
       this.#requests?.answer(kind, packetId, refusal);

@@ -17,6 +17,14 @@ interface WriteLimits {
   readonly slowestReader: number | undefined;
 }
 
+/** The dependencies of an output queue. All connections share one object, which saves memory. */
+interface OutputContext {
+  readonly counters: { bytesSent: number; packetsSent: number };
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly limits: WriteLimits;
+}
+
 /** The part of an MQTT connection that its output queue uses. */
 export interface OutputOwner {
   /** The number of deliveries acknowledged so far. It shows that a slow client is still reading. */
@@ -44,13 +52,9 @@ export class OutputQueue implements WriteEvents {
   #answers = 0;
   #timer: Timer | undefined;
 
-  /** The bytes and packets that are written are added to `tally`. */
   constructor(
     link: ByteLink,
-    private readonly tally: { bytesSent: number; packetsSent: number },
-    private readonly clock: Clock,
-    private readonly timers: Timers,
-    private readonly limits: WriteLimits,
+    private readonly context: OutputContext,
     private readonly sender: OutputOwner,
   ) {
     this.#socket = new SocketWriter(link, this.packets.output, this);
@@ -94,15 +98,15 @@ export class OutputQueue implements WriteEvents {
 
   beforeWrite(): void {
     this.#stalledMs = 0;
-    this.#checkedAt = this.clock.monotonic();
+    this.#checkedAt = this.context.clock.monotonic();
     this.#answers = this.sender.deliveriesAnswered;
     this.#watch();
   }
 
   afterWrite(bytes: number): void {
-    this.tally.bytesSent += bytes;
+    this.context.counters.bytesSent += bytes;
     if (this.#socket.pending > 0) return;
-    this.tally.packetsSent += this.packets.uncounted;
+    this.context.counters.packetsSent += this.packets.uncounted;
     this.packets.uncounted = 0;
     if (this.packets.length === 0) this.sender.drained();
   }
@@ -117,13 +121,13 @@ export class OutputQueue implements WriteEvents {
    * a check runs late, the broker was stalled and not the client, so the delay counts only in part.
    */
   #watch(): void {
-    const timeoutMs = this.limits.writeTimeoutMs;
+    const timeoutMs = this.context.limits.writeTimeoutMs;
     if (timeoutMs === undefined || this.#timer !== undefined) return;
     const stepMs = Math.max(1, Math.floor(timeoutMs / STALL_CHECKS));
     const check = () => {
       this.#timer = undefined;
       if (this.#socket.stopped || this.#socket.pending === 0) return;
-      const now = this.clock.monotonic();
+      const now = this.context.clock.monotonic();
       this.#stalledMs += Math.min(now - this.#checkedAt, 2 * stepMs);
       this.#checkedAt = now;
       const answers = this.sender.deliveriesAnswered;
@@ -133,9 +137,9 @@ export class OutputQueue implements WriteEvents {
       if (leftMs <= 0) {
         this.stop();
         this.sender.writeFailed(true);
-      } else this.#timer = this.timers.after(Math.min(stepMs, leftMs), check);
+      } else this.#timer = this.context.timers.after(Math.min(stepMs, leftMs), check);
     };
-    this.#timer = this.timers.after(stepMs, check);
+    this.#timer = this.context.timers.after(stepMs, check);
   }
 
   /**
@@ -143,6 +147,8 @@ export class OutputQueue implements WriteEvents {
    * flushed gets none, because other work is waiting for its last packet.
    */
   get #unseenMs(): number {
-    return this.#socket.flushing ? 0 : readingMs(this.#socket.written, this.limits.slowestReader);
+    return this.#socket.flushing
+      ? 0
+      : readingMs(this.#socket.written, this.context.limits.slowestReader);
   }
 }

@@ -33,10 +33,12 @@ function writing(slow?: { bytesPerSecond: number | undefined; answers(): number 
   const failed: boolean[] = [];
   const output = new OutputQueue(
     link,
-    { bytesSent: 0, packetsSent: 0 },
-    time,
-    time,
-    { writeTimeoutMs: TIMEOUT_MS, slowestReader: slow?.bytesPerSecond },
+    {
+      counters: { bytesSent: 0, packetsSent: 0 },
+      clock: time,
+      timers: time,
+      limits: { writeTimeoutMs: TIMEOUT_MS, slowestReader: slow?.bytesPerSecond },
+    },
     {
       get deliveriesAnswered() {
         return slow?.answers() ?? 0;
