@@ -348,3 +348,26 @@ Deno.test("B3 the ACL is asked for the AMQP login: a crossing it denies is 403, 
   await worker.openChannel(1);
   assert.deepEqual(await worker.drain("all"), ["yes"]);
 });
+
+Deno.test("D8.20 a retried PUBREL leaves one copy in a queue of another provider", async () => {
+  await using house = await AmqpHouse.open({
+    provider: "memory",
+    otherProviders: ({ database }) => `queues: {type: sqlite, file_path: ${database}}`,
+    amqp: "storage: queues",
+  });
+  using worker = await bound(house, "all", "#");
+  const session = { clientId: "w", cleanStart: false, properties: { sessionExpiry: 600 } };
+  using writer = await house.house.client(session);
+  await writer.publish({ topic: "t", payload: "once", qos: 2, packetId: 1 });
+  await writer.expectPubrec(1);
+  house.house.faults.refuse("release", "disk", 1);
+  await writer.pubrel(1);
+  await writer.expectClose(0x97);
+  using again = await house.house.client(session);
+  await again.pubrel(1);
+  await again.expectPubcomp(1);
+  assert.equal((await worker.declare("all", { durable: true })).messages, 1);
+  // The copy of the refused attempt is deleted with the next batch of acknowledgements.
+  await house.time.pass(1_000);
+  await until("one stored copy", () => house.rows("SELECT * FROM amqp_msg").length === 1);
+});

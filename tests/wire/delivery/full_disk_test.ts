@@ -1,5 +1,6 @@
 /** A full disk is no configured bound, so nothing that was promised may be dropped for it. */
 import assert from "node:assert/strict";
+import { acl } from "../../auth/support.ts";
 import {
   connecting,
   durable,
@@ -279,4 +280,25 @@ Deno.test("D8.20 a retried PUBREL writes its row to another provider once", asyn
   for (let i = 0; i < 3; i++) await refusedRelease(house);
   await releaseWithSpace(house);
   assert.equal(house.rows("SELECT * FROM readings").length, 1);
+});
+
+Deno.test("D8.21 an unstored publish reaches nobody whom the ACL denies its topic", async () => {
+  await using house = await House.open({ ...CHANNELS, provider: "memory" });
+  const channels = ["state", "events"];
+  const grants = channels.map((name) => `{channel: ${name}, allow: [read, write]}`);
+  const load = (...rules: string[]) =>
+    house.broker.access.replace(acl(`roles: {r: [${rules}]}\nanonymous: [r]`, house.configuration));
+  load(...grants);
+  using reader = await house.client({ clientId: "r" });
+  using writer = await house.client({ clientId: "w" });
+  for (const name of channels) await subscribed(reader, `${name}/#`, 0);
+  load(...grants, "{topic: +/secret, deny: [read]}");
+  await nothingMore(reader);
+  house.faults.refuse("submit", "disk");
+  for (const name of channels) {
+    for (const level of ["secret", "open"]) {
+      await published(writer, `${name}/${level}`, level, { qos: 0 });
+    }
+    await taken(reader, `${name}/open`, "open");
+  }
 });
