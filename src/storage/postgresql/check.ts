@@ -1,4 +1,7 @@
-/** Holds everything a schema says against everything else it says, as of one moment. Reads only. */
+/**
+ * Checks that the tables of a schema are consistent with each other. The check reads one snapshot
+ * and writes nothing.
+ */
 import { IN_BROADCAST_LOG } from "../in_flight.ts";
 import { quoted } from "../../config/ingest_names.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
@@ -27,7 +30,10 @@ const none = (rows: string) => `NOT EXISTS (SELECT FROM ${rows})`;
 const noExchange = (column: string) =>
   `NOT ${column} ^@ 'amq.' AND ${none(`amqp_exchange WHERE name = ${column}`)}`;
 
-/** The rows `t` of a table that meet a condition, or that `wrong` finds fault with among those. */
+/**
+ * One consistency check. It reports each row of `table` (alias `t`) that meets `condition`. If
+ * `wrong` is given, it reports only the rows for which `wrong` also returns true.
+ */
 type FaultQuery = readonly [
   table: string,
   kind: string,
@@ -147,7 +153,11 @@ const FAULTS: readonly FaultQuery[] = [
   ],
 ];
 
-/** A broker may be running on the schema, and a replica does as well. @throws StorageFailure */
+/**
+ * Checks a schema and reports the problems found. It works on a replica too, and while a broker
+ * uses the schema.
+ * @throws StorageFailure
+ */
 export async function checkPostgresql(target: Target, report: CheckReport): Promise<CheckedCounts> {
   let connection;
   try {
@@ -271,7 +281,10 @@ async function checkChannel(
   return entries;
 }
 
-/** Segments that are missing at the end of a channel are no fault. */
+/**
+ * Checks that the segment index contains these records. The newest segments of a channel may not be
+ * stored yet, which is not an error.
+ */
 async function checkSegments(
   runner: Runner,
   channel: string,

@@ -1,24 +1,30 @@
-/** Becoming the owner of a schema. */
+/** Takes ownership of a schema, so that only one broker writes to it. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { holdersOf, Lock, THIS_SCHEMA } from "./schema.ts";
 import { rowsOf, type Runner } from "./statement.ts";
 
 export const LOOK_EVERY_MS = 100;
 
-/** A migration gives no sign of life. Its lease outlasts it, and its lock ends with its connection. */
+/**
+ * The lease of a migration. A migration sends no heartbeats, so its lease must never expire. Its
+ * lock is released when its connection closes.
+ */
 export const ENDLESS_LEASE_MS = 2 ** 31 - 1;
 
 export const TRY_LOCK = `pg_try_advisory_lock(${Lock.Owner}, ${THIS_SCHEMA}::int)`;
 
 export interface LockWaitOptions {
   readonly signal?: AbortSignal;
-  /** The server was away. The owner has lost its lock through no fault, and may come back for it. */
+  /**
+   * True if the server was unreachable. The owner lost its lock in that outage, so it gets one
+   * lease period to take the lock again.
+   */
   readonly afterOutage?: boolean;
-  /** Called at every sign of life of the owner; what it throws ends the wait. */
+  /** Called on every heartbeat of the current owner. Throw to stop waiting for the lock. */
   alive(holder: string): void;
 }
 
-/** For those who do not wait for an owner that lives. */
+/** Options that fail instead of waiting when the current owner is alive. */
 export const AT_ONCE: LockWaitOptions = {
   alive(holder) {
     throw new Error(
@@ -28,8 +34,8 @@ export const AT_ONCE: LockWaitOptions = {
 };
 
 /**
- * Takes the owner's lock when it is free, or when its holder has given no sign of life for a lease. The
- * lease is timed here, so no two clocks are ever compared.
+ * Takes the owner lock when it is free, or when its holder has sent no heartbeat for one lease
+ * period. The period is measured in this process, so the clocks of two machines are never compared.
  */
 export async function takeLock(
   session: Runner,
@@ -51,7 +57,8 @@ export async function takeLock(
     if (pid === null) {
       if (!holdBack && (await rowsOf(session, `SELECT ${TRY_LOCK}`))[0][0]) return;
     } else if (lapsed) {
-      // As an UPDATE it fails where nobody can write, and the owner is then not to blame.
+      // Terminates the owner's session. This is an UPDATE so that it fails if the database accepts
+      // no writes. In that case the owner could not have sent a heartbeat.
       await rowsOf(
         session,
         `UPDATE saguin_lease SET beat = beat WHERE beat = $1
@@ -64,8 +71,8 @@ export async function takeLock(
 }
 
 /**
- * Takes the next owner number, after which no earlier owner can write. It is at least the server's time in
- * milliseconds, so that a restored backup gives out no number twice.
+ * Takes the next owner number, after which no earlier owner can write. The number is at least the
+ * server's time in milliseconds, so it is not reused after a backup is restored.
  */
 export async function takeNumber(
   session: Runner,
@@ -73,7 +80,7 @@ export async function takeNumber(
   leaseMs: number,
 ): Promise<number> {
   const [, [[owner]]] = await session.run([
-    // A writer that stopped within a transaction holds the row.
+    // A writer that hung inside a transaction still locks the owner row, so terminate it first.
     [`SELECT pg_terminate_backend(pid) ${holdersOf(Lock.Writer)}`],
     [`UPDATE saguin_owner SET mark = 0,
       owner = greatest(owner + 1, (extract(epoch FROM now()) * 1000)::bigint) RETURNING owner`],

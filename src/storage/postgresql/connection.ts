@@ -1,4 +1,4 @@
-/** The one file that knows the client library. */
+/** Connections to a PostgreSQL server. This is the only file that uses the client library. */
 import postgres from "postgres";
 import { type PostgresqlUrl, type ServerAddress, serverText } from "../../config/postgresql_url.ts";
 import { errorText, type Log } from "../../platform/log.ts";
@@ -9,7 +9,7 @@ export const OLDEST_SERVER = 14;
 const CONNECT_SECONDS = 3;
 const READ_ONLY = "25006";
 
-/** Where a provider's tables are. */
+/** The servers, credentials and schema of a provider's tables. */
 export interface Target {
   readonly url: PostgresqlUrl;
   readonly passwordFile: string | undefined;
@@ -19,23 +19,29 @@ export interface Target {
 
 export interface ConnectionOptions {
   readonly settings?: Readonly<Record<string, string | number>>;
-  /** A server that is silent for so long counts as gone. */
+  /** The connection is closed if the server does not answer within this many milliseconds. */
   silenceMs?: number;
-  /** False where the texts of statements are without number. */
+  /**
+   * Whether to prepare statements. Set it to false if there is no limit to the number of different
+   * SQL texts.
+   */
   readonly prepare?: boolean;
 }
 
-/** The connection is of no more use, and what it was sent may or may not have happened. */
+/** The connection is unusable. The statements sent on it may or may not have been executed. */
 export class ConnectionLost extends Error {}
 
-/** No server takes writes. `lasting`: one said no for a reason that waiting does not mend. */
+/**
+ * No server accepts writes. `lasting` is true if a retry will not help, for example after a wrong
+ * password.
+ */
 export class NoPrimary extends Error {
   constructor(message: string, readonly lasting: boolean) {
     super(message);
   }
 }
 
-/** The SQLSTATE of what the server refused; undefined for any other error. */
+/** Returns the SQLSTATE of a server error, or undefined for any other error. */
 export function sqlState(error: unknown): string | undefined {
   return error instanceof postgres.PostgresError ? error.code : undefined;
 }
@@ -44,13 +50,16 @@ export function placeOf({ url, schema }: Target): string {
   return `postgresql://${url.servers.map(serverText).join(",")}/${url.database} (schema ${schema})`;
 }
 
-/** One session of one server. It never connects again, since locks and settings end with a session. */
+/**
+ * One session on one server. It never reconnects, because locks and settings are lost when a
+ * session ends.
+ */
 export class PostgresqlConnection implements Runner {
   readonly #pool: postgres.Sql;
   readonly #abort = new AbortController();
   #session!: postgres.ReservedSql;
   #lost: ConnectionLost | undefined;
-  /** Counts the server's warnings. */
+  /** The number of warnings that the server has sent on this connection. */
   warnings = 0;
 
   private constructor(
@@ -117,8 +126,8 @@ export class PostgresqlConnection implements Runner {
   }
 
   /**
-   * Outside BEGIN the statements are one transaction.
-   * @throws ConnectionLost, or the server's refusal, after which nothing of the transaction is kept
+   * Runs the statements in one round trip. Without an explicit BEGIN they form one transaction.
+   * @throws ConnectionLost, or the server's error, after which nothing of the transaction is stored
    */
   async run(statements: readonly Statement[]): Promise<Rows[]> {
     if (this.#lost !== undefined) throw this.#lost;
@@ -141,7 +150,7 @@ export class PostgresqlConnection implements Runner {
     }
   }
 
-  /** Says goodbye where the server listens, so that its log does not speak of a broken connection. */
+  /** Closes the connection gracefully, so that the server does not log a broken connection. */
   end(): Promise<void> {
     if (this.#lost === undefined) this.#session.release();
     this.#lost ??= new ConnectionLost("the connection was closed");
@@ -150,15 +159,16 @@ export class PostgresqlConnection implements Runner {
 
   close(why = "the connection was closed"): Promise<void> {
     this.#lost ??= new ConnectionLost(`${serverText(this.server)}: ${why}`);
-    // The library does not know a socket whose handshake is still under way.
+    // The library cannot close a socket that is still in its handshake, so abort that socket too.
     return this.#pool.end({ timeout: 0 }).finally(() => this.#abort.abort());
   }
 }
 
 /**
- * Connects to the first server that takes writes, or with `anyRole` to the first that answers.
- * @param suspect is asked last
- * @throws NoPrimary with what stands against each
+ * Connects to the first server that accepts writes. With `anyRole`, a read-only server is accepted
+ * too.
+ * @param suspect a server to try last
+ * @throws NoPrimary with the reason why each server cannot be used
  */
 export async function findServer(
   target: Target,
@@ -195,7 +205,8 @@ export async function findServer(
       return connection;
     } catch (error) {
       await connection?.close();
-      // Classes 28, 3D and 42: the login, the name of the database, a permission.
+      // SQLSTATE classes 28, 3D and 42 mean a failed login, an unknown database and a missing
+      // permission.
       lasting ||= error instanceof NoPrimary
         ? error.lasting
         : /^(28|3D|42)/.test(sqlState(error) ?? "");
@@ -209,7 +220,10 @@ export async function findServer(
   throw new NoPrimary(`no server can be used: ${faults.join("; ")}`, lasting);
 }
 
-/** Read for each connection, so that a changed password needs no restart. */
+/**
+ * Returns the password. The file is read for each connection, so a changed password needs no
+ * restart.
+ */
 function passwordOf({ url, passwordFile }: Target): string {
   if (passwordFile === undefined) return url.password ?? "";
   return Deno.readTextFileSync(passwordFile).replace(/\r?\n$/, "");

@@ -14,7 +14,7 @@ const ADVICE = new Map([
   ["42P01", "the user may have lost USAGE on the schema"],
 ]);
 
-/** An error as the one line that an operator reads. */
+/** Converts an error to a `Failure` with a one-line message for the operator. */
 export function failureOf(error: unknown, place: string): Failure {
   if (error instanceof DiskFull) return { kind: "full", text: error.message, diskFull: true };
   if (error instanceof StorageFailure) return { kind: error.kind, text: error.message };
@@ -35,7 +35,10 @@ export function storageFailure(error: unknown, place: string): StorageFailure {
   return new StorageFailure(kind, text, { cause: error });
 }
 
-/** Whether one row may be to blame: bad data, a constraint, a key that is too long, somebody's trigger. */
+/**
+ * Returns true if a single row may have caused the error: invalid data, a constraint, a key that is
+ * too long, or a user's trigger.
+ */
 export function isFaultOfRow(error: unknown): boolean {
   const code = sqlState(error) ?? "";
   return code === Raised.Refused || /^(21|22|23|54|P0)/.test(code);

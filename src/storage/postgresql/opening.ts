@@ -6,7 +6,10 @@ import { COUNTERS_SQL } from "./writes/writer.ts";
 
 const GIVEN = `${unnest(1, ["text", "text"])} WITH ORDINALITY AS given (name, kind, place)`;
 
-/** Reads or creates the row of each store. Its cost does not grow with what the stores keep. */
+/**
+ * Reads or creates each store's row in the `channels` table. The cost does not depend on how many
+ * messages are stored.
+ */
 export async function openStores(
   transactions: PostgresqlTransactions,
   specs: readonly StoreSpec[],

@@ -15,13 +15,13 @@ import { rowsOf, type Runner } from "./statement.ts";
 
 const LONGEST_PAUSE_MS = 500;
 
-/** Creating the tables takes longer than a short lease. */
+/** The response timeout at startup. Creating the tables can take longer than a short lease. */
 const SILENCE_AT_START_MS = 10_000;
 
 export interface OwnershipOptions extends Target {
   readonly name: string;
   readonly leaseMs: number;
-  /** How long work waits for a server. */
+  /** How long a read or write waits for a server to become available, in milliseconds. */
   readonly waitMs: number;
   readonly revision: string;
   readonly clock: Clock;
@@ -29,8 +29,9 @@ export interface OwnershipOptions extends Target {
 }
 
 /**
- * The session that holds the owner's lock and renews its lease. It alone looks for the primary: the other
- * connections of the provider go where it is, and end when it does.
+ * The database session that holds the owner lock and renews the lease. Only this class searches for
+ * the primary server. The provider's other connections use the same server and are closed when this
+ * session is lost.
  *
  * ```
  * claim --> held --connection lost--> seeking --another number, or an earlier mark--> ended
@@ -40,9 +41,11 @@ export interface OwnershipOptions extends Target {
 export class Ownership {
   /** The number of the last transaction that is known to have committed. */
   mark = 0;
-  /** Why nothing may be written any more. */
+  /**
+   * The reason why this broker may no longer write. It is undefined while the broker is the owner.
+   */
   ended: Error | undefined;
-  /** Hears that the provider is no longer this broker's. */
+  /** Called when this broker loses ownership of the provider. */
   onLost: (why: Error) => void = () => {};
   #outage: { readonly since: number; why: string } | undefined;
   #renewedAt = performance.now();
@@ -59,7 +62,11 @@ export class Ownership {
     this.#keeping = this.#keep();
   }
 
-  /** @param checks statements that fail where the server is not fit; they run before any wait */
+  /**
+   * Connects, creates the tables if they are missing, and takes ownership of the schema.
+   * @param checks statements that fail if the server is unsuitable; they run before waiting for the
+   *   lock
+   */
   static async claim(
     options: OwnershipOptions,
     waiting: LockWaitOptions,
@@ -85,7 +92,7 @@ export class Ownership {
     }
   }
 
-  /** The lease has run out, so another broker may be the owner by now. */
+  /** True if the lease has expired, so that another broker may be the owner by now. */
   get lapsed(): boolean {
     return this.ended !== undefined || performance.now() - this.#renewedAt > this.options.leaseMs;
   }
@@ -95,8 +102,9 @@ export class Ownership {
   }
 
   /**
-   * Another connection to the primary. Waits for one until `waitMs` after `since`, or after the outage
-   * began if that was earlier; with `Infinity`, for as long as the provider is this broker's.
+   * Opens another connection to the primary server. It retries until `waitMs` after `since`, or
+   * after the start of the outage if that is earlier. If `since` is `Infinity`, it retries for as
+   * long as this broker owns the provider.
    */
   async connect(options: ConnectionOptions, since: number): Promise<PostgresqlConnection> {
     for (;; await sleep(LOOK_EVERY_MS)) {
@@ -131,7 +139,11 @@ export class Ownership {
     return connection;
   }
 
-  /** The stored mark. @throws Error, and ends, where the database is not as this broker left it */
+  /**
+   * Checks that this broker is still the owner and that no commit was lost. Returns the stored
+   * transaction number (the mark).
+   * @throws Error if the check fails, which also ends the ownership
+   */
   async verify(session: Runner): Promise<number> {
     const known = this.mark;
     const [[owner, mark, holder]] = await rowsOf(
@@ -156,7 +168,10 @@ export class Ownership {
     return this.ended;
   }
 
-  /** Closes every connection. The lock goes with the last one, and a standby takes it at once. */
+  /**
+   * Closes every connection. Closing the last one releases the lock, so a standby broker can take
+   * over at once.
+   */
   async release(): Promise<void> {
     this.ended ??= new Error("is closed");
     this.#stop.abort();
@@ -199,7 +214,7 @@ export class Ownership {
   async #renew(): Promise<void> {
     const asked = performance.now();
     const [, { count }] = await this.session.run([
-      // A sign of life is worth nothing after a crash, so it waits for no disk.
+      // A heartbeat does not need to survive a crash, so its commit does not wait for the disk.
       ["SELECT set_config('synchronous_commit', 'off', true)"],
       ["UPDATE saguin_lease SET beat = beat + 1 WHERE owner = $1", this.owner],
     ]);
@@ -215,7 +230,7 @@ export class Ownership {
     );
     try {
       await this.verify(session);
-      // The server may not have noticed that the last session is gone.
+      // The server may not have noticed yet that our previous session is dead, so terminate it.
       const [, [[locked, pid]]] = await session.run([
         [`SELECT pg_terminate_backend(pid, 500) ${holdersOf(Lock.Owner)} AND pid = $1`, this.pid],
         [`SELECT ${TRY_LOCK}, pg_backend_pid()`],
@@ -233,7 +248,8 @@ export class Ownership {
 function sessionOptions({ leaseMs }: OwnershipOptions): ConnectionOptions {
   return {
     silenceMs: leaseMs,
-    // The server ends the session of a machine that is gone, even where no standby does.
+    // With the idle timeout, the server ends the session of a dead machine even if there is no
+    // standby broker to do that.
     settings: {
       synchronous_commit: "local",
       statement_timeout: 0,

@@ -32,7 +32,10 @@ import { HAS_STANDBY, PostgresqlTransactions } from "./transactions.ts";
 import { countUsage, USED } from "./usage.ts";
 import { PostgresqlWriter } from "./writes/writer.ts";
 
-/** A transaction costs a round trip and mostly a flush, so groups are larger than in a file. */
+/**
+ * Limits of one group commit. They are higher than for SQLite, because a transaction costs a round
+ * trip and usually a disk flush.
+ */
 const GROUP_SIZES = { entries: 1024, writes: 64 };
 
 const BUSY_ENTRIES = 32;
@@ -40,8 +43,9 @@ const MEASURE_EVERY_MS = 10_000;
 const RETRY_MS = 500;
 
 /**
- * Every statement goes by a key. A queue is empty when it is analysed and long a minute later, so plans
- * that follow the statistics would read whole tables.
+ * Planner settings that force index lookups, since every statement selects by key. A queue can be
+ * empty when it is analysed and long a minute later, so plans based on statistics would scan whole
+ * tables.
  */
 const BY_INDEX = {
   plan_cache_mode: "force_generic_plan",
@@ -54,12 +58,15 @@ const BY_INDEX = {
 
 export interface PostgresqlProviderOptions
   extends OwnershipOptions, Omit<PostgresqlProviderConfiguration, "type" | "place"> {
-  /** What publishes leave of `maxBytes`: one largest record. */
+  /**
+   * The part of `maxBytes` that publishes may not use. It is the size of one record of maximum
+   * size.
+   */
   readonly reserveBytes: number;
   readonly timers: Timers;
   readonly amqp?: boolean;
   readonly ingest?: readonly IngestTable[];
-  /** The provider is no longer this broker's, which stops. */
+  /** Called when this broker loses ownership of the provider. The broker then stops. */
   readonly onFatal: (failure: StorageFailure) => void;
 }
 
@@ -67,7 +74,10 @@ interface OpenPostgresql extends OpenDatabase {
   readonly writer: PostgresqlWriter;
 }
 
-/** A provider kept in one schema of a PostgreSQL database. It has no threads: the server does the work. */
+/**
+ * A storage provider that keeps its data in one schema of a PostgreSQL database. It needs no worker
+ * threads, because the server does the work.
+ */
 export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   readonly kind = "postgresql";
   readonly #place: string;
@@ -76,9 +86,14 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   #ownership: Ownership | undefined;
   #bytesOnDisk = 0;
   #measuring: Timer | undefined;
-  /** The running transaction has had no answer for `waitMs`. */
+  /**
+   * True while the running transaction has waited longer than `waitMs` for the server's response.
+   */
   #stalled = false;
-  /** Tells the last group of its commit; it runs before the next answer at the latest. */
+  /**
+   * The deferred callback that reports the commit of the last group. It runs before the next result
+   * is reported, at the latest.
+   */
   #telling: (() => void) | undefined;
   #stopping = false;
   #givenUp: Error | undefined;
@@ -210,7 +225,10 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     return { ...makeStores({ place, writes, reads }, states, found, ingest, options), writer };
   }
 
-  /** Under load the next group leaves first, so that the server works while this one is acknowledged. */
+  /**
+   * Runs a commit callback. Under load the callback is deferred until the next group is sent, so
+   * the server works while this group is acknowledged.
+   */
   #afterSending(tell: () => void): void {
     if (this.opened().writes.waiting.entries < BUSY_ENTRIES) return tell();
     this.#telling = tell;
@@ -223,7 +241,10 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     tell?.();
   }
 
-  /** While one transaction stays without an answer, what waits behind it is refused. */
+  /**
+   * Connects the write queue to the writer. While a transaction is stalled, the writes queued
+   * behind it are refused.
+   */
   #writeLink(writer: PostgresqlWriter, transactions: PostgresqlTransactions): Link<WriteRequest> {
     const { timers, waitMs } = this.options;
     const stall = () => {
@@ -270,7 +291,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
 
   #measureAfter(delayMs: number): void {
     this.#measuring = this.options.timers.after(delayMs, async () => {
-      // The pool counts a read that fails, and the last figure stands.
+      // If the read fails, the pool counts the error and the previous size stays in use.
       const [size] = await Promise.allSettled([
         this.opened().reads.read<number>({ op: "bytesOnDisk" }),
       ]);
@@ -302,7 +323,10 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     }
   }
 
-  /** @throws StorageFailure when the stop has given up on writes */
+  /**
+   * Closes the provider.
+   * @throws StorageFailure if pending writes were abandoned because the database did not answer
+   */
   async close(): Promise<void> {
     await this.abandon();
     if (this.#givenUp !== undefined) throw storageFailure(this.#givenUp, this.#place);

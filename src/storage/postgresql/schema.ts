@@ -1,42 +1,56 @@
-/** The tables of a provider. Their names and columns are those of a SQLite file. */
+/**
+ * Defines the tables of a PostgreSQL provider. Table and column names follow those of the SQLite
+ * provider.
+ */
 import type { Nanoseconds } from "../../platform/clock.ts";
 import { rowsOf, type Runner, type Statement } from "./statement.ts";
 
 export const SCHEMA_VERSION = 1;
 
-/** The first keys of advisory locks; the second is the number of the schema. */
+/** The first key of each advisory lock. The second key is the OID of the schema. */
 export const Lock = { Creation: 0x73616700, Owner: 0x73616701, Writer: 0x73616702 } as const;
 
-/** Keys compare as bytes: ranges of topics rely on it, and no upgrade of the system reorders an index. */
+/**
+ * The type of a text key. Keys compare bytewise, because topic ranges rely on that order and a
+ * system upgrade cannot change it.
+ */
 const KEY = 'text COLLATE "C" NOT NULL';
 
-/** `size` is what a row counts against its channel's bounds, so that a removal parses no headers. */
+/**
+ * The columns of a message. `size` is the number of bytes that count against the channel's limits.
+ * It is stored so that a removal need not parse the headers.
+ */
 const MESSAGE = `topic ${KEY}, message_id text NOT NULL, timestamp bigint NOT NULL, headers text,
   props text, payload bytea NOT NULL, retain smallint NOT NULL, bridge text, client text COLLATE "C",
   qos smallint NOT NULL, size integer NOT NULL`;
 
 /**
- * Rows come at one end and go at the other. By default a fifth of the table would be dead before a vacuum,
- * and the vacuum would stop every publish while it cuts off pages that are needed again at once.
+ * Vacuum settings for tables whose rows are appended at one end and deleted at the other. With the
+ * defaults, a fifth of the table would be dead before a vacuum starts. The vacuum would also block
+ * all publishes while it truncates pages that are needed again at once.
  */
 export const FLOWING = `autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_threshold = 1000,
   autovacuum_vacuum_cost_limit = 2000, vacuum_truncate = false, toast.vacuum_truncate = false`;
 
-/** No index has a column that changes, so with room on its page an update needs no vacuum at all. */
+/**
+ * Settings for tables whose rows are updated. No indexed column changes, so an update needs no
+ * vacuum if its page has free space.
+ */
 const REWRITTEN = `fillfactor = 70, ${FLOWING}`;
 
 type TableDefinition = readonly [columns: string, key: string, settings: string];
 
-/** What a provider keeps, and a migration moves. */
+/** The tables that hold a provider's data. A migration copies these tables. */
 export const TABLES: Readonly<Record<string, TableDefinition>> = {
-  // `entries`, and the bytes of a queue, are stored so that a takeover counts nothing.
+  // `entries` and the `bytes` of a queue are stored so that a broker that takes over need not count
+  // rows.
   channels: [
     `name ${KEY}, kind text NOT NULL, next bigint NOT NULL DEFAULT 1, floor bigint NOT NULL DEFAULT 1,
     bytes bigint NOT NULL DEFAULT 0, entries bigint NOT NULL DEFAULT 0`,
     "name",
     REWRITTEN,
   ],
-  // Topics and times are found through `saguin_segments`, so a publish writes to one index only.
+  // Lookups by topic and time use `saguin_segments`, so a publish updates only one index.
   records: [
     `channel ${KEY}, "offset" bigint, ${MESSAGE}, group_copy smallint NOT NULL, only_for text`,
     'channel, "offset"',
@@ -111,7 +125,7 @@ export const TABLES: Readonly<Record<string, TableDefinition>> = {
     "exchange, destination, rkey, args",
     FLOWING,
   ],
-  // A foreign key would cost a query for each message.
+  // `queue_id` has no foreign key, because that would cost a query for each message.
   amqp_msg: [
     `queue_id bigint, seq bigint, exchange text NOT NULL, rkey text NOT NULL, props bytea NOT NULL,
     body bytea NOT NULL, priority smallint NOT NULL, ttl_ms bigint, enqueued_at bigint NOT NULL,
@@ -123,22 +137,25 @@ export const TABLES: Readonly<Record<string, TableDefinition>> = {
 
 export const TABLE_OF_KIND = { append: "records", latest: "latest_values", queue: "queue_items" };
 
-/** What stays with the schema. */
+/** The tables that describe the schema itself, such as its version and its owner. */
 const HOUSEKEEPING: Readonly<Record<string, TableDefinition>> = {
   meta: [
     "created_by text NOT NULL, created_at bigint NOT NULL, version integer",
     "version",
     FLOWING,
   ],
-  // One row: who may write, and the number of its last transaction.
+  // One row with the number of the owner, which alone may write, and the number of its last
+  // transaction.
   saguin_owner: ["owner bigint, mark bigint NOT NULL", "owner", REWRITTEN],
-  // One row, apart from the last so that a slow transaction does not hold up the sign of life.
+  // One row for the lease. It is separate from `saguin_owner` so that a slow transaction does not
+  // block the heartbeat.
   saguin_lease: [
     "owner bigint, beat bigint NOT NULL, lease_ms integer NOT NULL, holder text NOT NULL",
     "owner",
     REWRITTEN,
   ],
-  // The columns that the broker has added to ingest tables. Rows up to the id `unfilled` lack their value.
+  // The columns that the broker has added to ingest tables. In rows with an id up to `unfilled`,
+  // the column is not filled yet.
   saguin_columns: [
     `of_table ${KEY}, name ${KEY}, definition text NOT NULL, unfilled bigint NOT NULL`,
     "of_table, name",
@@ -149,14 +166,15 @@ const HOUSEKEEPING: Readonly<Record<string, TableDefinition>> = {
     "name",
     REWRITTEN,
   ],
-  // A row for each session, so that somebody's open DELETE does not hold up the broker.
+  // Bytes used by each table. Each database session has its own row, so that a user's uncommitted
+  // DELETE does not block the broker.
   saguin_usage: [`name ${KEY}, session integer, bytes bigint NOT NULL`, "name, session", REWRITTEN],
 };
 
 const REST = [
-  // For the question whether a shared group has another member.
+  // Used to check whether a shared group has another member.
   "CREATE INDEX saguin_group_members ON saguin_subscriptions (filter) WHERE filter ^@ '$share/'",
-  // A seek by time walks this, and not the rows with their kilobytes of hashes.
+  // A seek by time scans this index instead of the rows, which hold kilobytes of hashes.
   "CREATE INDEX saguin_segments_in_order ON saguin_segments (channel, segment, newest)",
   // Hashes do not compress.
   "ALTER TABLE saguin_segments ALTER levels SET STORAGE EXTERNAL",
@@ -166,7 +184,10 @@ const REST = [
   "INSERT INTO saguin_lease VALUES (0, 0, 0, '')",
 ];
 
-/** Whether the tables are there. @throws Error for those of a newer broker */
+/**
+ * Returns true if the broker's tables exist.
+ * @throws Error if a newer broker created them
+ */
 export async function hasTables(runner: Runner): Promise<boolean> {
   const [[there]] = await rowsOf(runner, "SELECT to_regclass('saguin_owner') IS NOT NULL");
   if (!there) return false;
@@ -178,7 +199,10 @@ export async function hasTables(runner: Runner): Promise<boolean> {
   );
 }
 
-/** Creates the schema and its tables where they are missing, all or none. Two brokers may try at once. */
+/**
+ * Creates the schema and its tables in one transaction if they are missing. Two brokers may call
+ * this at the same time.
+ */
 export async function ensureTables(
   runner: Runner,
   schema: string,
@@ -188,7 +212,8 @@ export async function ensureTables(
   if (await hasTables(runner)) return;
   await rowsOf(runner, `SELECT pg_advisory_lock(${Lock.Creation}, 0)`);
   if (!await hasTables(runner)) {
-    // IF NOT EXISTS would ask for the right to create schemas, which the owner of one need not have.
+    // CREATE SCHEMA IF NOT EXISTS requires permission to create schemas, which the owner of an
+    // existing schema may not have.
     const [usable] = await rowsOf(
       runner,
       "SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = $1",
@@ -209,7 +234,10 @@ export async function ensureTables(
   await rowsOf(runner, `SELECT pg_advisory_unlock(${Lock.Creation}, 0)`);
 }
 
-/** The columns of a table that can be written, with their types, in its order; none where there is no such table. */
+/**
+ * Returns the writable columns of a table with their types, in table order. The result is empty if
+ * the table does not exist.
+ */
 export async function columnTypes(runner: Runner, table: string): Promise<Map<string, string>> {
   const rows = await rowsOf(
     runner,
@@ -222,7 +250,10 @@ export async function columnTypes(runner: Runner, table: string): Promise<Map<st
 
 export const THIS_SCHEMA = "quote_ident(current_schema())::regnamespace::oid";
 
-/** The sessions that hold one of the schema's locks. */
+/**
+ * Returns the FROM and WHERE clauses that select the other sessions holding this advisory lock of
+ * the schema.
+ */
 export function holdersOf(lock: number): string {
   return `FROM pg_locks WHERE locktype = 'advisory' AND granted AND classid = ${lock}
     AND objid = ${THIS_SCHEMA} AND pid <> pg_backend_pid()

@@ -1,19 +1,25 @@
-/** Statements as data, so that many travel in one round trip and can be sent again. */
+/**
+ * Represents SQL statements as plain data, so that they can be batched into one round trip and
+ * retried.
+ */
 
 export type Scalar = string | number | bigint | boolean | null | undefined | Uint8Array;
 export type Value = Scalar | readonly Scalar[];
 export type Statement = readonly [text: string, ...values: Value[]];
 
-/** Columns in the order of the SELECT. A `bigint` is a Number where that is exact, and else a BigInt. */
+/**
+ * A row's columns in the order of the SELECT. An SQL `bigint` is a Number if that is exact, and
+ * otherwise a BigInt.
+ */
 // deno-lint-ignore no-explicit-any
 export type ResultRow = any[];
 
 export interface Rows extends Array<ResultRow> {
-  /** Rows that the statement changed. */
+  /** The number of rows that the statement changed. */
   readonly count: number;
 }
 
-/** What runs statements: all those of one call in one round trip. */
+/** Executes SQL statements. All statements of one call are sent in one round trip. */
 export interface Runner {
   run(statements: readonly Statement[]): Promise<Rows[]>;
 }
@@ -22,7 +28,10 @@ export async function rowsOf(runner: Runner, ...statement: Statement): Promise<R
   return (await runner.run([statement]))[0];
 }
 
-/** The rows of a SELECT through a cursor, in the caller's transaction. */
+/**
+ * Yields the rows of a SELECT in batches of `size`. It uses a cursor, so the caller must have a
+ * transaction open.
+ */
 export async function* piecesOf(
   runner: Runner,
   size: number,
@@ -37,10 +46,13 @@ export async function* piecesOf(
   await rowsOf(runner, "CLOSE pieces");
 }
 
-/** The SQLSTATEs of the broker's own refusals. */
+/** The SQLSTATEs of the errors that the broker's own statements raise. */
 export const Raised = { Fenced: "SG001", Full: "SG002", Refused: "SG003" } as const;
 
-/** Ends the transaction with `sentence` unless `condition` holds. */
+/**
+ * Returns a statement that aborts the transaction with the error message `sentence` unless
+ * `condition` is true.
+ */
 export function demand(
   code: string,
   sentence: string,
@@ -51,7 +63,7 @@ export function demand(
   return [`SELECT CASE WHEN ${condition} THEN 0 ELSE ${raise} END`, ...values, sentence];
 }
 
-/** One array for each field of the items, as `unnest` takes them. */
+/** Returns one array for each field of the items, which is the form that SQL's `unnest` takes. */
 export function columnsOf<T>(items: readonly T[], ...fields: (keyof T)[]): Scalar[][] {
   return fields.map((field) => items.map((item) => item[field] as Scalar));
 }
@@ -60,17 +72,17 @@ export function transposed(rows: readonly (readonly Scalar[])[], width: number):
   return Array.from({ length: width }, (_, column) => rows.map((row) => row[column]));
 }
 
-/** `unnest` of parameters from `$first` on. */
+/** Returns an SQL `unnest` call over array parameters, numbered from `$first`. */
 export function unnest(first: number, types: readonly string[]): string {
-  // The library would take a parameter of a JSON type for a value to encode.
+  // JSON is sent as text, because the library would encode a parameter of a JSON type again.
   const casts = types.map((type) => type === "json" ? "text[]::json" : type);
   return `unnest(${casts.map((type, i) => `$${first + i}::${type}[]`).join(", ")})`;
 }
 
 /**
- * A condition for the rows of `table` that `test` finds, one for each element of the arrays, which it calls
- * `one` and `two`. With `= ANY` on the second column of a key, a plan that was made for an empty table
- * reads the whole channel.
+ * Returns an SQL condition that looks up one row of `table` for each element of the arrays. `test`
+ * refers to the elements as `one` and `two`. This replaces `= ANY` on the second column of a key,
+ * which scans the whole channel if the plan was made for an empty table.
  */
 export function keyed(table: string, test: string, ...arrays: string[]): string {
   const names = ["one", "two"].slice(0, arrays.length);
@@ -79,7 +91,9 @@ export function keyed(table: string, test: string, ...arrays: string[]): string 
 
 const ESCAPED = /["\\]/;
 
-/** A parameter as the server reads it. Its type is left to the statement. */
+/**
+ * Encodes a parameter in PostgreSQL's text format. The server infers the type from the statement.
+ */
 export function parameterText(value: Value): string | null {
   if (value === null || value === undefined) return null;
   if (typeof value !== "object") return String(value);

@@ -1,4 +1,7 @@
-/** Opens the socket to a server as `sslmode` says. The client library is handed a finished socket. */
+/**
+ * Opens the socket to a server according to `sslmode`. The client library gets the socket after the
+ * TLS handshake.
+ */
 import { once } from "node:events";
 import type { Socket } from "node:net";
 import { getCACertificates } from "node:tls";
@@ -15,8 +18,9 @@ class TlsDeclined extends Error {
 }
 
 /**
- * Returns what connects to `server`, or undefined where no TLS is used. As in libpq, `verify-ca` skips the
- * host name, and the weaker modes verify the chain if `sslrootcert` is given and otherwise nothing.
+ * Returns a function that connects to the server, or undefined if TLS is not used. As in libpq,
+ * `verify-ca` does not check the host name. The weaker modes verify the chain if `sslrootcert` is
+ * given, and otherwise verify nothing.
  */
 export function tlsConnector(
   { host, port }: ServerAddress,

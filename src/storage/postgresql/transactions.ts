@@ -13,7 +13,10 @@ import { Raised, type Rows, rowsOf, type Runner, type Statement } from "./statem
 
 type Acknowledge = PostgresqlProviderConfiguration["acknowledge"];
 
-/** Without a named standby the server would commit without a word. */
+/**
+ * SQL that raises an error if no synchronous standby is configured. Otherwise the server would
+ * silently commit without replication.
+ */
 export const HAS_STANDBY = `CASE WHEN current_setting('synchronous_standby_names') = '' THEN
   saguin_raise('55000', 'acknowledge is replicated, and the server has no synchronous standby; '
   || 'set synchronous_standby_names, or write acknowledge: synced') END`;
@@ -22,11 +25,12 @@ const FENCE = `UPDATE saguin_owner SET mark = CASE WHEN owner = $1 AND mark = $2
   ELSE saguin_raise('${Raised.Fenced}', 'the owner has changed') END`;
 
 /**
- * The transactions of the one connection that writes, one at a time. Each checks the owner's number and
- * leaves its own as a mark, so that it is known to have committed or not, whenever the connection dies.
+ * Runs transactions one at a time on the single writing connection. Each transaction checks the
+ * owner number and stores its own sequence number (the mark). After a lost connection, the stored
+ * mark shows whether the transaction committed.
  */
 export class PostgresqlTransactions implements Runner {
-  /** What last kept an outcome from being found out. */
+  /** The last error that occurred while checking whether a transaction committed. */
   unsettled: unknown;
   #connection: PostgresqlConnection | undefined;
   readonly #fence: string;
@@ -42,14 +46,17 @@ export class PostgresqlTransactions implements Runner {
     this.#options = { ...options, settings: { ...options.settings, synchronous_commit } };
   }
 
-  /** Reads between two transactions. Nobody else writes, so what it finds holds for the next one. */
+  /**
+   * Runs reads between two transactions. There is no other writer, so the results are still valid
+   * in the next transaction.
+   */
   run(statements: readonly Statement[]): Promise<Rows[]> {
     return this.#attempt((connection) => connection.run(statements));
   }
 
   /**
-   * A transaction in one round trip. It answers with the rows of `reads`, which end it, and which are read
-   * again where the answer was lost.
+   * Runs `writes` and then `reads` as one transaction in one round trip, and returns the rows of
+   * `reads`. If the transaction commits but the response is lost, `reads` run again.
    */
   send(writes: readonly Statement[], reads: readonly Statement[]): Promise<Rows[]> {
     return this.#attempt(async (connection) => {
@@ -58,7 +65,9 @@ export class PostgresqlTransactions implements Runner {
     });
   }
 
-  /** A transaction whose results are in hand before COMMIT is sent, which takes a second round trip. */
+  /**
+   * Runs a transaction and receives its results before sending COMMIT. This takes two round trips.
+   */
   transact(statements: readonly Statement[]): Promise<Rows[]> {
     return this.#attempt(async (connection) => {
       let results: Rows[];
@@ -73,7 +82,10 @@ export class PostgresqlTransactions implements Runner {
     });
   }
 
-  /** As `send`, for changes of the schema at a start, which may take any time. */
+  /**
+   * Works like `send`, but without a statement timeout. It is for schema changes at startup, which
+   * can take a long time.
+   */
   async atLength(writes: readonly Statement[], reads: readonly Statement[]): Promise<Rows[]> {
     if (writes.length === 0) return this.run(reads);
     const { silenceMs } = this.#options;
@@ -91,7 +103,10 @@ export class PostgresqlTransactions implements Runner {
     return [this.#fence, owner, mark, mark + 1];
   }
 
-  /** Tries again for as long as work may wait. What it throws has left nothing, unless ownership ended. */
+  /**
+   * Runs `work`, and retries after a lost connection until `waitMs` has passed. If it throws,
+   * nothing was stored, unless the cause is that ownership ended.
+   */
   async #attempt<T>(work: (connection: PostgresqlConnection) => Promise<T>): Promise<T> {
     const { ownership } = this;
     for (const since = performance.now();; await sleep(LOOK_EVERY_MS)) {
@@ -126,7 +141,10 @@ export class PostgresqlTransactions implements Runner {
     }
   }
 
-  /** A commit whose wait for the standby was cancelled is reported as a success, with a warning. */
+  /**
+   * Runs statements that commit, and checks that the commit was replicated if that is required. If
+   * the wait for the standby is cancelled, the server reports success with only a warning.
+   */
   async #durably(
     connection: PostgresqlConnection,
     statements: readonly Statement[],
@@ -139,15 +157,16 @@ export class PostgresqlTransactions implements Runner {
   }
 
   /**
-   * Finds out whether the transaction of `mark` has committed, however long that takes: a refusal would be
-   * as much a guess as an acknowledgement.
+   * Finds out whether transaction number `mark` committed. It retries without a time limit, because
+   * until then the write can be neither acknowledged nor refused.
    */
   async #settle(mark: number, reads: readonly Statement[]): Promise<Rows[] | undefined> {
     const { ownership } = this;
     for (;; await sleep(5 * LOOK_EVERY_MS)) {
       try {
         if (await this.#connect(Infinity) < mark) return undefined;
-        // It may be visible and not yet on a standby. A later commit takes it along.
+        // The commit may be visible but not replicated yet. Another synchronous commit ensures that
+        // it is.
         const results = await this.#durably(this.#connection!, [[
           this.#fence,
           ownership.owner,
@@ -163,7 +182,11 @@ export class PostgresqlTransactions implements Runner {
     }
   }
 
-  /** Ends the last writing session, in which a COMMIT may still be on its way. @return the stored mark */
+  /**
+   * Opens a new writing connection and terminates the previous session, in which a COMMIT may still
+   * be running.
+   * @return the number of the last committed transaction
+   */
   async #connect(since: number): Promise<number> {
     const { ownership } = this;
     await this.#connection?.end();

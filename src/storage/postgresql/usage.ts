@@ -1,11 +1,14 @@
 /**
- * What counts against `max_bytes`. The files of a table do not shrink when rows go, so the rows are counted,
- * by triggers that are there only while the provider has a bound.
+ * Measures the storage that counts against `max_bytes`. Table files do not shrink when rows are
+ * deleted, so triggers add up the row sizes instead. The triggers exist only while the provider has
+ * a limit.
  */
 import { columnTypes, TABLES, THIS_SCHEMA } from "./schema.ts";
 import { demand, Raised, rowsOf, type Runner, type Statement } from "./statement.ts";
 
-/** About what a row takes beside its texts: its header, its numbers and its entry in an index. */
+/**
+ * The approximate overhead of a row in bytes: its header, its numeric columns and its index entry.
+ */
 const ROW_BYTES = 96;
 
 export const USED = "SELECT coalesce(sum(bytes), 0)::bigint FROM saguin_usage";
@@ -24,7 +27,10 @@ const EVENTS = {
   TRUNCATE: "",
 };
 
-/** Statements after which the broker's tables and these ingest tables are counted, or none is. */
+/**
+ * Returns the statements that install usage triggers on the broker's tables and the given ingest
+ * tables. If `bounded` is false, they remove all usage triggers.
+ */
 export async function countUsage(
   runner: Runner,
   bounded: boolean,

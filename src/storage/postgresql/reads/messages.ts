@@ -1,4 +1,4 @@
-/** SELECTs whose rows are `MessageRow`s. */
+/** Builds the SELECT statements that return `MessageRow`s. */
 import {
   FLAGS_SQL,
   messageColumns,
@@ -13,8 +13,8 @@ export const MESSAGE = messageColumns(FLAGS_SQL);
 export const RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for");
 
 /**
- * Up to `$2` rows in the order of `key`, until their payloads pass `$3` bytes, and always
- * one. The last column says whether the condition holds for a row after this one.
+ * Returns a SELECT for up to `$2` rows ordered by `key`, with at most `$3` bytes of payload. The
+ * first row is included whatever its size. The last column is true if another matching row follows.
  */
 export function page(table: string, columns: string, condition: string, key = '"offset"'): string {
   return `SELECT "offset", ${columns}, more FROM (
@@ -25,7 +25,7 @@ export function page(table: string, columns: string, condition: string, key = '"
     ) AS page WHERE place = 1 OR bytes <= $3::float8 ORDER BY ${key}`;
 }
 
-/** The last row of a page that ended before its rows did. */
+/** Returns the last row of a page if more rows follow it, and otherwise undefined. */
 export function cutAt(rows: ResultRow[]): ResultRow | undefined {
   return rows.at(-1)?.at(-1) ? rows.at(-1) : undefined;
 }

@@ -6,13 +6,18 @@ import {
 import type { Ownership } from "../ownership.ts";
 import type { Rows, Runner, Statement } from "../statement.ts";
 
-/** A connection for one read at a time. It is made when it is needed, and a read that lost it runs again. */
+/**
+ * A connection that runs one read at a time. It connects on demand, and retries a read if the
+ * connection is lost.
+ */
 export class PostgresqlReader implements Runner {
   #connection: PostgresqlConnection | undefined;
 
   constructor(private readonly ownership: Ownership, private readonly options: ConnectionOptions) {}
 
-  /** Ends a transaction. One whose connection is lost has ended with it. */
+  /**
+   * Rolls back the open transaction. If the connection is lost, the transaction has already ended.
+   */
   async rollBack(): Promise<void> {
     await this.#connection?.run([["ROLLBACK"]]).catch(() => this.#connection!.close());
   }

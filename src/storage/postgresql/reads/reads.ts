@@ -34,7 +34,8 @@ const JOB = `${MESSAGE}, attempts, first_delivered, last_delivered`;
 const POSITIONS = 'SELECT reader, "offset", expiry, last_seen, beyond, channel FROM positions';
 
 const SQL = {
-  // It is read after the records: a floor only rises, so no removal in between goes unnoticed.
+  // Reads a channel's floor (its lowest retained offset). It runs after the records are read. The
+  // floor only rises, so a concurrent removal is always detected.
   floor: "SELECT floor FROM channels WHERE name = $1",
   window: page("records", RECORD, STRETCH),
   chosen: page(
@@ -75,8 +76,9 @@ const SQL = {
 };
 
 /**
- * Every read of a provider. Logs and queues are read up to the `next` that the broker knows: what lies
- * beyond it may be visible without being as safe as `acknowledge` promises.
+ * Executes all reads of a PostgreSQL provider. Logs and queues are read only up to the `next`
+ * offset that the broker knows. Later rows may be visible before they are as durable as the
+ * `acknowledge` setting promises.
  */
 export class PostgresqlReads {
   constructor(
@@ -150,7 +152,7 @@ export class PostgresqlReads {
         return dueValues(runner, channel, read);
       }
       case "valueRanges":
-        // The server steps over what is not sought.
+        // The range needs no splitting, because the server skips the rows that do not match.
         return { ranges: [read.range], rest: undefined };
       case "topics": {
         const examined: string[] = (await select(SQL.topics, read.after, read.max)).flat();
@@ -190,7 +192,10 @@ export class PostgresqlReads {
     }
   }
 
-  /** Answers the first of the reads, in one round trip. */
+  /**
+   * Executes as many of `reads` as the work limit allows, in order. Their records are fetched in
+   * one round trip.
+   */
   async #matching(
     runner: Runner,
     log: ChannelState,

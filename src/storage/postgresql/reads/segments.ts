@@ -10,9 +10,12 @@ import { rowsOf, type Runner, type Statement } from "../statement.ts";
 import type { PostgresqlTransactions } from "../transactions.ts";
 
 const CACHED_BYTES = 16 * 1024 * 1024;
-/** Segments that one round trip brings, and that one transaction stores of a channel. */
+/** The most segments that one query fetches, and that one transaction stores for a channel. */
 const AT_ONCE = 32;
-/** What one read may do on the event loop, in searches of a segment for a filter. */
+/**
+ * The work limit of one read, so that it does not block the event loop. One unit is a search of one
+ * segment for one filter.
+ */
 export const WORK_A_READ = 1024;
 
 const STRETCH = 'FROM records WHERE channel = $1 AND "offset" >= $2 AND "offset" < $3';
@@ -22,21 +25,30 @@ interface Growing {
   newest: bigint;
 }
 
-/** The index of the append channels by topic and by time, in the same segments as a file has. */
+/**
+ * The topic and time index of the append channels. It uses the same segment format as the SQLite
+ * provider.
+ */
 export class PostgresqlSegments {
-  /** By number and store, in the order in which they were read. */
+  /**
+   * Cached segments, keyed by segment number and store. The one that was read first is evicted
+   * first.
+   */
   readonly #cache = new Map<string, { readonly segment: Segment; readonly bytes: number }>();
   #cachedBytes = 0;
-  /** By store, the last segments that began in this run: their topics need no read. */
+  /**
+   * For each store, the newest segments that were started since the broker started. They can be
+   * stored without reading their topics from the database.
+   */
   readonly #growing = new Map<number, Growing[]>();
 
-  /** @param unsealed by store, the first segment that is not stored */
+  /** @param unsealed for each store, the number of the first segment that is not stored yet */
   constructor(
     private readonly states: readonly ChannelState[],
     private readonly unsealed: number[],
   ) {}
 
-  /** These records have committed, from offset `first` on. */
+  /** Adds committed records to the index. `first` is the offset of the first record. */
   add(store: number, first: Offset, rows: readonly Pick<RowFields, "topic" | "timestamp">[]): void {
     if (!isSegmented(this.states[store])) return;
     const growing = this.#growing.get(store) ?? [];
@@ -54,7 +66,10 @@ export class PostgresqlSegments {
     this.#growing.set(store, growing);
   }
 
-  /** The times of a log's records are changing. */
+  /**
+   * Discards a store's unfinished segments, because the timestamps of its records are being
+   * changed.
+   */
   restamp(store: number): void {
     this.#growing.delete(store);
   }
@@ -67,7 +82,10 @@ export class PostgresqlSegments {
     return { segment, newest: await fill(runner, this.states[store].channel, segment, end) };
   }
 
-  /** Statements that store complete segments. They ride in the next transaction, and cost no commit. */
+  /**
+   * Returns the statements that store completed segments. They are added to the next transaction,
+   * so they need no commit of their own.
+   */
   async seal(
     runner: Runner,
     stores: readonly number[],
@@ -96,7 +114,7 @@ export class PostgresqlSegments {
     };
   }
 
-  /** Stores what a migration has left without segments. */
+  /** Builds and stores the segments that are missing after a migration. */
   async catchUp(transactions: PostgresqlTransactions): Promise<void> {
     for (;;) {
       const { statements, committed } = await this.seal(transactions, [...this.states.keys()]);
@@ -106,7 +124,10 @@ export class PostgresqlSegments {
     }
   }
 
-  /** Offsets whose topics may match, and where the search goes on. */
+  /**
+   * Returns the offsets whose topics may match the filters, and the offset at which to continue the
+   * search.
+   */
   async candidates(
     runner: Runner,
     log: ChannelState,
@@ -131,7 +152,10 @@ export class PostgresqlSegments {
     return { offsets, next: from, work };
   }
 
-  /** Looks into the first segment from `from` on that may have a record at or after `time`. */
+  /**
+   * Searches for the first record with a timestamp at or after `time`, starting at offset `from`.
+   * One call searches only the first segment that may hold such a record.
+   */
   async firstAtOrAfter(
     runner: Runner,
     { channel, index, next }: ChannelState,
@@ -195,12 +219,18 @@ export class PostgresqlSegments {
   }
 }
 
-/** The broadcast log is read by offsets alone. */
+/**
+ * Returns true if a store has a segment index. The broadcast log needs none, because it is read
+ * only by offset.
+ */
 function isSegmented({ kind, channel }: ChannelState): boolean {
   return kind === "append" && channel !== BROADCAST_LOG;
 }
 
-/** Adds the records below `end` that a segment lacks. @return the newest time among them */
+/**
+ * Reads the records below `end` that are missing from a segment, and adds them.
+ * @return the newest timestamp of those records
+ */
 async function fill(
   runner: Runner,
   channel: string,
@@ -215,7 +245,7 @@ async function fill(
     segment.end,
     end,
   );
-  // Another read may have added some of them meanwhile.
+  // A concurrent read may have added some of these records already.
   for (let i = 0; i < offsets?.length; i++) {
     if (offsets[i] >= segment.end) segment.add(offsets[i], topics[i]);
   }

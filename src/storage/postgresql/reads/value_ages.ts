@@ -4,18 +4,22 @@ import type { Unpacker } from "../../database/packing.ts";
 import { type RemovalCutoffs, ValueSummary } from "../../index/value_summary.ts";
 import { rowsOf, type Runner } from "../statement.ts";
 
-/** When the Message Expiry Interval of a row runs out. A quote inside a JSON text has a backslash before it. */
+/**
+ * SQL for the time at which a row's Message Expiry Interval ends. The pattern cannot match inside a
+ * JSON string, because quotes are escaped there.
+ */
 export const EXPIRY =
   `timestamp + 1000000000 * substring(props FROM '[{,]"messageExpiry":([0-9]+)')::bigint`;
 
 /**
- * The oldest times of each latest store, so that a sweep with nothing to do reads nothing. An index of the
- * times would make every new value leave work for the vacuum.
+ * Caches the oldest timestamps of each latest store, so that a retention sweep with nothing to
+ * delete needs no query. An index on the timestamps would instead create vacuum work for every new
+ * value.
  */
 export class ValueAges {
   readonly #summaries = new Map<number, { readonly summary: ValueSummary; whole: boolean }>();
 
-  /** These values have committed. */
+  /** Updates the cached timestamps with values that were just committed. */
   add(store: number, rows: readonly Pick<Unpacker, "timestamp" | "payload" | "props">[]): void {
     const known = this.#summaries.get(store);
     if (known === undefined) return;
@@ -40,7 +44,7 @@ export class ValueAges {
   ): Promise<boolean> {
     const known = this.#summaries.get(index);
     if (known?.whole && !known.summary.mayBeDue(due)) return false;
-    // It is in place before the read, to hear of what commits meanwhile.
+    // Register the summary before the query, so that it includes values committed in the meantime.
     const fresh = { summary: new ValueSummary(), whole: false };
     this.#summaries.set(index, fresh);
     const rows = await rowsOf(

@@ -1,4 +1,4 @@
-/** Passes over ranges of the values of a latest store. */
+/** Scans topic ranges of a latest store. */
 import { matches } from "../../../topics/filter.ts";
 import type { DueAnswer, Read, ValuesAnswer, ValueScanStep } from "../../database/messages.ts";
 import { TOPIC_COLUMN } from "../../database/packing.ts";
@@ -9,10 +9,16 @@ import { EXPIRY } from "./value_ages.ts";
 
 const SCAN_BYTES = 1024 * 1024;
 
-/** Past so many wildcards a LIKE pattern could cost the server more than the rows that it saves. */
+/**
+ * The most wildcards for which a filter becomes a LIKE pattern. With more, the pattern could cost
+ * the server more than it saves.
+ */
 const MOST_WILDCARDS = 8;
 
-/** `$first` is where the range begins, and the next parameter its end, or NULL. */
+/**
+ * Returns an SQL condition for a topic range. Parameter `$first` is the start of the range. The
+ * next parameter is its end, or NULL for no end.
+ */
 function inRange(first: number): string {
   const past =
     "(SELECT topic || chr(1) FROM latest_values WHERE channel = $1 ORDER BY topic DESC LIMIT 1)";

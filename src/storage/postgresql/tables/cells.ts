@@ -1,6 +1,6 @@
 /**
- * What the columns of an ingest table hold. The broker works them out: a generated column would rewrite the
- * table under a lock when it is added, and a payload could make it fail.
+ * Computes the column values of an ingest table in the broker. Generated columns are not used,
+ * because adding one rewrites the table under a lock, and a payload could make its expression fail.
  */
 import {
   type Column,
@@ -13,7 +13,10 @@ import type { Cell } from "../../ingest.ts";
 import { utf8Length } from "../../record.ts";
 import { columnValue, foundAt } from "../../tables/column_values.ts";
 
-/** An INTEGER column keeps a fraction, and every digit. */
+/**
+ * The SQL type of each column type. INTEGER is `numeric`, so that it keeps fractions and very large
+ * numbers exactly.
+ */
 export const SQL_TYPES: Readonly<Record<ColumnType, string>> = {
   TEXT: "text",
   REAL: "float8",
@@ -21,19 +24,31 @@ export const SQL_TYPES: Readonly<Record<ColumnType, string>> = {
   TIMESTAMP: "bigint",
 };
 
-/** An index refuses an entry of some 2,700 bytes. A longer text than this stays in the document alone. */
+/**
+ * The longest text stored in an indexed column, in bytes. PostgreSQL refuses index entries above
+ * about 2,700 bytes. A longer text is stored only in the JSON document.
+ */
 export const LONGEST_INDEXED = 512;
 
-/** PostgreSQL has no text with a NUL in it. */
+/**
+ * Returns a value that PostgreSQL can store. NUL characters are replaced, and a text that is too
+ * long for its index becomes NULL.
+ */
 export function storable<T>(cell: T, indexed = false): T | string | null {
   if (typeof cell !== "string") return cell;
   return indexed && utf8Length(cell) > LONGEST_INDEXED ? null : cell.replaceAll("\0", "\ufffd");
 }
 
-/** What the texts of a rollup's group may have together, beside its numbers and its bucket. */
+/**
+ * The limit on the total bytes of text in a rollup's group key. It leaves space in the index entry
+ * for the numbers and the time bucket.
+ */
 const LONGEST_GROUP = 2_304;
 
-/** The cells of the columns `by` as a rollup's index takes them. Texts that find no room are NULL. */
+/**
+ * Returns the values of the `by` columns in a form that fits a rollup's index. Texts that do not
+ * fit become NULL.
+ */
 export function storableGroup<T>(
   by: readonly string[],
   group: readonly T[],
@@ -48,7 +63,7 @@ export function storableGroup<T>(
   });
 }
 
-/** Makes the cells of a row, in the order of `columns`. */
+/** Returns a function that computes a row's column values, in the order of `columns`. */
 export function cellMaker(
   table: IngestTable,
   columns: readonly Column[] = columnsOf(table),
@@ -69,7 +84,7 @@ export function cellMaker(
   };
 }
 
-/** A document whose numbers are as they were written. */
+/** Parses a JSON document and keeps each number as its source text, so that no digits are lost. */
 function withDigits(doc: string): unknown {
   return JSON.parse(
     doc,

@@ -13,15 +13,21 @@ import type { Plan } from "../writes/plan.ts";
 import { cellMaker, LONGEST_INDEXED, SQL_TYPES } from "./cells.ts";
 import { changesOf, createIndex, indexName, storedIndexes } from "./schema.ts";
 
-/** A table with more rows gets its new columns filled and its indexes built while the broker serves. */
+/**
+ * Up to this many rows, a table's new columns and indexes are completed at startup. For a larger
+ * table this is done in the background.
+ */
 const ROWS_AT_START = 10_000;
 const ROWS_A_PIECE = 500;
 const BYTES_A_PIECE = 2 * 1024 * 1024;
 const REPORT_EVERY_MS = 500;
 
-/** What one ingest table lacks of its configuration, and the work that makes up for it. */
+/**
+ * Fills the new columns and builds the missing indexes of one ingest table, so that it matches its
+ * configuration.
+ */
 export class TableMaintenance {
-  /** Columns that are still empty in the rows up to `#upTo`. */
+  /** The columns that are not filled yet in rows with an id up to `#upTo`. */
   unfilled: readonly string[] = [];
   /** The indexes that are in use. */
   indexes: TableIndex[] = [];
@@ -73,7 +79,10 @@ export class TableMaintenance {
     );
   }
 
-  /** Fills the new columns of some rows, the newest first. The plan answers an `IndexProgress`. */
+  /**
+   * Plans an update that fills the new columns in one batch of rows, newest first. The plan's
+   * result is an `IndexProgress`.
+   */
   async fill(runner: Runner): Promise<Plan> {
     const { table, unfilled, lowestId, highestId } = this;
     const columns = columnsOf(table).filter(({ name }) => unfilled.includes(name));
@@ -116,7 +125,10 @@ export class TableMaintenance {
     };
   }
 
-  /** Has the server build the missing index on `builder` beside the publishes, and says how far it is. */
+  /**
+   * Builds the missing index on the `builder` connection without blocking publishes, and returns
+   * the progress. Call it again until the index is done.
+   */
   async build(builder: Runner, onlooker: Runner): Promise<IndexProgress> {
     const index = this.missingIndex!;
     const about = { table: this.table.name, index: index.name };

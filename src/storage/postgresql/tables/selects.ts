@@ -1,14 +1,22 @@
-/** Queries and scans as SELECTs. The server chooses the indexes. */
+/**
+ * Builds the SELECT statements for queries and scans of ingest tables. The server chooses the
+ * indexes.
+ */
 import { quoted } from "../../../config/ingest_names.ts";
 import { beginsWith, type TableIndex } from "../../../config/ingest_table.ts";
 import { type IngestQuery, type IngestScan, LONGEST_CELL } from "../../ingest.ts";
 import type { Statement } from "../statement.ts";
 import { PostgresqlWhere } from "./where.ts";
 
-/** Documents of one answer: what a query may cost the heap. */
+/**
+ * The limit on the total size of the documents in one query result. It limits the query's memory
+ * use.
+ */
 const MOST_BYTES = 4 * 1024 * 1024;
 
-/** The newest rows, and as the last column whether another follows. */
+/**
+ * Returns a SELECT for the newest matching rows. The last column is true if another row follows.
+ */
 export function querySelect(
   table: string,
   { topic, from, to, before, conditions, limit }: IngestQuery,
@@ -69,7 +77,7 @@ export function scanSelect(
   const sorted = (test: string) =>
     `SELECT DISTINCT ON (${own}) ${rows} AND (${test}) ORDER BY ${own}, ${newest}`;
   if (index === undefined) return [sorted("true"), ...where.values];
-  // The server does not leap from group to group in an index by itself.
+  // PostgreSQL does not skip from group to group in an index, so a recursive query does that.
   const wanted = new PostgresqlWhere(where.values).matching(
     newestBy.includes("_topic") ? scan.filter : undefined,
   );

@@ -21,10 +21,13 @@ import type { TableMaintenance } from "./maintenance.ts";
 
 const ROWS_A_PIECE = 2_000;
 
-/** Connections that answer questions. They are made when they are first needed, and serve no client. */
+/**
+ * The number of connections for ingest queries. They are opened on demand and are not used for
+ * message delivery.
+ */
 const CONNECTIONS = 4;
 
-/** The ingest tables of a PostgreSQL provider as the broker knows them. */
+/** The broker's interface to the ingest tables of a PostgreSQL provider. */
 export class PostgresqlIngest implements IngestStore, Runner {
   readonly tables: readonly IngestTable[];
   readonly #idle: PostgresqlReader[];
@@ -145,7 +148,10 @@ export class PostgresqlIngest implements IngestStore, Runner {
     return reader.run(statements).catch(this.#fail).finally(() => this.#giveBack(reader));
   }
 
-  /** An answer or a rollup from half of the rows would be wrong. */
+  /**
+   * Throws if one of the columns is still being filled. A query or rollup over partly filled rows
+   * would give a wrong result.
+   */
   #demandFilled({ table, unfilled }: TableMaintenance, columns: readonly unknown[]): void {
     const column = unfilled.find((name) => columns.includes(name));
     if (column === undefined) return;

@@ -3,14 +3,17 @@ import type { IngestCondition } from "../../ingest.ts";
 import type { Scalar } from "../statement.ts";
 import { storable } from "./cells.ts";
 
-/** What stands after WHERE, with its parameters. */
+/** Builds a WHERE clause and collects its parameters. */
 export class PostgresqlWhere {
   readonly #tests: string[] = [];
 
-  /** @param values shared by all the conditions of one statement */
+  /** @param values the parameter list, which all clauses of one statement share */
   constructor(readonly values: Scalar[] = []) {}
 
-  /** A parameter takes the type of its column, unless a `bigint` could not hold it. */
+  /**
+   * Adds a parameter and returns its placeholder. A number that a `bigint` might not hold is cast
+   * to `numeric`. Other values take the type of their column.
+   */
   bind(value: Scalar): string {
     const odd = typeof value === "number"
       ? !Number.isSafeInteger(value)
@@ -23,7 +26,7 @@ export class PostgresqlWhere {
     return this;
   }
 
-  /** Without a value there is no condition. */
+  /** Adds a comparison with a column. Does nothing if `value` is undefined. */
   compare(column: string, is: IngestCondition["is"], value: Scalar): this {
     return value === undefined ? this : this.add(`${quoted(column)} ${is} ${this.bind(value)}`);
   }
@@ -40,7 +43,7 @@ export class PostgresqlWhere {
     return this.add(`(${tests.join(" OR ") || "false"})`);
   }
 
-  /** `_topic` matches a topic filter. */
+  /** Adds the condition that `_topic` matches an MQTT topic filter. */
   matching(filter: string | undefined): this {
     if (filter === undefined) return this;
     const pattern = filter.replace(/[\\^$.|?*()[\]{}]/g, "\\$&").replaceAll("+", "[^/]*")

@@ -16,9 +16,12 @@ import { PostgresqlWhere } from "./where.ts";
 
 const TRIM_ROWS = 1000;
 
-/** Every write to the ingest tables and their rollups. */
+/** Builds the statements for all writes to ingest tables and their rollups. */
 export class TableWrites {
-  /** The highest id of each table before the first row of each era of the clock. */
+  /**
+   * For each clock epoch (the time between two clock steps), the highest row id of each table
+   * before that epoch began.
+   */
   readonly #beforeEpoch = new Map<bigint, number[]>();
   readonly #inserts: readonly ((rows: PackedRow[]) => Statement)[];
 
@@ -37,7 +40,7 @@ export class TableWrites {
     );
   }
 
-  /** Undefined for a write that is about something else. */
+  /** Plans a write to an ingest table. Returns undefined for any other kind of write. */
   async plan(write: Write): Promise<Plan | undefined> {
     switch (write.op) {
       case "trimIngested": {
@@ -77,7 +80,10 @@ export class TableWrites {
     }
   }
 
-  /** Milliseconds carry no era, so the ids of the rows tell it. */
+  /**
+   * Returns the highest row id of each table before `epoch` began. Timestamps in milliseconds do
+   * not encode their epoch, so the row id identifies it.
+   */
   async #before(epoch: bigint): Promise<number[]> {
     if (!this.#beforeEpoch.has(epoch)) {
       const ids = await this.runner.run(
@@ -156,7 +162,7 @@ function inserter(maintenance: TableMaintenance): (rows: PackedRow[]) => Stateme
       const { doc } = documentOf(payload);
       return [topic, toMilliseconds(timestamp), messageId || null, doc, ...cells(topic, doc)];
     });
-    // Without its index the search for repeats would read the whole table for each publish.
+    // Skip the duplicate check until its index exists, or every publish would scan the whole table.
     if (
       unique.length === 0 || !maintenance.indexes.some((index) => beginsWith(index.columns, unique))
     ) {

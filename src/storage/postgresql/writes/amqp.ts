@@ -1,4 +1,4 @@
-/** Every write to the AMQP tables. */
+/** Builds the statements for all writes to the AMQP tables. */
 import {
   type AmqpCopy,
   type AmqpSettlement,
@@ -30,7 +30,10 @@ const INSERT =
   } AS given (queue)
   WHERE queue = ANY(ARRAY(SELECT id FROM amqp_queue WHERE id = ANY($1)))`;
 
-/** A queue that was deleted meanwhile takes nothing, and fails nobody else's row. */
+/**
+ * Returns the statement that inserts messages into AMQP queues. Messages for a deleted queue are
+ * skipped, so they do not fail the other rows.
+ */
 export function insertCopies(copies: readonly AmqpCopy[]): Statement[] {
   if (copies.length === 0) return [];
   return [[
@@ -54,7 +57,10 @@ export function deleteCopies(queue: number, seqs: readonly number[]): Statement 
   return [`DELETE FROM amqp_msg ${SOME}`, queue, seqs];
 }
 
-/** @param hasRoom what demands room for so many bytes more */
+/**
+ * Plans one write to the AMQP tables.
+ * @param hasRoom returns statements that fail unless the given number of bytes is free
+ */
 export function planAmqp(write: AmqpWrite, hasRoom: (bytes: number) => Statement[]): Plan {
   switch (write.change) {
     case "load":
@@ -71,7 +77,8 @@ export function planAmqp(write: AmqpWrite, hasRoom: (bytes: number) => Statement
         value: ([{ count }]) => count === MESSAGES_PER_REMOVAL,
       };
     case "probe":
-      // The bytes are random, or the server would compress them to nothing. No queue has this number.
+      // The test row has random bytes, so that the server cannot compress it. No queue has the id
+      // -1.
       return plan(...hasRoom(write.bytes), [
         `INSERT INTO amqp_msg SELECT -1, 0, '', '', '', string_agg(uuid_send(gen_random_uuid()), ''), 0, NULL, 0
         FROM generate_series(0, $1::int / 16)`,
@@ -161,7 +168,8 @@ function settle({ queues, seqs, fates, copies }: AmqpSettlement): Statement[] {
 }
 
 const LOAD: Statement[] = [
-  // It leaps from queue to queue in the index, and reads no message of a queue that is there.
+  // Deletes the messages of queues that no longer exist. It skips from queue to queue in the index,
+  // so it does not read the messages of existing queues.
   [`WITH RECURSIVE used (id) AS (SELECT min(queue_id) FROM amqp_msg UNION ALL
       SELECT (SELECT min(queue_id) FROM amqp_msg WHERE queue_id > id) FROM used WHERE id IS NOT NULL)
     DELETE FROM amqp_msg WHERE queue_id = ANY(ARRAY(SELECT id FROM used EXCEPT SELECT id FROM amqp_queue))`],

@@ -1,11 +1,14 @@
 import type { Rows, Statement } from "../statement.ts";
 
-/** A write as statements that need no answer in between, so that a group of writes is one batch. */
+/**
+ * The SQL statements of one write. They need no round trip between them, so several writes can be
+ * sent as one batch.
+ */
 export interface Plan {
   readonly statements: readonly Statement[];
-  /** What the write answers, from the results of its statements. */
+  /** Computes the write's return value from the results of its statements. */
   value?(results: Rows[]): unknown;
-  /** The stores whose counters it changes. */
+  /** The indexes of the stores whose counters the write changes. */
   readonly stores?: readonly number[];
 }
 
@@ -13,12 +16,12 @@ export function plan(...statements: Statement[]): Plan {
   return { statements };
 }
 
-/** A write that answers how many rows it changed. */
+/** Returns a plan whose result is the number of rows that the statement changed. */
 export function counting(...statement: Statement): Plan {
   return { statements: [statement], value: ([{ count }]) => count };
 }
 
-/** The statement, unless there is nothing for it to do. */
+/** Returns a list with the statement, or an empty list if there are no items. */
 export function forAny(items: readonly unknown[], ...statement: Statement): Statement[] {
   return items.length === 0 ? [] : [statement];
 }

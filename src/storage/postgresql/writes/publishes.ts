@@ -1,4 +1,4 @@
-/** The rows of publish entries as statements: one for each channel, whatever the number of rows. */
+/** Converts a batch of publishes to SQL statements. One statement inserts all rows of a channel. */
 import type { ChannelState } from "../../database/channel_state.ts";
 import { FIRST_OF_ENTRY, RowKind } from "../../database/messages.ts";
 import { type Pack, type RowFields, Unpacker } from "../../database/packing.ts";
@@ -17,7 +17,7 @@ import { deleteCopies, insertCopies } from "./amqp.ts";
 import { forAny } from "./plan.ts";
 
 export interface PackedRow extends RowFields {
-  /** Its place in the pack. */
+  /** The index of this row in its batch. */
   readonly place: number;
 }
 
@@ -53,7 +53,10 @@ const VALUES =
   `topic, message_id, timestamp, headers, props, substr($2::bytea, start, length), flags & 1,
   bridge, client, flags >> 1 & 3, size`;
 
-/** `$1` is the channel; `$2` to `$14` are of `messageValues`; `$15` is a number for each row. */
+/**
+ * SQL that expands the parameter arrays to rows. `$1` is the channel, `$2` to `$14` come from
+ * `messageValues`, and `$15` has one extra number for each row.
+ */
 const GIVEN = `${
   unnest(3, [
     "int",
@@ -74,7 +77,10 @@ const GIVEN = `${
   WITH ORDINALITY AS given (start, length, topic, message_id, timestamp, flags, size, headers, props,
     bridge, client, only_for, number, place)`;
 
-/** Payloads go as one value, which the server reads faster than an array; a column of NULLs stays empty. */
+/**
+ * Returns the parameters for a list of messages. The payloads are joined into one value, which the
+ * server parses faster than an array. A column that has only NULLs is sent as a single NULL.
+ */
 function messageValues(rows: readonly PackedRow[]): Value[] {
   const payloads = new Uint8Array(rows.reduce((sum, row) => sum + row.payload.length, 0));
   let end = 0;
@@ -92,7 +98,7 @@ function messageValues(rows: readonly PackedRow[]): Value[] {
   ];
 }
 
-/** Offsets are taken under the lock of the channel's row, which orders any number of writers. */
+/** SQL that allocates offsets. It locks the channel's row, so concurrent writers are serialised. */
 const take = (more = "", condition = "") =>
   `WITH taken AS (UPDATE channels SET next = next + $16, bytes = bytes + $17 ${more}
     WHERE name = $1 ${condition} RETURNING next - $16 - 1 AS base)`;
@@ -149,7 +155,10 @@ export function appendRecords(channel: string, rows: readonly PackedRow[]): Stat
   return [APPEND, ...logValues(channel, rows)];
 }
 
-/** Appends a dead letter if its job is there, and answers its offset. */
+/**
+ * Returns a statement that appends a dead letter if its job still exists. The statement returns the
+ * new offset.
+ */
 export function appendDeadLetter(
   channel: string,
   deadLetter: PackedRow,
@@ -161,11 +170,11 @@ export function appendDeadLetter(
 
 export interface PublishPlan {
   readonly statements: Statement[];
-  /** By store, the rows that take its last offsets, in their order. */
+  /** For each store, the rows that get the newly allocated offsets, in offset order. */
   readonly takers: Map<number, readonly PackedRow[]>;
 }
 
-/** Plans every row but those of ingest tables. */
+/** Builds the statements for all rows except those for ingest tables. */
 export async function planPublishes(
   rows: readonly PackedRow[],
   states: readonly ChannelState[],
@@ -204,7 +213,10 @@ export async function planPublishes(
   return { statements, takers };
 }
 
-/** Only the last row of each topic is written. A deletion takes an offset where there is a value. */
+/**
+ * Adds the statements for a latest store and returns the rows that get an offset. Only the last row
+ * of each topic is written. A deletion gets an offset only if the topic has a value.
+ */
 async function planValues(
   channel: string,
   rows: readonly PackedRow[],

@@ -1,6 +1,7 @@
 /**
- * Removals, each small enough for publishes to go between two. Every look at a log starts from its floor:
- * below it the index is full of rows that wait for the vacuum.
+ * Deletes stored messages in small batches, so that publishes can run between the batches. Every
+ * scan of a log starts at its floor (the lowest retained offset), because below the floor the index
+ * is full of dead rows that wait for the vacuum.
  */
 import { IN_BROADCAST_LOG } from "../../in_flight.ts";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../erased.ts";
@@ -25,7 +26,10 @@ const COUNTED = {
   queue: "bytes = bytes - freed, entries = entries - removed",
 };
 
-/** Answers `Removed`. `$1` of the condition is the channel. */
+/**
+ * Plans the deletion of the rows that meet `condition`, in which `$1` is the channel. The plan's
+ * result is a `Removed`.
+ */
 function removal(
   { channel, kind, index }: ChannelState,
   condition: string,
@@ -73,12 +77,18 @@ export function erase({ channel, index }: ChannelState, offsets: readonly Offset
   return { statements: [[update, channel, offsets, ERASED_TOPIC, ERASED_SIZE]], stores: [index] };
 }
 
-/** The first records of a log that meet a condition, each with the bytes of those before it. */
+/**
+ * SQL that selects the oldest records of a log that meet a condition. `earlier` is the total size
+ * of the selected records before each one.
+ */
 const oldest = (condition: string) =>
   `(SELECT ctid AS place, "offset", timestamp, sum(size) OVER (ORDER BY "offset" ROWS UNBOUNDED PRECEDING) - size AS earlier
     FROM records WHERE ${FROM_FLOOR} AND ${condition} ORDER BY "offset" LIMIT ${TRIM_ROWS}) AS oldest`;
 
-/** Removes from the oldest record up to the first that must stay. */
+/**
+ * Plans the deletion of a log's oldest records, up to the first one that is within the age and size
+ * limits.
+ */
 export function trim(log: ChannelState, before: bigint, maxBytes: number | undefined): Plan {
   const stays =
     "(timestamp = 0 OR timestamp >= $2) AND (SELECT bytes FROM channels WHERE name = $1) - earlier <= $3";
@@ -97,8 +107,8 @@ export function trim(log: ChannelState, before: bigint, maxBytes: number | undef
 }
 
 /**
- * The broadcast log gives up its oldest messages for another write, sparing those on a session's wire.
- * Answers their offsets.
+ * Plans the eviction of the oldest messages from the broadcast log, to free space for another
+ * write. Messages in flight to a session are kept. The plan's result is the evicted offsets.
  */
 export function makeRoom(log: ChannelState, bytes: number): Plan {
   const spare = oldest(

@@ -8,13 +8,19 @@ import type { Plan } from "./plan.ts";
 
 const LOG = `channel = '${BROADCAST_LOG}'`;
 
-/** OFFSET keeps each a look into an index, whatever the planner believes of tables that it has not seen. */
+/**
+ * `OFFSET 0` keeps these subqueries as index lookups, even if the planner has no statistics for the
+ * tables.
+ */
 const cursor = (columns: string) =>
   `(SELECT ${columns} FROM positions WHERE ${LOG} AND reader = 'mqtt:' || t.client OFFSET 0)`;
 const noSession = (client: string) =>
   `NOT EXISTS (SELECT FROM sessions WHERE client = ${client} OFFSET 0)`;
 
-/** What is kept of sessions, after what a crash or another provider left half is put right. */
+/**
+ * Plans the loading of all stored sessions. It first repairs incomplete state left by a crash or by
+ * another provider.
+ */
 export function planLoad(now: bigint): Plan {
   return {
     statements: [

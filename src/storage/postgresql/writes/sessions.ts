@@ -1,4 +1,7 @@
-/** The statements over sessions, their in-flight tables, their positions and the shared groups. */
+/**
+ * Builds the statements that store sessions, their in-flight messages and positions, and shared
+ * groups.
+ */
 import { rangesText } from "../../acknowledged_ranges.ts";
 import {
   BROADCAST_LOG,
@@ -37,7 +40,8 @@ const SQL = {
   saveCursor: savePositionFrom(
     "VALUES ($1, $2, $3, $4, $5, (SELECT expiry FROM sessions WHERE client = $6))",
   ),
-  // A client that came back with a smaller window still has on its wire what the larger one let out.
+  // Saves a session. The stored window is never less than the number of messages in flight, because
+  // a client may reconnect with a smaller window.
   save: `INSERT INTO sessions VALUES ($1, $2, $3, $4, $5, $6, $7) ON CONFLICT (client) DO UPDATE
     SET expiry = $2, away_since = $3, will = $5, will_due = $6, login = $7,
       "window" = greatest($4, (SELECT count(*) FROM session_inflight WHERE client = $1))`,
@@ -45,7 +49,8 @@ const SQL = {
     unnest(2, ["text", "text"])
   }
     ON CONFLICT (client, filter) DO UPDATE SET options = excluded.options WHERE s.options <> excluded.options`,
-  // A session that comes and goes with the filters it had keeps their rows.
+  // Deletes a session's subscriptions only if its list of filters has changed. A reconnect with the
+  // same filters keeps the rows.
   dropChanged: `DELETE FROM saguin_subscriptions WHERE client = $1
     AND $2::text[] <> ARRAY(SELECT filter FROM saguin_subscriptions WHERE client = $1 ORDER BY place)`,
   heldAlone:
@@ -237,7 +242,10 @@ function changeWindow(change: WindowChange, now: bigint): Statement[] {
   ]];
 }
 
-/** A change that is refused where it finds no row. */
+/**
+ * Wraps an UPDATE or DELETE so that it fails with the error message `sentence` if it matches no
+ * row.
+ */
 function mustFind(sentence: string, change: string, ...values: Value[]): Statement {
   const [check, ...all] = demand(
     Raised.Refused,

@@ -1,4 +1,4 @@
-/** Moves stored stamps with a step of the clock, a piece at a time. */
+/** Corrects stored timestamps in batches after the system clock has jumped. */
 import type { ClockStep } from "../../../platform/stepping_clock.ts";
 import type { ChannelState } from "../../database/channel_state.ts";
 import { restampSql, STAMP_COLUMNS, type StampedTable } from "../../database/stamp_columns.ts";
@@ -8,7 +8,10 @@ import type { Plan } from "./plan.ts";
 
 const PAGES_A_PIECE = 64;
 
-/** Rows move between pages while the table is walked, so a last piece looks at all of it. */
+/**
+ * Marks the final batch, which scans the whole table, because rows can move between pages during
+ * the earlier batches.
+ */
 const LAST_PIECE = -1;
 
 export function restampTable(table: StampedTable, step: ClockStep, page: number): Plan {

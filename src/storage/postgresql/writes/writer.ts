@@ -24,10 +24,13 @@ import { entriesOf, type PackedRow, planPublishes } from "./publishes.ts";
 import { makeRoom } from "./removals.ts";
 import { planWrite } from "./writes.ts";
 
-/** What the log is asked to give for writes other than publishes, which are small. */
+/**
+ * The bytes to evict from the broadcast log when a write other than a publish needs space. Such
+ * writes are small.
+ */
 const ROOM_FOR_WRITES = 64 * 1024;
 
-/** `Counters` of the stores `$1`, whose names are `$2`. */
+/** Selects the `Counters` of some stores. `$1` holds their indexes and `$2` their names. */
 export const COUNTERS_SQL =
   `SELECT ($1::int[])[array_position($2::text[], name)], next, floor, bytes, entries
   FROM channels WHERE name = ANY($2)`;
@@ -44,16 +47,16 @@ export interface WriterDependencies {
 }
 
 /**
- * Carries out the groups of a provider's write queue, one at a time. A group is one transaction; where the
- * server refuses it for one of its rows, that row is looked for by halves.
+ * Executes the batches of a provider's write queue, one at a time. Each batch is one transaction.
+ * If one row makes it fail, the batch is split in halves until that row is found.
  */
 export class PostgresqlWriter {
-  /** Of the transactions of the running group, in their order. */
+  /** The store counters that the current batch's transactions returned, in commit order. */
   #counters: number[] = [];
-  /** What the running group has removed from the broadcast log for room. */
+  /** The offsets that the current batch has evicted from the broadcast log to free space. */
   #evicted: Offset[] | undefined;
 
-  /** @param used bytes that count against `max_bytes`, as of the last transaction */
+  /** @param used the bytes that count against `max_bytes`, as of the last transaction */
   constructor(private readonly deps: WriterDependencies, public used: number) {}
 
   async publish(pack: Pack): Promise<PublishAnswer> {
@@ -151,11 +154,14 @@ export class PostgresqlWriter {
     });
   }
 
-  /** Takes room from the broadcast log. False when it has none to give. */
+  /**
+   * Evicts messages from the broadcast log to free `bytes`. Returns false if nothing could be
+   * evicted.
+   */
   async #makeRoom(bytes: number): Promise<boolean> {
     const log = this.deps.states.find(({ channel }) => channel === BROADCAST_LOG);
     if (log === undefined || log.floor === log.next) return false;
-    // Where this fails, the write that needed the room answers with its own error.
+    // If the eviction fails, the write that needed the space reports its own error.
     const [outcome] = await Promise.allSettled([this.#run([makeRoom(log, bytes)], true)]);
     const offsets = outcome.status === "fulfilled" ? outcome.value[0] as Offset[] : [];
     if (offsets.length === 0) return false;
@@ -169,7 +175,10 @@ export class PostgresqlWriter {
     return evicted;
   }
 
-  /** What does not grow passes however full the provider is. */
+  /**
+   * Returns the statement that enforces `max_bytes`. A write that does not increase usage passes
+   * even if the provider is over its limit.
+   */
   #bound(reserve: boolean, more = 0): Statement[] {
     const { maxBytes, reserveBytes } = this.deps;
     if (maxBytes === undefined) return [];
