@@ -5,7 +5,10 @@ import { CheckFindings, type CheckReport } from "./report.ts";
 
 const MESSAGES = "SELECT 'queue ' || queue_id || ', position ' || seq AS place FROM amqp_msg WHERE";
 
-/** The exchanges whose names begin with `amq.` are always there, and are not stored. */
+/**
+ * Returns an SQL condition that is true if `column` names an unknown exchange. The built-in `amq.*`
+ * exchanges always exist and are not stored.
+ */
 const unknown = (column: string) =>
   `${column} NOT GLOB 'amq.*' AND ${column} NOT IN (SELECT name FROM amqp_exchange)`;
 
@@ -37,7 +40,7 @@ const FAULTS: readonly (readonly [sinceVersion: number, kind: string, select: st
   ],
 ];
 
-/** The AMQP tables of a file, in whatever version it has them. */
+/** Checks the consistency of a database's AMQP tables, in any version of their schema. */
 export function checkAmqpTables(database: DatabaseSync, report: CheckReport): void {
   const version = partVersion(database, AMQP_TABLES);
   const findings = new CheckFindings(report, "AMQP");

@@ -18,11 +18,11 @@ import { checkSessionRows } from "./session_rows.ts";
 import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
 
 const SQLITE_NOTADB = 26;
-/** Faults of the file itself that are listed. */
+/** The maximum number of errors that SQLite's `integrity_check` reports. */
 const MOST_PAGE_FAULTS = 20;
 const ENTRIES_PER_REPORT = 10_000;
 
-/** The table each kind of channel has its entries in. */
+/** The table that holds the entries of each kind of channel. */
 const TABLES: Record<StoreKind, string> = {
   append: "records",
   latest: "latest_values",
@@ -30,10 +30,10 @@ const TABLES: Record<StoreKind, string> = {
 };
 
 /**
- * Holds everything a database says against everything else it says, as of one moment. Reads only; a broker
- * may be running on the file, and a copy does as well.
+ * Checks the consistency of a SQLite database within one read transaction. It only reads, so it
+ * works on the file of a running broker or on a copy.
  *
- * @throws Error when there is no file that can be opened
+ * @throws Error if the file cannot be opened
  */
 export function checkDatabase(path: string, report: CheckReport): CheckedCounts {
   const database = openToInspect(path);
@@ -161,7 +161,7 @@ class DatabaseCheck {
     findings.end();
   }
 
-  /** In the order of offsets; payloads are not read. */
+  /** Yields a channel's entries in offset order, without reading their payloads. */
   *#rows({ name, kind }: CheckedChannel): Iterable<EntryRow> {
     const history = kind === "queue"
       ? ", attempts, first_delivered > 0 AS first, last_delivered > 0 AS last"
@@ -204,7 +204,10 @@ class DatabaseCheck {
     }
   }
 
-  /** Rows of channels without counters: their offsets are lost. */
+  /**
+   * Reports rows whose channel is missing from the `channels` table, so that its offset counters
+   * are lost.
+   */
   #checkOwners(table: string): void {
     const findings = new CheckFindings(this.report, `table ${table}`);
     const rows = this.#all(
@@ -217,7 +220,7 @@ class DatabaseCheck {
     findings.end();
   }
 
-  /** A job is in its queue or among its dead letters, never in both. */
+  /** Checks that no job is both in its queue and in the queue's dead-letter channel. */
   #checkDeadLetters(channels: readonly CheckedChannel[]): void {
     const job = this.database.prepare("SELECT 1 FROM queue_items WHERE channel = ? AND offset = ?");
     for (const { name, kind, next } of channels) {
@@ -243,7 +246,7 @@ interface EntryRow extends SizedRow {
   readonly offset: Offset;
   readonly props: string | null;
   readonly qos: number;
-  /** Of jobs. */
+  /** The number of delivery attempts. This field and the next two are selected only for jobs. */
   readonly attempts: number;
   readonly first: 0 | 1;
   readonly last: 0 | 1;
@@ -261,7 +264,7 @@ interface DeadLetterRow {
   readonly headers: string;
 }
 
-/** A job that was delivered says when, and one that was not does not. */
+/** Checks that a job has delivery times if and only if it has delivery attempts. */
 function checkHistory({ offset, attempts, first, last }: EntryRow, findings: CheckFindings): void {
   const delivered = attempts > 0 ? 1 : 0;
   if (attempts >= 0 && first === delivered && last === delivered) return;

@@ -18,7 +18,10 @@ import { contradictions, joinSessions } from "../snapshot/meaning.ts";
 import { checkWhole, movedMessageOf } from "./entries.ts";
 import { type CheckedCounts, CheckFindings, type CheckReport } from "./report.ts";
 
-/** Holds every file of a directory of snapshots against itself and the others. Reads only. */
+/**
+ * Checks that the files in a snapshot directory are valid and consistent with each other. It
+ * changes nothing.
+ */
 export async function checkSnapshots(
   directory: SnapshotDirectory,
   report: CheckReport,
@@ -29,7 +32,7 @@ export async function checkSnapshots(
 class SnapshotCheck {
   #channels = 0;
   #entries = 0;
-  /** The files that the last stop was to write. */
+  /** The files listed in the manifest of the last shutdown. */
   #listed = new Set<string>();
   #log: ChannelSnapshot | undefined;
   #owners = new Map<string, string>();
@@ -65,7 +68,10 @@ class SnapshotCheck {
     return { channels: this.#channels, entries: this.#entries, sessions };
   }
 
-  /** What the last stop said of itself, and what of it is not there. */
+  /**
+   * Reads the manifest and reports the listed files that are missing. Returns the time of the last
+   * shutdown, or undefined if the manifest is unreadable.
+   */
   async #manifest(files: readonly string[]): Promise<Nanoseconds | undefined> {
     const bytes = await this.directory.read(MANIFEST_FILE);
     const path = this.#path(MANIFEST_FILE);

@@ -9,7 +9,10 @@ export interface CheckedChannel {
   readonly floor: Offset;
 }
 
-/** Holds the offsets of a channel's entries, in the order they are read, against its counters. */
+/**
+ * Checks that the offsets of a channel's entries ascend and lie between its floor and its next
+ * offset.
+ */
 export class OffsetCheck {
   #last = 0;
   #first = 0;
@@ -38,10 +41,10 @@ export class OffsetCheck {
 }
 
 /**
- * A log of records has no hole: what went, went from its front. The broadcast log may lose any record,
- * and its floor is its lowest.
+ * Checks that an append channel has no gaps, since its records are removed only from the front. The
+ * broadcast log may have gaps, but its floor must be its lowest offset.
  *
- * @param first offset of the first of `count` records
+ * @param first the offset of the first of the `count` records
  */
 export function checkWhole(
   { name, kind, next, floor }: CheckedChannel,
@@ -63,9 +66,12 @@ export function checkWhole(
   }
 }
 
-/** The offset a dead letter had in its queue; undefined when its headers name none. */
+/**
+ * Returns the offset that a dead letter had in its queue, or undefined if its headers do not
+ * include it.
+ */
 export function movedMessageOf(headers: Headers): Offset | undefined {
-  // A dead letter says so last; what a publisher wrote under these names was taken away.
+  // The broker adds this header last, and removes any header of that name that the publisher sent.
   const value = headers.findLast(([name]) => name === "saguin-dlq-offset")?.[1];
   return value === undefined ? undefined : Number(value);
 }

@@ -5,11 +5,12 @@ import { CheckFindings, type CheckReport } from "./report.ts";
 import { type CountedBucket, RollupCheck, STORED_ROLLUPS } from "./rollups.ts";
 
 /**
- * Ingest tables, known by the columns that every one begins with: the checker reads no configuration. Of a
- * row it asks what every insert of the broker gives, which another program may have broken: a time, a topic
- * without wildcards, and JSON, without which the columns of the payload cannot be read.
+ * Checks the ingest tables and their rollups. The checker reads no configuration, so it recognizes
+ * these tables by their first columns. Each row must have a receipt time, a topic without
+ * wildcards, and valid JSON, which the payload columns need. The broker always writes such rows,
+ * but another program may not.
  *
- * @return rows looked at
+ * @return the number of rows checked
  */
 export function checkIngestTables(database: DatabaseSync, report: CheckReport): number {
   const tables = database.prepare(

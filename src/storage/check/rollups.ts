@@ -1,22 +1,29 @@
 /**
- * Compares a rollup with the rows that its table still has, on either database. A rollup may count more,
- * because it outlives the rows. Where it counts fewer, it has missed some.
+ * Compares a rollup with the rows that remain in its source table, in SQLite or PostgreSQL. A
+ * rollup may count more rows than the table has, because it is kept longer. If it counts fewer, it
+ * has missed rows.
  */
 import { quoted } from "../../config/ingest_names.ts";
 import { Buckets, EARLIEST, LATEST, Zone } from "../../platform/buckets.ts";
 import { BUCKET } from "../tables/figures.ts";
 import type { CheckReport } from "./report.ts";
 
-/** Each row of this SELECT makes one `RollupCheck`. */
+/** Selects the stored rollups. Pass each row to `RollupCheck.of`. */
 export const STORED_ROLLUPS =
   "SELECT name, definition, up_to, since FROM saguin_rollups ORDER BY 1";
 
-/** A rollup stores only the start of a long text, so groups are compared by less than that. */
+/**
+ * The number of characters by which group keys are compared. It is less than the length to which a
+ * rollup truncates long text.
+ */
 const COMPARED_CHARACTERS = 512;
 
 type Row = readonly unknown[];
 
-/** The rows of one bucket: for each group, how many have a number in each value column. */
+/**
+ * The row counts of one time bucket. For each group and value column, it counts the rows that have
+ * a number there.
+ */
 export interface CountedBucket {
   readonly start: number;
   readonly groups: Map<string, number[]>;
@@ -31,12 +38,15 @@ interface RollupDefinition {
   readonly values: readonly string[];
 }
 
-/** The caller gives `count` each row of `rowsSql`, and `compare` each bucket that this completes. */
+/**
+ * Checks one rollup. The caller passes each row of `rowsSql` to `count`, and each completed bucket
+ * to `compare`.
+ */
 export class RollupCheck {
   readonly #definition: RollupDefinition;
   readonly #buckets: Buckets;
   #current: CountedBucket | undefined;
-  /** The bucket of the table's oldest row. */
+  /** The start time of the bucket that contains the table's oldest row. */
   #oldest: number | undefined;
   #firstShort: number | undefined;
   #missing = 0;
@@ -51,7 +61,10 @@ export class RollupCheck {
     this.#buckets = new Buckets(this.#definition.every, new Zone(this.#definition.time_zone));
   }
 
-  /** Returns undefined, after a note, if another program has damaged the definition. */
+  /**
+   * Creates the check for a stored rollup. If its definition is damaged, it reports a note and
+   * returns undefined.
+   */
   static of([name, definition, upTo, since]: Row, report: CheckReport): RollupCheck | undefined {
     try {
       return new RollupCheck(`${name}`, `${definition}`, Number(upTo), Number(since ?? EARLIEST));
@@ -65,14 +78,20 @@ export class RollupCheck {
     return this.#definition.of;
   }
 
-  /** A rollup that is no longer configured may have lost its own table, its source or a column. */
+  /**
+   * Returns true if both tables have all the needed columns. A rollup that is no longer configured
+   * may have lost its table, its source table or a column.
+   */
   canCompare(ofTable: readonly string[], ofRollup: readonly string[]): boolean {
     const { time, by, values } = this.#definition;
     return [time, ...by, ...values].every((column) => ofTable.includes(column)) &&
       [BUCKET, ...this.#storedColumns].every((column) => ofRollup.includes(column));
   }
 
-  /** Selects the rows that the rollup has reached, in the order of their time. */
+  /**
+   * Returns SQL that selects the source rows that the rollup has already processed, ordered by
+   * time.
+   */
   rowsSql(readable = "true"): string {
     const { of, time, by, values } = this.#definition;
     return `SELECT ${[time, ...by, ...values].map(quoted)} FROM ${quoted(of)} ` +
@@ -85,7 +104,10 @@ export class RollupCheck {
     return `SELECT ${columns} FROM ${quoted(this.name)} WHERE ${BUCKET} = ${start}`;
   }
 
-  /** Counts a row. If it begins a new bucket, the one before is complete and is returned. */
+  /**
+   * Counts a row. If the row starts a new bucket, it returns the previous bucket, which is now
+   * complete.
+   */
   count([time, ...cells]: Row): CountedBucket | undefined {
     const start = this.#buckets.start(Number(time));
     const before = this.#current;
@@ -95,19 +117,27 @@ export class RollupCheck {
     return bucket === before ? undefined : before;
   }
 
-  /** The bucket of the last row, which no later row completes. */
+  /**
+   * The bucket of the last row. `count` never returns it, so the caller must compare it at the end.
+   */
   get last(): CountedBucket | undefined {
     return this.#current;
   }
 
-  /** @param stored the rows of `bucketSql` */
+  /**
+   * Compares a bucket's counts with the rollup's stored counts.
+   * @param stored the rows that `bucketSql` selected
+   */
   compare(bucket: CountedBucket, stored: readonly Row[]): void {
     for (const row of stored) this.#add(bucket, row, (count) => -Number(count));
     for (const counts of bucket.groups.values()) this.#missing += Math.max(0, ...counts);
     if (this.#missing > 0) this.#firstShort ??= bucket.start;
   }
 
-  /** @param schema is named in the advice, for a database that has schemas */
+  /**
+   * Reports a note with repair instructions if the rollup has missed rows.
+   * @param schema the PostgreSQL schema to use in the suggested SQL
+   */
   end(report: CheckReport, schema?: string): void {
     if (this.#firstShort === undefined) return;
     const prefix = schema === undefined ? "" : `${quoted(schema)}.`;

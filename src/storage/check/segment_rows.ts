@@ -5,7 +5,10 @@ import { hasTable } from "../sqlite/workers/upgrade.ts";
 import type { CheckedChannel } from "./entries.ts";
 import type { CheckFindings } from "./report.ts";
 
-/** Holds the stored index of a channel against its records. Segments that are missing at its end are no fault. */
+/**
+ * Checks a channel's stored topic index against its records. Missing segments at the end of the
+ * channel are not an error.
+ */
 export function checkSegments(
   database: DatabaseSync,
   { name, floor, next }: CheckedChannel,

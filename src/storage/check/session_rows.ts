@@ -12,16 +12,20 @@ const WINDOW_MAX = 65_535;
 const FILTERS = "SELECT client, filter, json_valid(options) AS readable " +
   "FROM saguin_subscriptions JOIN sessions USING (client)";
 
-/** Schema version 20 has the filters of a session in one column. */
+/**
+ * Selects the filters in schema version 20, which stores all subscriptions of a session in one JSON
+ * column.
+ */
 const FILTERS_OF_20 =
   "SELECT client, value ->> 'filter' AS filter, json_valid(subscriptions) AS readable " +
   "FROM sessions, json_each(CASE WHEN json_valid(subscriptions) THEN subscriptions ELSE '[{}]' END)";
 
 /**
- * The tables of sessions and shared groups against each other and the broadcast log.
+ * Checks the tables of sessions and shared groups against each other and against the broadcast log.
  *
- * @param next of the log; undefined when this database has none
- * @return how many sessions there are
+ * @param next the next offset of the broadcast log, or undefined if this database has no broadcast
+ *   log
+ * @return the number of sessions
  */
 export function checkSessionRows(
   database: DatabaseSync,
@@ -141,7 +145,8 @@ function checkInFlight(
   if (state !== "sent" && state !== "received") {
     sessions.add("have a message in flight in no known state", `${which}, ${state}`);
   }
-  // The channel may be in another provider, and a start ends the exchange if its record is gone.
+  // Skip records of channels. The channel may be in another provider, and the broker ends the
+  // delivery at startup if the record is gone.
   if (readOrigin(row.share_group ?? "").channel !== undefined) return;
   if (next === undefined || offset >= next) {
     sessions.add(
@@ -151,7 +156,8 @@ function checkInFlight(
   } else if (row.held === 0) {
     sessions.add("have in flight what the log no longer holds", which);
   }
-  // What a group handed over is behind the group's cursor, not the session's.
+  // A message from a shared group follows the group's cursor, so it may be below the session's
+  // cursor.
   if (cursor !== null && row.share_group === null && offset < cursor) {
     sessions.add("have in flight what they acknowledged", `${which}, cursor ${cursor}`);
   }

@@ -38,7 +38,7 @@ import { readRanges } from "../acknowledged_ranges.ts";
 
 const SQLITE_NOTADB = 26;
 
-/** Rows decoded together, and bytes of payloads among them that end a batch early. */
+/** The limits of one batch of rows to decode: the number of rows, and their total payload bytes. */
 const BATCH_ROWS = 256;
 const BATCH_BYTES = 1024 * 1024;
 const PAYLOAD_COLUMN = 7;
@@ -46,7 +46,7 @@ const HISTORY_COLUMN = 12;
 
 const U32_MAX = 0xffff_ffff;
 
-/** The table each kind of channel has its entries in. */
+/** The table that holds the entries of each kind of channel. */
 const TABLES: Record<StoreKind, string> = {
   append: "records",
   latest: "latest_values",
@@ -64,15 +64,19 @@ type ExportedJobRow = [...MessageRow, attempts: number, first: string, last: str
 type HoldRow = [...MessageRow, packetId: number, heldAt: string];
 
 /**
- * Exports the database of a stopped provider as of one moment. It writes nothing: there is no checkpoint
- * and no upgrade, and the files that SQLite puts beside the database to read it are removed again.
+ * Exports a consistent view of a stopped provider's SQLite database. It does not checkpoint,
+ * upgrade or otherwise change the database. Any side files that SQLite creates for reading are
+ * removed afterwards.
  */
 export class DatabaseExport implements StorageExport {
-  /** The stores that are in use, grouped as snapshot files group them. */
+  /** The stores that are in use, grouped by the snapshot file that would hold them. */
   readonly files: readonly ChannelsFile[];
   readonly names: readonly string[];
   readonly #channels = new Map<string, SourceChannel>();
-  /** The counters and positions in today's schema: the file itself, unless it is older. */
+  /**
+   * The database to read counters and positions from. For an older schema, it is an upgraded
+   * in-memory copy of those tables.
+   */
   readonly #current: DatabaseSync;
 
   private constructor(
@@ -90,7 +94,10 @@ export class DatabaseExport implements StorageExport {
     this.names = this.files.map(({ file }) => file);
   }
 
-  /** @throws StorageFailure naming the file when it is not of this broker's version */
+  /**
+   * Opens a database for export.
+   * @throws StorageFailure if it cannot be read or has an unsupported schema version
+   */
   static open(path: string): DatabaseExport {
     const created = BESIDE_DATABASE.map((suffix) => path + suffix)
       .filter((beside) => lookAt(beside) === undefined);
@@ -125,7 +132,10 @@ export class DatabaseExport implements StorageExport {
     return { channels: channels.map(withoutSessionCursors), ...this.#sessions() };
   }
 
-  /** Sessions are upgraded apart from the counters, so that a damaged one does not stop the channels. */
+  /**
+   * Reads the sessions and groups. They are upgraded separately from the counters, so that a
+   * damaged session does not prevent the export of channels.
+   */
   #sessions(): Pick<StorageImage, "sessions" | "groups"> {
     if (this.#current === this.database) return storedSessions(this.database);
     const upgraded = upgradedTables(this.database, SESSION_TABLES);
@@ -138,7 +148,7 @@ export class DatabaseExport implements StorageExport {
 
   #readCounters(): void {
     const select = this.#current.prepare("SELECT * FROM channels ORDER BY name");
-    // An offset past 2^53-1 refuses only its own channel, when that is read.
+    // Read BigInts, so that an offset above 2^53-1 fails only the export of its own channel.
     select.setReadBigInts(true);
     for (const row of select.all()) {
       const name = row.name as string;
@@ -147,7 +157,10 @@ export class DatabaseExport implements StorageExport {
     }
   }
 
-  /** Decides what the manifest lists, so it has to agree with what `transfer` skips as unused. */
+  /**
+   * Returns true if a channel must be exported. The result decides what the manifest lists, so it
+   * must agree with `isUnused` in `transfer.ts`.
+   */
   #inUse({ name, next }: SourceChannel): boolean {
     if (name === BROADCAST_LOG ? this.#count("share_groups") > 0 : next !== FIRST_OFFSET) {
       return true;
@@ -157,7 +170,10 @@ export class DatabaseExport implements StorageExport {
     );
   }
 
-  /** Channels that have rows and no counters: their offsets are lost. */
+  /**
+   * Returns the names of channels that have data but no row in `channels`, so their offset counters
+   * are lost.
+   */
   strays(): string[] {
     const strays = new Set<string>();
     if (this.#count("sqlite_schema") === 0) return [];
@@ -170,7 +186,10 @@ export class DatabaseExport implements StorageExport {
     return [...strays];
   }
 
-  /** Counts the rows that a memory provider cannot keep: AMQP's, ingested ones and the operator's own. */
+  /**
+   * Describes the rows that a memory provider cannot store, with a count per table. These are the
+   * AMQP tables, ingest tables and the operator's own tables.
+   */
   leftBehind(): string[] {
     if (this.#count("sqlite_schema") === 0) return [];
     const left: string[] = [];
@@ -187,9 +206,9 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * A channel, its entries read as they are walked.
+   * Returns a channel's image. Its entries are read lazily during iteration.
    *
-   * @throws Error naming the channel when its numbers contradict each other, also while it is walked
+   * @throws Error if the channel's offsets are inconsistent. Iterating may also throw this error.
    */
   #image(channel: SourceChannel): ChannelImage {
     const { name, kind, next, floor } = channel;
@@ -259,7 +278,8 @@ export class DatabaseExport implements StorageExport {
           "CAST(last_delivered AS TEXT) FROM queue_items WHERE channel = ? ORDER BY offset",
       );
     } else {
-      // Only the topics are sorted: the payloads of a whole channel would go through a temporary file.
+      // Sort only the topics. Sorting whole rows would copy all the channel's payloads to a
+      // temporary file.
       const topics = this.database.prepare(
         "SELECT topic FROM latest_values WHERE channel = ? ORDER BY offset",
       ).iterate(name);

@@ -20,16 +20,16 @@ import { BESIDE_DATABASE, freeForDatabase } from "./places.ts";
 import type { MigrationStamp } from "./report.ts";
 import { rangesText } from "../acknowledged_ranges.ts";
 
-/** The write-ahead log is copied into the file between transactions once it has so many pages. */
+/** SQLite runs a checkpoint between transactions once the write-ahead log has this many pages. */
 const CHECKPOINT_PAGES = 16_384;
 
 type ImportValue = string | number | bigint | null | Uint8Array;
 
 /**
- * Runs `use` with an import into a new database at `path`, and holds the database's lock meanwhile. If
- * `use` returns or throws without calling `finish`, the database is removed.
+ * Locks `path` and calls `use` with an importer for a new database there. If `use` returns or
+ * throws without calling `finish`, the database is removed.
  *
- * @throws StorageFailure if something is at `path` already, or a broker holds the lock
+ * @throws StorageFailure if `path` exists already, or a broker holds the lock
  */
 export async function withDatabaseImport<T>(
   path: string,
@@ -48,7 +48,7 @@ export async function withDatabaseImport<T>(
 }
 
 class DatabaseImport implements StorageImport {
-  /** Undefined before the first write and after `finish`. */
+  /** The database being filled. It is undefined before the first write and after `finish`. */
   #file: NewDatabase | undefined;
   #written = false;
 
@@ -75,7 +75,7 @@ class DatabaseImport implements StorageImport {
   }
 }
 
-/** The statements that fill a new database. */
+/** A new SQLite database with the prepared statements that fill it. */
 class NewDatabase {
   #sessions: SessionWrites;
   #insertHold: StatementSync;
@@ -114,12 +114,15 @@ class NewDatabase {
     );
     this.#sessions = new SessionWrites(database, new StoredChannels(database), {
       savePosition: (channel, position) => this.#putPosition(channel, position),
-      // An import ends no session.
+      // An import never deletes a session.
       dropPosition: () => false,
     });
   }
 
-  /** @throws whatever the system or SQLite says; no file is then left */
+  /**
+   * Creates the database file and its schema. If that fails, it removes the file and rethrows the
+   * error.
+   */
   static create(path: string, { revision, now }: MigrationStamp): NewDatabase {
     if (!createPrivate(path)) throw new Error(`${path} was created by somebody else meanwhile`);
     let database: DatabaseSync | undefined;
@@ -193,7 +196,10 @@ class NewDatabase {
     }
   }
 
-  /** Makes the file whole by itself and durable, and closes it. */
+  /**
+   * Checkpoints the write-ahead log into the database file, closes the file and syncs its
+   * directory.
+   */
   finish(): void {
     try {
       pragma(this.database, "wal_checkpoint(TRUNCATE)");
@@ -203,14 +209,14 @@ class NewDatabase {
     syncDirectory(dirname(this.path));
   }
 
-  /** Closes the file and takes it away: an empty one would stand in the next attempt's way. */
+  /** Closes and removes the database. An empty file would block the next migration attempt. */
   discard(): void {
     this.database.close();
     removeDatabase(this.path);
   }
 }
 
-/** Values of `MESSAGE_COLUMNS`. */
+/** Returns a message's values in the order of `MESSAGE_COLUMNS`. */
 function columns(message: Message): ImportValue[] {
   return [
     message.messageId,

@@ -4,15 +4,20 @@ import { StorageFailure } from "../contract.ts";
 import { FileDirectory } from "../snapshot/directory.ts";
 import { isSnapshotFile, MANIFEST_FILE } from "../snapshot/file_names.ts";
 
-/** What lies beside a database while it is in use, or after a crash. */
+/**
+ * The suffixes of the side files that a SQLite database has while it is in use, or after a crash.
+ */
 export const BESIDE_DATABASE = ["-wal", "-shm", "-journal"];
 
-/** A refusal of the whole migration, as one sentence. */
+/** Creates the error that aborts a whole migration. The message should be one sentence. */
 export function refusal(sentence: string, cause?: unknown): StorageFailure {
   return new StorageFailure("failed", sentence, { cause });
 }
 
-/** @throws StorageFailure when there is no directory to read */
+/**
+ * Opens the snapshot directory to migrate from.
+ * @throws StorageFailure if `path` is not a directory
+ */
 export function sourceDirectory(path: string): FileDirectory {
   const found = lookAt(path);
   if (found === undefined) throw refusal(`${path} is not there; name the directory of snapshots`);
@@ -20,14 +25,20 @@ export function sourceDirectory(path: string): FileDirectory {
   return new FileDirectory(path);
 }
 
-/** @throws StorageFailure when there is no file to read */
+/**
+ * Checks that the database to migrate from exists.
+ * @throws StorageFailure if `path` is not a file
+ */
 export function sourceDatabase(path: string): void {
   const found = lookAt(path);
   if (found === undefined) throw refusal(`${path} is not there; name the database file`);
   if (!found.isFile) throw refusal(`${path} is no file; name the database file`);
 }
 
-/** @throws StorageFailure when anything is there already, or nothing could be created there */
+/**
+ * Checks that a new database can be created at `path`.
+ * @throws StorageFailure if the database or one of its side files exists, or its directory does not
+ */
 export function freeForDatabase(path: string): void {
   for (const suffix of ["", ...BESIDE_DATABASE]) {
     if (lookAt(path + suffix) === undefined) continue;
@@ -39,8 +50,9 @@ export function freeForDatabase(path: string): void {
 }
 
 /**
- * @return false when the directory is there and free, true when it has to be created
- * @throws StorageFailure when it holds snapshots or a manifest, or could not be created
+ * Checks that new snapshots can be written to the directory `path`.
+ * @return true if the directory must be created first
+ * @throws StorageFailure if it already holds snapshots or a manifest, or its parent does not exist
  */
 export async function freeForSnapshots(path: string): Promise<boolean> {
   const found = lookAt(path);
@@ -61,13 +73,14 @@ export async function freeForSnapshots(path: string): Promise<boolean> {
   throw refusal(`${path} holds ${taken}; name a directory without snapshots, or remove them`);
 }
 
-/** Undefined when nothing is there. */
+/** Returns the file information for `path`, or undefined if it does not exist. */
 export function lookAt(path: string): Deno.FileInfo | undefined {
   try {
     return Deno.statSync(path);
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return undefined;
-    // A link that leads in circles, a file for a directory, no permission: something is there.
+    // Other errors, such as a symlink loop or a missing permission, do not mean that the path is
+    // free.
     throw refusal(`${path} cannot be looked at: ${errorText(error)}`, error);
   }
 }

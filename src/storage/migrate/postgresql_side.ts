@@ -1,4 +1,4 @@
-/** What the migrations into PostgreSQL and out of it have in common. */
+/** Code shared by the migrations to and from PostgreSQL. */
 import type { ColumnType, IngestTable, Rollup } from "../../config/ingest_table.ts";
 import { ENDLESS_LEASE_MS, takeLock, takeNumber } from "../postgresql/claim.ts";
 import {
@@ -14,7 +14,11 @@ export interface TableReport extends Pick<MigrationReport, "note" | "progress"> 
   copied(table: string, rows: number): void;
 }
 
-/** Runs `work` as the owner of a schema, once `prepare` has seen to its tables. @throws StorageFailure */
+/**
+ * Connects to PostgreSQL and calls `prepare` to create or check the tables. It then takes ownership
+ * of the schema, as a broker would, and runs `work`.
+ * @throws StorageFailure
+ */
 export async function asOwner(
   target: Target,
   prepare: (connection: PostgresqlConnection) => Promise<void>,
@@ -43,7 +47,10 @@ export async function asOwner(
   }
 }
 
-/** A stored rollup as a configuration would describe it, given the types of its columns. */
+/**
+ * Rebuilds the configuration of a rollup and its source table from the stored definition and the
+ * column types.
+ */
 export function storedRollup(
   name: string,
   definition: string,

@@ -1,4 +1,7 @@
-/** Moves everything a schema keeps into a new SQLite file, which has its name only once it is whole. */
+/**
+ * Copies all data from a PostgreSQL schema into a new SQLite file. The file is written under a
+ * temporary name and renamed when it is complete.
+ */
 import { dirname } from "node:path/posix";
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../config/ingest_names.ts";
@@ -23,7 +26,10 @@ const ROWS_A_PIECE = 4_000;
 const BYTES_A_PIECE = 64 * 1024 * 1024;
 const CHECKPOINT_PAGES = 16_384;
 
-/** @throws StorageFailure; there is then no file */
+/**
+ * Copies the schema `source` into a new SQLite file at `path`.
+ * @throws StorageFailure if the migration fails. No file is left behind.
+ */
 export async function postgresqlToSqlite(
   path: string,
   source: Target,
@@ -70,10 +76,11 @@ async function move(server: Runner, file: DatabaseSync, report: TableReport): Pr
   await rowsOf(server, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
   openPart(file, AMQP_TABLES);
   for (const table of Object.keys(TABLES)) await copy(server, file, table, report);
-  // A file counts the bytes of its queues at each start.
+  // The SQLite provider does not store the size of a queue. It counts the bytes at each start.
   file.prepare("UPDATE channels SET bytes = 0 WHERE kind = 'queue'").run();
   for (const name of await ingestTablesIn(server)) {
-    // The first start adds the configured columns, which take no room in a file.
+    // The broker adds the configured columns at its first start. In SQLite they are virtual, so
+    // they need no data.
     createIngestTables(file, [{ name, columns: new Map(), index: [] }]);
     const [[lastId]] = await rowsOf(
       server,

@@ -1,48 +1,51 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 import type { StoreKind } from "../contract.ts";
 
-/** A channel that was moved, and how much of it there was. */
+/** A migrated channel, with the number of its entries and positions. */
 export interface MovedChannel {
   readonly name: string;
   readonly kind: StoreKind;
-  /** Records, values or jobs. */
+  /** The number of records, values or jobs. */
   readonly entries: number;
   readonly positions: number;
 }
 
-/** How much arrived with the sessions. */
+/** The numbers of sessions, shared groups and messages that were migrated. */
 export interface MovedSessions {
   readonly sessions: number;
   readonly groups: number;
-  /** Messages of the broadcast log. */
+  /** The number of messages in the broadcast log. */
   readonly messages: number;
 }
 
 export interface MigrationStamp {
-  /** Of this build, which what is created says it was created by. */
+  /** The revision of this build. It is recorded in the files that the migration creates. */
   readonly revision: string;
   readonly now: Nanoseconds;
 }
 
-/** Who hears how a migration goes on. Sentences name what they are about and end without a full stop. */
+/**
+ * Callbacks that report the progress of a migration. Each sentence names its subject and has no
+ * final full stop.
+ */
 export interface MigrationReport {
-  /** Everything of one snapshot file has arrived. */
+  /** Called when all channels of one snapshot file have been migrated. */
   moved(file: string, channels: readonly MovedChannel[]): void;
-  /** The sessions have arrived, with the shared groups and the broadcast log. */
+  /** Called when the sessions, shared groups and broadcast log have been migrated. */
   movedSessions(counts: MovedSessions): void;
-  /** Something did not arrive; the rest goes on. */
+  /** Reports data that could not be migrated. The migration continues with the rest. */
   failed(sentence: string): void;
-  /** What stays behind, and what the source itself has lost. */
+  /** Reports data that is left behind, or that the source had already lost. */
   note(sentence: string): void;
-  /** What is under way; called often. */
+  /** Reports the current activity. It is called often. */
   progress(text: string): void;
 }
 
-/** What became of a migration that was not refused outright. */
+/** The result of a migration that ran, even if parts of it failed. */
 export interface MigrationOutcome {
-  /** Snapshot files whose channels arrived. */
+  /** The number of snapshot files whose channels were migrated. */
   readonly moved: number;
-  /** Whether the broadcast log and the sessions arrived. They are not counted in `moved`. */
+  /** True if the broadcast log and the sessions were migrated. They are not counted in `moved`. */
   readonly sessions: boolean;
   readonly failed: number;
 }

@@ -17,12 +17,18 @@ import { newestWrite } from "../snapshot/load.ts";
 import { checkChannel, joinSessions } from "../snapshot/meaning.ts";
 import { refusal } from "./places.ts";
 
-/** Exports the snapshots of a stopped memory provider as its next start would read them. */
+/**
+ * Exports the snapshots of a stopped memory provider. It returns the same data that the provider
+ * would load at its next start.
+ */
 export class SnapshotExport implements StorageExport {
   readonly names: readonly string[];
-  /** The files that the last stop set out to write. */
+  /** The files listed in the manifest of the last shutdown. */
   readonly #listed = new Set<string>();
-  /** Undefined if there is no readable manifest and the time has not been needed yet. */
+  /**
+   * The time of the last shutdown. If there is no readable manifest, it is undefined until it is
+   * first needed.
+   */
   #stoppedAt: Nanoseconds | undefined;
 
   private constructor(
@@ -33,7 +39,10 @@ export class SnapshotExport implements StorageExport {
     this.names = [...new Set(present.map((file) => file === SESSIONS_FILE ? LOG_FILE : file))];
   }
 
-  /** @param note is told what the directory has lost, as a start would log it */
+  /**
+   * Opens a snapshot directory for export.
+   * @param note called with a warning for each missing or outdated file
+   */
   static async open(
     directory: SnapshotDirectory,
     note: (sentence: string) => void,
@@ -62,7 +71,10 @@ export class SnapshotExport implements StorageExport {
     });
   }
 
-  /** @throws StorageFailure that names the file if it is damaged */
+  /**
+   * Reads a file and passes its bytes to `decode`.
+   * @throws StorageFailure if the file is damaged or missing
+   */
   async #decode<T>(file: string, decode: (bytes: Uint8Array) => T | Promise<T>): Promise<T> {
     try {
       const bytes = await this.directory.read(file);
@@ -93,7 +105,8 @@ export class SnapshotExport implements StorageExport {
     if (holds === 0) return channels;
     this.#stoppedAt ??= await newestWrite(this.present, (name) => this.directory.read(name));
     if (header.writtenAt >= this.#stoppedAt) return channels;
-    // A later run has answered these exchanges, and their packet ids may be in use again.
+    // The broker has run again since this file was written. These QoS 2 exchanges are over, and
+    // their packet ids may have been reused.
     this.note(`${this.#path(file)}: ${holds} held QoS 2 publishes stay behind`);
     return channels.map((channel) => ({ ...channel, holds: [] }));
   }

@@ -13,14 +13,23 @@ import {
 import { SnapshotWriter, type Stamp } from "../snapshot/save.ts";
 import { refusal } from "./places.ts";
 
-/** Imports into an empty directory of snapshots, in the order of a graceful stop: the manifest first. */
+/**
+ * Imports data into an empty snapshot directory. As in a graceful shutdown, the manifest is written
+ * first.
+ */
 export class SnapshotImport implements StorageImport {
   readonly #writer: SnapshotWriter;
   #begun = false;
-  /** The first channel of each file that was written, by the file's name in lower case. */
+  /**
+   * Maps the lower-case name of each written file to its first channel, to detect names that differ
+   * only in case.
+   */
   readonly #written = new Map<string, string>();
 
-  /** @param files what will be written. A start after a killed import warns of those that are missing. */
+  /**
+   * @param files the files to list in the manifest. If the import is killed, the next start warns
+   *   about the missing ones.
+   */
   constructor(
     private readonly directory: SnapshotDirectory,
     private readonly files: readonly ChannelsFile[],
@@ -46,7 +55,10 @@ export class SnapshotImport implements StorageImport {
     this.#written.set(file.toLowerCase(), channels[0].name);
   }
 
-  /** Each file was synced when it was written. A manifest alone would block the next attempt. */
+  /**
+   * Removes the manifest if no other file was written, because it would block the next attempt. The
+   * other files were synced when they were written.
+   */
   finish(): Promise<void> {
     if (this.#written.size === 0) this.#remove(MANIFEST_FILE);
     return Promise.resolve();

@@ -7,12 +7,12 @@ import { SnapshotExport } from "./snapshot_export.ts";
 import { transfer } from "./transfer.ts";
 
 /**
- * Copies everything that a start would read from a directory of snapshots into a new database. The
- * directory stays as it is.
+ * Copies all data from a snapshot directory into a new SQLite database. The directory is not
+ * changed.
  *
- * @param from the directory of a broker that is stopped
- * @param into the path of a database that does not exist
- * @throws StorageFailure with one sentence if the migration is refused; nothing is then created
+ * @param from the snapshot directory of a stopped broker
+ * @param into the path of the new database, which must not exist
+ * @throws StorageFailure if the migration cannot start. Nothing is created in that case.
  */
 export async function snapshotsToSqlite(
   from: string,

@@ -1,4 +1,7 @@
-/** Moves everything a SQLite file keeps into an empty schema, in one transaction. The file stays as it is. */
+/**
+ * Copies all data from a SQLite file into an empty PostgreSQL schema, in one transaction. The file
+ * is not changed.
+ */
 import type { DatabaseSync } from "node:sqlite";
 import { FIXED_COLUMNS, quoted } from "../../config/ingest_names.ts";
 import type { ColumnType } from "../../config/ingest_table.ts";
@@ -45,7 +48,7 @@ import type { MigrationStamp } from "./report.ts";
 const ROWS_A_STATEMENT = 4_000;
 const BYTES_A_STATEMENT = 4 * 1024 * 1024;
 
-/** What only PostgreSQL's tables have, as SQLite works it out. */
+/** SQLite expressions for the columns that exist only in the PostgreSQL tables. */
 const DERIVED: Readonly<Record<string, string>> = {
   size: `length(payload) + octet_length(topic) + octet_length(message_id) +
     (SELECT coalesce(sum(octet_length(atom)), 0) FROM json_tree(headers))`,
@@ -59,7 +62,10 @@ const COUNT: Statement[] = [
   ["SELECT setval(pg_get_serial_sequence('saguin_subscriptions', 'place'), max(place) + 1) FROM saguin_subscriptions"],
 ];
 
-/** @throws StorageFailure; the schema then keeps nothing of the file */
+/**
+ * Copies the SQLite file at `path` into the schema `target`.
+ * @throws StorageFailure if the migration fails. No data is stored in the schema in that case.
+ */
 export async function sqliteToPostgresql(
   path: string,
   target: Target,
@@ -85,7 +91,10 @@ export async function sqliteToPostgresql(
   }
 }
 
-/** The file, or an upgraded copy of an older one. The copy has no name, so that it goes with the process. */
+/**
+ * Opens the file, or an upgraded temporary copy if its schema is older. The copy has no file name,
+ * so it disappears when the process ends.
+ */
 function openNewest(path: string, report: TableReport): DatabaseSync {
   try {
     const file = openToInspect(path);
@@ -176,7 +185,10 @@ class PostgresqlImport {
     await this.#continueIds(table);
   }
 
-  /** A rollup remembers ids of rows that may be gone, so none is given out again. */
+  /**
+   * Makes the table's `_id` sequence continue where SQLite stopped. Ids must never be reused,
+   * because a rollup may refer to the id of a deleted row.
+   */
   async #continueIds(table: string): Promise<void> {
     const [counted] = this.#all("SELECT seq FROM sqlite_sequence WHERE name = ?", table);
     const set = `SELECT setval(pg_get_serial_sequence($1, '_id'), greatest(max(_id), $2, 1)) FROM ${
@@ -185,14 +197,17 @@ class PostgresqlImport {
     await rowsOf(this.server, set, quoted(table), counted?.seq);
   }
 
-  /** @param by the columns of a rollup's group */
+  /**
+   * Copies the rows of one table.
+   * @param by the group columns, if the table is a rollup
+   */
   async #copy(table: string, by: readonly string[] = []): Promise<void> {
     const types = await columnTypes(this.server, table);
     const own = Object.hasOwn(TABLES, table);
     const sources = [...types].map(([column, type]) => {
       const name = quoted(column);
       if (own) return DERIVED[column] ?? name;
-      // The number columns of the first release let texts through.
+      // Numeric columns in the oldest format can contain text. Copy such values as NULL.
       return /text|json/.test(type) ? name : `iif(typeof(${name}) = 'text', NULL, ${name})`;
     });
     const select = arraysOf(this.file, `SELECT ${sources} FROM ${quoted(table)}`);

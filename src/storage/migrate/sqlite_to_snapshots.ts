@@ -17,12 +17,12 @@ import { transfer } from "./transfer.ts";
 const OWNER_ONLY = 0o700;
 
 /**
- * Copies everything that a memory provider can keep from a database into a directory of snapshots. The
- * database stays as it is.
+ * Copies all data that a memory provider supports from a SQLite database into a snapshot directory.
+ * The database is not changed.
  *
- * @param from the database of a broker that is stopped
- * @param into a directory that does not exist, or that holds no snapshot and no manifest
- * @throws StorageFailure with one sentence if the migration is refused; nothing is then created
+ * @param from the database of a stopped broker
+ * @param into a directory that does not exist yet, or that has no snapshots and no manifest
+ * @throws StorageFailure if the migration cannot start. Nothing is created in that case.
  */
 export async function sqliteToSnapshots(
   from: string,
@@ -57,7 +57,10 @@ export async function sqliteToSnapshots(
   }
 }
 
-/** Runs `move` under the directory's lock. A directory that was created for nothing is removed again. */
+/**
+ * Runs `move` while holding the directory's lock. If this call created the directory and nothing
+ * was migrated, it removes the directory again.
+ */
 async function inLockedDirectory(
   path: string,
   move: () => Promise<MigrationOutcome>,

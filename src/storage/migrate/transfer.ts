@@ -1,4 +1,7 @@
-/** Copies an export into an import and reports on it. It knows nothing of either format. */
+/**
+ * Copies data from a `StorageExport` to a `StorageImport` and reports the progress. It is
+ * independent of both storage formats.
+ */
 import { errorText } from "../../platform/log.ts";
 import {
   BROADCAST_LOG,
@@ -12,18 +15,24 @@ import {
 import { FIRST_OFFSET } from "../record.ts";
 import type { MigrationOutcome, MigrationReport } from "./report.ts";
 
-/** How many entries are written between two reports of progress. */
+/** The number of entries written between two progress reports. */
 const ENTRIES_PER_REPORT = 1000;
 
 export interface TransferOptions {
   /** The path of the destination. */
   readonly into: string;
   readonly report: MigrationReport;
-  /** Begins the sentence about an image that failed. A `StorageFailure` is a whole sentence already. */
+  /**
+   * Returns the start of the error message for an image that failed. It is not used for a
+   * `StorageFailure`, whose message is already complete.
+   */
   readonly failure: (name: string) => string;
 }
 
-/** Copies every image that is in use and finishes the import. One that fails does not stop the others. */
+/**
+ * Copies every image that is in use, and then finishes the import. If one image fails, the others
+ * are still copied.
+ */
 export async function transfer(
   source: StorageExport,
   target: StorageImport,
@@ -86,7 +95,9 @@ function measure(channel: ChannelImage) {
   return { name, kind, entries: entriesOf(channel), positions: positions.length };
 }
 
-/** Returns the same image, whose lists call `show` now and then while they are walked. */
+/**
+ * Wraps an image's lists so that iterating over them calls `show` with the progress at intervals.
+ */
 function withProgress(image: StorageImage, show: (text: string) => void): StorageImage {
   const total = image.channels.reduce((sum, channel) => sum + entriesOf(channel), 0);
   let walked = 0;

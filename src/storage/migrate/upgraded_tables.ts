@@ -4,10 +4,12 @@ import { arraysOf } from "../sqlite/workers/connection.ts";
 import { schemaVersion, tableNames, upgradeSchema } from "../sqlite/workers/schema.ts";
 import { atomically } from "../sqlite/workers/upgrade.ts";
 
-/** The tables that say where each channel and each reader stands. */
+/** The tables that hold the channels' offset counters and the readers' positions. */
 export const COUNTER_TABLES = ["channels", "positions"];
 
-/** The tables that sessions and groups are read from. The sessions' cursors are positions. */
+/**
+ * The tables needed to read sessions and shared groups. The sessions' cursors are in `positions`.
+ */
 export const SESSION_TABLES = [
   ...COUNTER_TABLES,
   "sessions",
@@ -18,8 +20,8 @@ export const SESSION_TABLES = [
 ];
 
 /**
- * Copies the rows of `tables` into a database in memory and runs the upgrade steps there, as a start
- * would run them on the file. The other tables are empty. The caller closes the result.
+ * Copies the rows of `tables` into an in-memory database and upgrades that copy to the current
+ * schema. The copy's other tables are empty. The caller must close the returned database.
  */
 export function upgradedTables(file: DatabaseSync, tables: readonly string[]): DatabaseSync {
   const version = schemaVersion(file);

@@ -3,17 +3,20 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Offset } from "../record.ts";
 import { FORMAT_VERSION, SnapshotFault } from "./format.ts";
 
-/** Strings that repeat (topics, client ids) are kept once, up to so many different ones a file. */
+/**
+ * The maximum number of distinct strings that are interned per file. Interning saves memory for
+ * repeated topics and client ids.
+ */
 const SHARED_TEXTS = 4_096;
 
 const STRICT = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
- * The primitives of the snapshot format, read from the body of a file whose checksum held. Whatever a
- * length or a count says is compared with the bytes that are left before anything is made.
+ * Reads the primitive types of the snapshot format from a file body whose checksum is valid. Every
+ * length and count is checked against the remaining bytes before anything is allocated.
  */
 export class ByteReader {
-  /** Where the next read begins. */
+  /** The byte position of the next read. */
   at = 0;
   readonly #view: DataView;
   readonly #ascii: Buffer;
@@ -32,7 +35,7 @@ export class ByteReader {
     return this.body[this.#take(1)];
   }
 
-  /** Goes over the next `count` bytes if all of them are 0. */
+  /** Skips the next `count` bytes if they are all zero. Returns true if it skipped them. */
   skipZeros(count: number): boolean {
     const end = this.at + count;
     if (count > this.left) return false;
@@ -55,7 +58,7 @@ export class ByteReader {
     return this.#view.getUint32(this.#take(4), true);
   }
 
-  /** A value past 2^53-1 is refused, never rounded. */
+  /** Reads a 64-bit offset. It throws for a value above 2^53-1 instead of rounding it. */
   offset(): Offset {
     const at = this.#take(8);
     const high = this.#view.getUint32(at + 4, true);
@@ -70,7 +73,7 @@ export class ByteReader {
     return this.#view.getBigInt64(this.#take(8), true);
   }
 
-  /** A view of the file's bytes. */
+  /** Reads a length-prefixed byte string. The result is a view of the file's buffer, not a copy. */
   bytes(): Uint8Array {
     const length = this.u32();
     const at = this.#take(length);
@@ -85,7 +88,8 @@ export class ByteReader {
     const { body } = this;
     let at = start;
     while (at < end && body[at] < 0x80) at++;
-    // Six times as fast as the decoder, and a million records have five million texts.
+    // For ASCII, this is six times as fast as TextDecoder. That matters because each record has
+    // five strings.
     if (at === end) return this.#ascii.toString("latin1", start, end);
     try {
       return STRICT.decode(body.subarray(start, end));
@@ -94,7 +98,7 @@ export class ByteReader {
     }
   }
 
-  /** As `text`, for texts of which many are the same. */
+  /** Reads a string like `text`, and interns it. Use it for strings that often repeat. */
   sharedText(): string {
     const text = this.text();
     const shared = this.#shared.get(text);
@@ -103,7 +107,7 @@ export class ByteReader {
     return text;
   }
 
-  /** One of the first `count` whole numbers. */
+  /** Reads a one-byte enum. Throws unless it is below `count`. */
   oneOf(count: number): number {
     const value = this.u8();
     if (value >= count) {
@@ -116,7 +120,10 @@ export class ByteReader {
     return this.bool() ? read() : undefined;
   }
 
-  /** The length of a list whose items take `smallest` bytes each at least. */
+  /**
+   * Reads the length of a list. Throws if that many items of at least `smallest` bytes cannot fit
+   * in the remaining bytes.
+   */
   count(smallest: number): number {
     const count = this.u32();
     if (count * smallest > this.left) {
@@ -134,7 +141,10 @@ export class ByteReader {
     return items;
   }
 
-  /** @throws SnapshotFault when something follows what was read */
+  /**
+   * Checks that the whole body has been read.
+   * @throws SnapshotFault if bytes remain
+   */
   end(): void {
     if (this.left > 0) {
       throw new SnapshotFault(`is damaged: ${this.left} bytes follow its contents`);

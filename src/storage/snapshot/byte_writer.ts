@@ -1,18 +1,25 @@
 import { adjustForClockStep, type Nanoseconds } from "../../platform/clock.ts";
 import type { Message, Offset } from "../record.ts";
 
-/** A stop of many channels writes many small files. */
+/**
+ * The initial buffer size. It is small because a broker with many channels writes many small files.
+ */
 const FIRST_BYTES = 4 * 1024;
-/** Bytes that are worth a write of their own. */
+/** The number of buffered bytes at which the buffer should be written to the file. */
 const FULL_BYTES = 512 * 1024;
-/** Of a message without its texts, its payload and its properties: lengths, numbers, marks of what is absent. */
+/**
+ * The fixed bytes of an encoded message without properties: its length prefixes, timestamp and
+ * flags.
+ */
 const PLAIN_MESSAGE_BYTES = 5 * 4 + 8 + 4 + 4 + 5 + 1 + 1 + 1;
 const TWO_TO_32 = 0x1_0000_0000;
-/** Strings up to this are copied unit by unit while they are ASCII; longer ones by the runtime. */
+/** ASCII strings up to this length are copied in a loop. Other strings go through TextEncoder. */
 const SHORT_TEXT = 64;
 const ENCODER = new TextEncoder();
 
-/** The primitives of the snapshot format, little-endian, into a buffer that grows. */
+/**
+ * Writes the primitive types of the snapshot format into a growing buffer, in little-endian order.
+ */
 export class ByteWriter {
   #bytes = new Uint8Array(FIRST_BYTES);
   #other = new Uint8Array(FIRST_BYTES);
@@ -23,19 +30,19 @@ export class ByteWriter {
     return this.#length;
   }
 
-  /** What was written is to be taken out before more is. */
+  /** True if the caller should empty the buffer before writing more. */
   get full(): boolean {
     return this.#length >= FULL_BYTES;
   }
 
-  /** What was written since the last exchange; valid until the next write. */
+  /** Returns the buffered bytes. The view is valid until the next write. */
   written(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
   }
 
   /**
-   * What was written since the last exchange; valid until the next one. Writing goes on in a second buffer
-   * meanwhile.
+   * Returns the buffered bytes and switches to the second buffer. The returned view is valid until
+   * the next call.
    */
   exchange(): Uint8Array {
     const written = this.written();
@@ -45,7 +52,7 @@ export class ByteWriter {
     return written;
   }
 
-  /** Begins again, in a buffer that a large message has not left large. */
+  /** Empties the buffer, and shrinks it if a large message has made it grow. */
   clear(): void {
     this.#length = 0;
     if (this.#bytes.byteLength <= FULL_BYTES) return;
@@ -76,7 +83,8 @@ export class ByteWriter {
 
   offset(value: Offset): void {
     this.#grow(8);
-    // A remainder of doubles costs as much as the rest of a record.
+    // Avoid `%`, because a floating-point remainder costs as much as encoding the rest of the
+    // record.
     const high = value < TWO_TO_32 ? 0 : Math.floor(value / TWO_TO_32);
     this.#view.setUint32(this.#length, value - high * TWO_TO_32, true);
     this.#view.setUint32(this.#length + 4, high, true);
@@ -106,8 +114,8 @@ export class ByteWriter {
   }
 
   /**
-   * The fields of a record's message that has neither User Properties nor publish properties, which most
-   * have not: one look at the room there is instead of one a field, at half the cost of the whole.
+   * Writes a message that has no User Properties and no publish properties, which is the common
+   * case. It checks the buffer's capacity once instead of once per field, which halves the cost.
    */
   plainMessage(message: Message): void {
     const { messageId, topic, payload, bridge, clientId, onlyFor } = message;
@@ -131,7 +139,10 @@ export class ByteWriter {
     this.#length = this.#textAt(onlyFor, at + 2);
   }
 
-  /** Writes a text where there is room for it. @return where it ends */
+  /**
+   * Writes a length-prefixed string at position `at` and returns the position after it. The caller
+   * must ensure that the buffer is large enough.
+   */
   #textAt(value: string, at: number): number {
     const { length } = value;
     const bytes = this.#bytes;

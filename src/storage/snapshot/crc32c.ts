@@ -1,11 +1,12 @@
-/** The Castagnoli polynomial, reflected; zlib's CRC-32 has another. */
+/** The Castagnoli polynomial in reflected form. zlib's CRC-32 uses a different polynomial. */
 const POLYNOMIAL = 0x82f63b78;
 
 const STEP = 16;
 
 /**
- * Sixteen tables of 256 in one: the k-th advances the checksum over one byte that k more bytes follow, so
- * that sixteen bytes are one step. In one array, half as many loads as from sixteen.
+ * The lookup tables for the slicing-by-16 algorithm, which processes 16 bytes per step. Table k is
+ * for a byte that is followed by k more bytes. Keeping all 16 tables in one array halves the memory
+ * loads.
  */
 const TABLE = new Int32Array(STEP * 256);
 
@@ -19,10 +20,13 @@ for (let at = 256; at < TABLE.length; at++) {
   TABLE[at] = (crc >>> 8) ^ TABLE[crc & 0xff];
 }
 
-/** Bytes of one call: the compiler improves what is called often sooner than what runs long. */
+/**
+ * The number of bytes per call of `advance`. The JIT compiler optimizes a frequently called
+ * function sooner than a long-running one.
+ */
 const CALL_BYTES = 16 * 1024;
 
-/** CRC32C of `bytes`; `before` is the checksum of what came before them. */
+/** Returns the CRC32C of `bytes`. To continue a checksum, pass the previous result as `before`. */
 export function crc32c(bytes: Uint8Array, before = 0): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   let crc = ~before;

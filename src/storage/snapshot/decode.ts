@@ -23,17 +23,17 @@ import { groupStartMark } from "../readers.ts";
 const SMALLEST_JOB = SMALLEST.record + 4 + 8 + 8;
 const SMALLEST_HOLD = SMALLEST.record - 8 + 4 + 2 + 8;
 
-/** A session without the log cursor, which stands in the log's own file. */
+/** A session as read from the sessions file. Its cursor is stored in the broadcast log's file. */
 export interface DecodedSession {
   readonly record: SessionRecord;
   readonly inFlight: readonly InFlight[];
 }
 
 /**
- * Each reads the whole body of a file whose header was accepted. Payloads are views of `body`, but for the
- * append channels that `packed` names: their records are copied as they stand.
+ * Decodes the body of a channel file. Payloads are views of `body`. For append channels for which
+ * `packed` returns true, the records stay encoded, as `PackedRecords`.
  *
- * @throws SnapshotFault
+ * @throws SnapshotFault if the body is damaged
  */
 export function decodeChannels(
   body: Uint8Array,

@@ -9,7 +9,10 @@ import {
 } from "../record.ts";
 import type { ByteReader } from "./byte_reader.ts";
 
-/** The fewest bytes that an item of each list takes: what a count is held against. */
+/**
+ * The minimum encoded size in bytes of each kind of list item. It is used to reject impossible list
+ * lengths.
+ */
 export const SMALLEST = {
   channel: 4 + 1 + 8 + 8 + 4 + 4,
   record: 8 + 4 + 4 + 8 + 4 + 4 + 5 + 1 + 4 + 4 + 1 + 1 + 4,
@@ -23,7 +26,7 @@ export const SMALLEST = {
   group: 4 + 8 + 4,
 };
 
-/** The record at which `from` stands. */
+/** Decodes the record at the reader's current position. */
 export function decodeRecord(from: ByteReader): StoredRecord {
   const offset = from.offset();
   return { offset, message: message(from) };

@@ -1,38 +1,47 @@
 /**
- * What snapshots ask of a directory. Between the two halves of it stands everything a power cut can tell
- * apart; tests put a disk in its place that fails, or forgets what was not synced.
+ * The file system operations that snapshots need. They are fine-grained enough to model a power
+ * cut, so tests can substitute a disk that fails or loses unsynced data.
  */
 export interface SnapshotDirectory {
   readonly path: string;
-  /** Names of the files in it. */
+  /** Returns the names of the files in the directory. */
   list(): Promise<readonly string[]>;
-  /** Undefined when there is no such file. */
+  /** Reads a whole file. Returns undefined if it does not exist. */
   read(file: string): Promise<Uint8Array | undefined>;
-  /** A new, empty file for this user only, in the place of one of that name. */
+  /** Creates an empty file that only its owner can access. An existing file is truncated. */
   create(file: string): Promise<NewFile>;
   rename(from: string, to: string): Promise<void>;
   remove(file: string): Promise<void>;
-  /** Makes the names of the files durable. */
+  /** Flushes the directory to disk, so that renames survive a power cut. */
   sync(): Promise<void>;
-  /** Whether two names that differ in letter case alone are one file here. */
+  /**
+   * Returns true if the file system is case-insensitive. It tests this with `file`, which must
+   * exist.
+   */
   ignoresCase(file: string): Promise<boolean>;
 }
 
 export interface NewFile {
   write(bytes: Uint8Array): Promise<void>;
-  /** Makes the bytes durable; on Darwin with the drive's own cache. */
+  /** Flushes the file to disk. On macOS this includes the drive's own cache. */
   sync(): Promise<void>;
   close(): void;
 }
 
 const OWNER_ONLY = 0o600;
-/** Less than this is read or written at once: handing it to another thread would cost more. */
+/**
+ * Reads and writes below this size are synchronous, because passing them to another thread would
+ * cost more.
+ */
 const SMALL_BYTES = 64 * 1024;
 const READ_BYTES = 16 * 1024 * 1024;
-/** Bytes written between two flushes that run beside the writing: the last sync then finds little left. */
+/**
+ * A background flush starts each time this many bytes have been written, so that the final sync is
+ * short.
+ */
 const FLUSH_BYTES = 16 * 1024 * 1024;
 
-/** A directory of the filesystem. It has to exist. */
+/** A snapshot directory in the real file system. The directory must already exist. */
 export class FileDirectory implements SnapshotDirectory {
   constructor(readonly path: string) {}
 
@@ -50,7 +59,8 @@ export class FileDirectory implements SnapshotDirectory {
       if (error instanceof Deno.errors.NotFound) return undefined;
       throw error;
     }
-    // Into one buffer of its size: twice as fast as a buffer that grows, and never larger.
+    // Read into one buffer of the file's size. This is twice as fast as a growing buffer and wastes
+    // no memory.
     using closing = opened;
     const bytes = new Uint8Array(closing.statSync().size);
     let length = 0;
@@ -105,10 +115,13 @@ export class FileDirectory implements SnapshotDirectory {
   }
 }
 
-/** A file being written, which the disk takes in while the rest of it is made. */
+/**
+ * A file that is being written. Its data is flushed to disk in the background while writing
+ * continues.
+ */
 class SystemFile implements NewFile {
   #unflushed = 0;
-  /** Resolves with the error of a flush, if it has one. */
+  /** Resolves when the background flushes have finished, with the error if one of them failed. */
   #flushing: Promise<unknown> | undefined;
 
   constructor(private readonly opened: Deno.FsFile, private readonly path: string) {}
@@ -137,14 +150,17 @@ class SystemFile implements NewFile {
     this.opened.close();
   }
 
-  /** Through a descriptor of its own: the runtime does one thing at a time with each. */
+  /**
+   * Flushes through a second file descriptor, because Deno runs only one operation at a time per
+   * descriptor.
+   */
   async #flush(): Promise<void> {
     using other = await Deno.open(this.path, { write: true });
     await other.syncData();
   }
 }
 
-/** One sync of the directory for all renames that wait for one. */
+/** Batches directory syncs, so that concurrent renames share one fsync. */
 export class DirectorySync {
   #next: Promise<void> | undefined;
   #running: Promise<void> = Promise.resolve();

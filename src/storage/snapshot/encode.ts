@@ -21,12 +21,12 @@ import {
 import type { ByteWriter } from "./byte_writer.ts";
 import { IN_FLIGHT_STATES, type ManifestEntry, STORE_KINDS } from "./format.ts";
 
-/** A channel to encode. Its oldest records may still be packed as the last snapshot had them. */
+/** A channel to encode. Its oldest records may already be in encoded form, in `packed`. */
 export type EncodedChannel = ChannelImage & Pick<ChannelSnapshot, "packed">;
 
 /**
- * The bodies of the three kinds of files. The generators stop where the buffer is full and has to be
- * emptied, so that a file of any size is encoded in one.
+ * Encodes the body of a channel file. Like the other encoders here, it yields whenever the buffer
+ * is full and must be emptied. A file of any size therefore needs only a small buffer.
  */
 export function* encodeChannels(
   out: ByteWriter,
@@ -126,7 +126,7 @@ function encodeMessage(out: ByteWriter, message: Message): void {
   out.text(message.onlyFor);
 }
 
-/** Most messages have no publish property at all. */
+/** The encoding of five absent publish properties, which is the common case. */
 const FIVE_ABSENT = new Uint8Array(5);
 
 function encodeHeaders(out: ByteWriter, headers: Headers): void {

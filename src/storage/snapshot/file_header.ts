@@ -18,7 +18,7 @@ import {
   WRITTEN_AT_AT,
 } from "./format.ts";
 
-/** The bytes in front of a body. */
+/** Encodes the header of a snapshot file. */
 export function headerBytes(header: Header): Uint8Array {
   const bytes = new Uint8Array(BODY_AT);
   const view = new DataView(bytes.buffer);
@@ -31,10 +31,10 @@ export function headerBytes(header: Header): Uint8Array {
 }
 
 /**
- * The header and the body of a whole file, checked in this order: length, magic, checksum,
- * version, kind. `kind` undefined accepts any that exists.
+ * Validates a snapshot file and splits it into header and body. It checks the length, magic,
+ * checksum, version and kind, in this order. If `kind` is undefined, every known kind is accepted.
  *
- * @throws SnapshotFault
+ * @throws SnapshotFault if a check fails
  */
 export function openFile(
   file: Uint8Array,
@@ -79,7 +79,10 @@ function writerText(bytes: Uint8Array): string {
   return new TextDecoder().decode(end < 0 ? bytes : bytes.subarray(0, end));
 }
 
-/** RFC 3339, UTC; the raw number where it lies outside what a date can say. */
+/**
+ * Formats a timestamp as RFC 3339 in UTC, or as raw nanoseconds if it is outside the range of a
+ * Date.
+ */
 export function moment(at: bigint): string {
   const date = new Date(Number(at / NANOSECONDS_PER_MS));
   return Number.isNaN(date.getTime()) ? `${at} ns` : date.toISOString();

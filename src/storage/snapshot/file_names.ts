@@ -8,14 +8,15 @@ export const LOCK_FILE = "saguin.lock";
 const CHANNEL_SUFFIX = ".snapshot";
 const TEMPORARY_SUFFIX = ".tmp";
 
-/** The longest file name that every filesystem in use takes. */
+/** The maximum length of a file name in bytes that all common file systems support. */
 export const LONGEST_FILE_NAME = 255;
 
 const SAFE = /^[A-Za-z0-9_-]*$/;
 
 /**
- * The file of a channel: every other byte than `A-Z a-z 0-9 - _` becomes `%XX`, the percent sign and
- * the dot included, so that no name is hidden or leads out of the directory, whatever it is.
+ * Returns the snapshot file name for a channel. Every byte except `A-Z a-z 0-9 - _` is encoded as
+ * `%XX`, including `%` and `.`. A channel name therefore cannot produce a hidden file or a path
+ * outside the directory.
  */
 export function channelFile(channel: string): string {
   if (SAFE.test(channel)) return channel + CHANNEL_SUFFIX;
@@ -27,13 +28,16 @@ export function channelFile(channel: string): string {
   return encoded + CHANNEL_SUFFIX;
 }
 
-/** Where a file is written before it takes its name. No longer than that name is. */
+/**
+ * Returns the temporary name under which a file is written before it is renamed. For a channel
+ * file, it is shorter than the final name.
+ */
 export function temporaryFile(file: string): string {
   if (!file.endsWith(CHANNEL_SUFFIX)) return file + TEMPORARY_SUFFIX;
   return file.slice(0, -CHANNEL_SUFFIX.length) + TEMPORARY_SUFFIX;
 }
 
-/** Whether a name in the directory is one that `temporaryFile` gives. */
+/** Returns true if `name` could have been produced by `temporaryFile`. */
 export function isTemporaryFile(name: string): boolean {
   if (!name.endsWith(TEMPORARY_SUFFIX)) return false;
   const stem = name.slice(0, -TEMPORARY_SUFFIX.length);
@@ -41,20 +45,20 @@ export function isTemporaryFile(name: string): boolean {
   return /^(?:[A-Za-z0-9_-]|%[0-9A-F]{2})+$/.test(stem);
 }
 
-/** Whether a name in the directory is that of a file with records or sessions in it. */
+/** Returns true if `name` is a snapshot file that holds records or sessions. */
 export function isSnapshotFile(name: string): boolean {
   return name === LOG_FILE || name === SESSIONS_FILE || name.endsWith(CHANNEL_SUFFIX);
 }
 
-/** One file of channels, and the stores that it keeps. */
+/** A snapshot file and the stores that it contains. */
 export interface ChannelsFile {
   readonly file: string;
   readonly stores: readonly StoreSpec[];
 }
 
 /**
- * The files of a provider that is opened with `stores`: one per channel, a queue's with its dead-letter
- * channel in it, and the broadcast log under its own name. Sorted by name.
+ * Assigns stores to snapshot files, sorted by file name. Each channel has its own file, except that
+ * a queue shares one with its dead-letter channel. The broadcast log has a fixed file name.
  */
 export function channelsFiles(stores: readonly StoreSpec[]): readonly ChannelsFile[] {
   const queues = new Set<string>();

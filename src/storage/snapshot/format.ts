@@ -1,15 +1,16 @@
 import type { Nanoseconds } from "../../platform/clock.ts";
 
-/** What a snapshot file begins with in every format version, for ever. */
+/** The first bytes of every snapshot file. They must stay the same in all format versions. */
 export const MAGIC = new TextEncoder().encode("SAGUSNAP");
 
 /**
- * The formats that this broker reads; it writes the last. A file says which it is in, and the decoders
- * ask `ByteReader.format` where formats differ. A start changes no file: the next stop writes it anew.
+ * The format versions that this broker can read. It writes the last one. Where formats differ, the
+ * decoders check `ByteReader.format`. An older file is not changed at startup, but rewritten at the
+ * next shutdown.
  */
 export const FORMATS: readonly number[] = [
-  21, // The first that was released.
-  22, // Positions say what is acknowledged beyond them.
+  21, // The oldest supported format.
+  22, // Adds acknowledged ranges to positions, and logins to sessions.
 ];
 export const FORMAT_VERSION = FORMATS[FORMATS.length - 1];
 
@@ -36,19 +37,25 @@ export const KIND_NAMES: Record<FileKind, string> = {
 
 export interface Header {
   readonly kind: FileKind;
-  /** Build revision, at most 24 bytes. */
+  /** The revision of the build that wrote the file, at most 24 bytes long. */
   readonly writer: string;
-  /** The moment the stop began that wrote the file: the same in all of its files. */
+  /**
+   * The time when the shutdown that wrote the file began. All files of one shutdown have the same
+   * value.
+   */
   readonly writtenAt: Nanoseconds;
 }
 
-/** One file of a stop, and the channels in it, as the manifest lists them. */
+/** A manifest entry: one snapshot file and the channels that it contains. */
 export interface ManifestEntry {
   readonly file: string;
   readonly channels: readonly string[];
 }
 
-/** What is wrong with the bytes of a snapshot file, as the rest of a sentence about the file. */
+/**
+ * An error in the contents of a snapshot file. The message is written to follow the file's name,
+ * for example "is damaged: ...".
+ */
 export class SnapshotFault extends Error {
   constructor(message: string, options?: { cause?: unknown }) {
     super(message, options);
@@ -56,6 +63,6 @@ export class SnapshotFault extends Error {
   }
 }
 
-/** Store kinds, QoS states and the like as they stand in a file. */
+/** A file stores a store kind or an in-flight state as its index in these lists. */
 export const STORE_KINDS = ["append", "latest", "queue"] as const;
 export const IN_FLIGHT_STATES = ["sent", "received"] as const;

@@ -26,25 +26,30 @@ import {
 import { FileKind, type Header, SnapshotFault } from "./format.ts";
 import { checkChannel, joinSessions, type LoadedLog } from "./meaning.ts";
 
-/** What the last stop said of itself: its moment, and the files it was to write. */
+/**
+ * The time of the last shutdown and the files that it intended to write, according to the manifest.
+ */
 interface LastStop {
   readonly at: Nanoseconds;
-  /** By file; undefined when there is no manifest that can be read. */
+  /** The channel names by file name, or undefined if there is no readable manifest. */
   readonly files: ReadonlyMap<string, readonly string[]> | undefined;
 }
 
 export interface LoadedSnapshot {
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
-  /** Holds that a later run has answered without them. */
+  /**
+   * The number of held QoS 2 publishes that were dropped because their snapshot is older than the
+   * last shutdown.
+   */
   readonly abandonedHolds: number;
-  /** The moment of the last stop; 0n when there was none. */
+  /** The time of the last shutdown, or 0n if there are no snapshots. */
   readonly lastStop: Nanoseconds;
 }
 
 /**
- * Reads what the last graceful stops left in a directory. Whatever holds records is
- * whole or refuses the start; the manifest, which holds none, is worth a warning.
+ * Loads the snapshots in a directory at startup. A damaged file that holds records makes the start
+ * fail. A damaged manifest causes only a warning, because it holds no records.
  */
 export class SnapshotLoader {
   #abandonedHolds = 0;
@@ -56,9 +61,11 @@ export class SnapshotLoader {
   ) {}
 
   /**
-   * @param restore takes each channel's state; its payloads are views of the file that was read
-   * @throws StorageFailure naming the file and what is wrong with it; what was restored until then is to
-   *   be thrown away
+   * Loads the snapshots of `stores`, and returns the sessions.
+   * @param restore called with each channel's contents. The payloads are views of the file's
+   *   buffer.
+   * @throws StorageFailure that names the file and the problem. The caller must then discard the
+   *   channels restored so far.
    */
   async load(
     stores: readonly StoreSpec[],
@@ -105,7 +112,10 @@ export class SnapshotLoader {
     }
   }
 
-  /** Asked of the lock file, which is there before anything else is. */
+  /**
+   * Returns true if the directory is case-insensitive. It tests the lock file, which always exists
+   * by now.
+   */
   #ignoresCase(): Promise<boolean> {
     return this.#attempt(this.directory.path, this.directory.ignoresCase(LOCK_FILE));
   }
@@ -139,7 +149,8 @@ export class SnapshotLoader {
 
   async #channels({ file, stores }: ChannelsFile, last: LastStop): Promise<ChannelSnapshot[]> {
     const names = stores.map(({ channel }) => channel);
-    // The log loses records from its middle, and its sessions are held against each of them.
+    // Do not pack the broadcast log: its records are removed in any order, and sessions are checked
+    // against them.
     const decode = (body: Uint8Array, format: number) =>
       decodeChannels(body, (name) => name !== BROADCAST_LOG, format);
     const whole = await this.#whole(file, FileKind.Channels, names, last, decode);
@@ -207,7 +218,10 @@ export class SnapshotLoader {
     }
   }
 
-  /** A file's content, and what there is to say of its age. Undefined when there is no such file. */
+  /**
+   * Reads and decodes a file, and logs a message if it is not from the last shutdown. Returns
+   * undefined if the file does not exist.
+   */
   async #whole<T>(
     file: string,
     kind: FileKind,
@@ -281,7 +295,10 @@ export class SnapshotLoader {
   }
 }
 
-/** The latest time at which an undamaged file was written. It stands in for a lost manifest's time. */
+/**
+ * Returns the latest write time among the undamaged files. It serves as the shutdown time when the
+ * manifest is lost.
+ */
 export async function newestWrite(
   files: readonly string[],
   read: (file: string) => Promise<Uint8Array | undefined>,

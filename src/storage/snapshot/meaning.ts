@@ -7,10 +7,11 @@ import { SnapshotFault } from "./format.ts";
 import { areValidRanges, rangesEnd, rangesField } from "../acknowledged_ranges.ts";
 
 /**
- * What a checksum cannot say of a channel: that its numbers agree with each other. Reads stop early,
- * so one step backwards would hide every record behind it.
+ * Checks that a channel's offsets, counters and positions are consistent, which a checksum cannot
+ * show. Reads rely on ascending offsets, so one offset out of order would hide the records after
+ * it.
  *
- * @return everything that contradicts, each as the end of a sentence about the channel
+ * @return a description of each inconsistency, written to follow the channel's name
  */
 export function* contradictions(channel: ChannelSnapshot): Generator<string> {
   const { next, floor } = channel;
@@ -43,27 +44,34 @@ function* offsetsOf({ kind, packed, records, jobs }: ChannelSnapshot): Generator
   for (const { offset } of kind === "queue" ? jobs : records) yield offset;
 }
 
-/** @throws SnapshotFault for the first contradiction */
+/**
+ * Checks that a channel is consistent.
+ * @throws SnapshotFault for the first inconsistency
+ */
 export function checkChannel(channel: ChannelSnapshot): void {
   for (const says of contradictions(channel)) {
     throw new SnapshotFault(`contradicts itself: channel ${channel.name} ${says}`);
   }
 }
 
-/** What sessions are checked against: the log that was loaded with them. */
+/** The loaded broadcast log, against which the sessions are checked. */
 export interface LoadedLog {
   readonly next: Offset;
   readonly records: readonly StoredRecord[];
-  /** The sessions' cursors. */
+  /** The sessions' cursors in the broadcast log. */
   readonly positions: readonly Position[];
 }
 
 /**
- * Joins sessions with their log: an entry that the session's cursor has passed is gone, unless a group
- * handed it over; one whose message the log no longer has counts as acknowledged; a session without a cursor
- * ended before that log was written. Entries that refer to a channel stay as they are.
+ * Combines the stored sessions with their cursors from the broadcast log. A session without a
+ * cursor had ended before the log was written, and is dropped.
  *
- * @throws SnapshotFault for a table larger than its window, or an entry the log never had
+ * An in-flight entry is dropped if the log no longer has its message. It is also dropped if it is
+ * below the session's cursor, unless it came through a shared group. Entries that refer to a
+ * channel are always kept.
+ *
+ * @throws SnapshotFault if a session has more in-flight entries than its Receive Maximum, or an
+ *   entry is past the end of the log
  */
 export function joinSessions(
   stored: readonly DecodedSession[],

@@ -3,37 +3,41 @@ import { type Offset, recordSize, type StoredRecord } from "../record.ts";
 import { ByteReader } from "./byte_reader.ts";
 import { decodeRecord, SMALLEST } from "./decode_record.ts";
 
-/** Records that are let go of together. */
+/** The target size of a chunk in bytes. The memory of a chunk's records is freed together. */
 const PIECE_BYTES = 256 * 1024;
 
-/** A new piece has room for a quarter of what is held, and for this at least. */
+/**
+ * The minimum capacity of a new chunk in bytes. Above this, a new chunk gets a quarter of the
+ * current total size.
+ */
 const SMALLEST_PIECE = 1024;
 
-/** Consecutive records as they stand in a file. */
+/** A chunk of consecutive records in snapshot encoding. */
 interface RecordChunk {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** Where each record begins. */
+  /** The position of each record in `bytes`. */
   readonly starts: ArrayLike<number>;
   readonly firstOffset: Offset;
 }
 
 /**
- * Records of an append channel as a snapshot has them, each made when it is asked for: a start then costs a
- * walk over the bytes and not a million objects. New records are added in the same form, which takes a
- * third of the memory that their objects would.
+ * Holds the records of an append channel in snapshot encoding, and decodes each one on demand.
+ * Startup then only scans the bytes instead of creating millions of objects. New records are stored
+ * in the same form, which takes a third of the memory of objects.
  *
- * Records go from the front. At first all pieces are views of the file that was read, which stays as long as
- * one of them does; so each piece that goes takes another one out of it, and half-way the file is let go.
+ * Records are removed from the front. At first all chunks are views of the loaded file, and any
+ * view keeps the file's whole buffer in memory. So each time a chunk is removed, the last remaining
+ * view is copied to its own buffer. The file's buffer is freed when half of the chunks are gone.
  */
 export class PackedRecords {
   #pieces: RecordChunk[];
-  /** Place of the lowest record in the first piece. */
+  /** The index of the oldest remaining record in the first chunk. */
   #head = 0;
   #length: number;
-  /** Pieces at the end that have memory of their own. */
+  /** The number of chunks at the end that have their own buffer. */
   #moved = 0;
-  /** The last piece while records are added to it. */
+  /** The last chunk, while records can still be appended to it. */
   #open: { readonly bytes: Uint8Array; readonly starts: number[]; used: number } | undefined;
   #reader: ByteReader | undefined;
   #readerOf: RecordChunk | undefined;
@@ -48,8 +52,8 @@ export class PackedRecords {
   }
 
   /**
-   * Takes a list of records out of a file whose checksum held.
-   * @throws SnapshotFault as the decoder of single records does
+   * Reads a list of records from a file whose checksum is valid, and keeps them encoded.
+   * @throws SnapshotFault if a record is damaged
    */
   static read(from: ByteReader): PackedRecords {
     const count = from.count(SMALLEST.record);
@@ -68,7 +72,7 @@ export class PackedRecords {
       let end = scan.end(start);
       if (end >= 0) size += scan.size;
       else {
-        // Not plain, or not right: the decoder says which.
+        // The record is unusual or damaged. The full decoder handles both cases.
         size += recordSize(decodeRecord(from).message);
         end = from.at;
       }
@@ -87,7 +91,7 @@ export class PackedRecords {
     return this.#length;
   }
 
-  /** Offset of the lowest record; undefined when there is none. */
+  /** The offset of the first record, or undefined if there are no records. */
   get first(): Offset | undefined {
     return this.#length === 0 ? undefined : offsetAt(this.#pieces[0], this.#head);
   }
@@ -98,12 +102,16 @@ export class PackedRecords {
     return offsetAt(piece, piece.starts.length - 1);
   }
 
-  /** Receipt time of the lowest record. */
+  /** Returns the timestamp of the first record. */
   firstTime(): Nanoseconds {
     return timeAt(this.#pieces[0], this.#head);
   }
 
-  /** Copies an encoded record to the end. `held` is about how many bytes there are already. */
+  /**
+   * Appends a copy of an encoded record.
+   * @param held the approximate total size of the stored records, which sets the size of a new
+   *   chunk
+   */
   push(record: Uint8Array, held: number): void {
     const open = this.#open;
     this.#length++;
@@ -131,7 +139,10 @@ export class PackedRecords {
     this.#open = undefined;
   }
 
-  /** The clock has stepped: the receipt times from offset `from` on are put right where they stand. */
+  /**
+   * Corrects the timestamps of the records from offset `from` on, in place, after the wall clock
+   * has jumped.
+   */
   restamp(from: Offset): void {
     this.#places(from, (piece, place) => {
       piece.view.setBigInt64(
@@ -143,7 +154,7 @@ export class PackedRecords {
     });
   }
 
-  /** Removes the lowest record. @return its `recordSize` */
+  /** Removes the first record and returns its `recordSize`. */
   shift(): number {
     const [piece] = this.#pieces;
     const size = sizeAt(piece, this.#head);
@@ -157,7 +168,7 @@ export class PackedRecords {
     return size;
   }
 
-  /** The last piece that is still in the file moves into memory of its own. */
+  /** Copies the last chunk that is still a view of the file into its own buffer. */
   #moveOne(): void {
     this.#reader = this.#readerOf = undefined;
     const { length } = this.#pieces;
@@ -168,7 +179,10 @@ export class PackedRecords {
     this.#pieces[at] = pieceOf(bytes.slice(), starts);
   }
 
-  /** As `RecordList.walk`. */
+  /**
+   * Decodes each record, starting at offset `from`, and passes it to `visit` until that returns
+   * false.
+   */
   walk(from: Offset, visit: (record: StoredRecord) => boolean): void {
     this.#places(
       from,
@@ -176,7 +190,7 @@ export class PackedRecords {
     );
   }
 
-  /** As `walk`, with no more of each record than its offset, its receipt time and its topic. */
+  /** Like `walk`, but decodes only the offset, timestamp and topic of each record. */
   walkHeads(
     from: Offset,
     visit: (offset: Offset, time: Nanoseconds, topic: string) => boolean,
@@ -188,7 +202,7 @@ export class PackedRecords {
     });
   }
 
-  /** The records as they stand in a file, one after the other. */
+  /** Yields the encoded records chunk by chunk, ready to be written to a snapshot file. */
   *encoded(): Generator<Uint8Array> {
     this.#close();
     for (let i = 0; i < this.#pieces.length; i++) {
@@ -206,7 +220,10 @@ export class PackedRecords {
     }
   }
 
-  /** The same records, which stay as they are when this one's go. */
+  /**
+   * Returns a copy that shares the chunks. Removing records from this object does not affect the
+   * copy.
+   */
   copy(): PackedRecords {
     this.#close();
     const copy = new PackedRecords([...this.#pieces], this.#length, this.bytes);
@@ -215,7 +232,10 @@ export class PackedRecords {
     return copy;
   }
 
-  /** Calls `visit` with the places from offset `from` on, until it answers false. */
+  /**
+   * Calls `visit` with the chunk and index of each record, starting at offset `from`, until it
+   * returns false.
+   */
   #places(from: Offset, visit: (piece: RecordChunk, place: number) => boolean): void {
     const pieces = this.#pieces;
     let low = 0;
@@ -262,14 +282,20 @@ function timeAt(piece: RecordChunk, place: number): Nanoseconds {
   return piece.view.getBigInt64(placeOfTime(piece, place), true);
 }
 
-/** Behind the offset, the message id and the topic. */
+/**
+ * Returns the byte position of a record's timestamp, which follows the offset, message id and
+ * topic.
+ */
 function placeOfTime({ view, starts }: RecordChunk, place: number): number {
   let at = starts[place] + 8;
   at += 4 + view.getUint32(at, true);
   return at + 4 + view.getUint32(at, true);
 }
 
-/** `recordSize` of a record: the lengths of id, topic, User Properties and payload. */
+/**
+ * Computes `recordSize` for an encoded record from the lengths of its id, topic, User Properties
+ * and payload.
+ */
 function sizeAt({ view, starts }: RecordChunk, place: number): number {
   let size = 0;
   let at = starts[place] + 8;
@@ -288,7 +314,10 @@ function sizeAt({ view, starts }: RecordChunk, place: number): number {
   return size;
 }
 
-/** Place of the first record from `head` on that is at or past `offset`. */
+/**
+ * Returns the index of the first record whose offset is at least `offset`, searching from index
+ * `head`.
+ */
 function placeOf(piece: RecordChunk, offset: Offset, head: number): number {
   let low = head;
   let high = piece.starts.length;
@@ -300,15 +329,16 @@ function placeOf(piece: RecordChunk, offset: Offset, head: number): number {
   return low;
 }
 
-/** What may be added to an offset's upper half below 2^53. */
+/** The largest value of an offset's upper 32 bits that keeps the offset below 2^53. */
 const HIGHEST_UPPER = 0x1f_ffff;
 
 /**
- * Goes over records that have nothing out of the ordinary: lengths that fit, ASCII texts, numbers within
- * their range. Says -1 for any other, which is then the decoder's to judge; every helper passes a -1 on.
+ * Quickly validates and skips ordinary encoded records: those with valid lengths, ASCII strings and
+ * numbers in range. For any other record it returns -1, and the caller must use the full decoder.
+ * Every helper method returns -1 if its input position is -1.
  */
 class PlainScan {
-  /** `recordSize` of the record gone over last. */
+  /** The `recordSize` of the last record scanned. */
   size = 0;
   readonly #view: DataView;
   readonly #end: number;
@@ -318,7 +348,9 @@ class PlainScan {
     this.#end = body.byteLength;
   }
 
-  /** Where the record at `start` ends; -1 where that is not for this class to say. */
+  /**
+   * Returns the end position of the record at `start`, or -1 if the record needs the full decoder.
+   */
   end(start: number): number {
     const view = this.#view;
     if (start + SMALLEST.record > this.#end || view.getUint32(start + 4, true) > HIGHEST_UPPER) {
@@ -330,7 +362,7 @@ class PlainScan {
     if (time < 0 || time + 12 > this.#end) return -1;
     let at = time + 12;
     const headers = view.getUint32(time + 8, true);
-    // Two texts of four bytes at least each.
+    // Each header has two strings, and each string takes at least four bytes.
     if (headers * 8 > this.#end - at) return -1;
     let size = time - id - 8;
     for (let i = 0; i < headers; i++) {

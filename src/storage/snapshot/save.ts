@@ -19,29 +19,33 @@ import {
 import { FileKind, type ManifestEntry } from "./format.ts";
 
 /**
- * Files written at once, the manifest before them. Of very many, more are: syncs that wait together share
- * one commit of the filesystem's journal, and their renames one sync of the directory.
+ * Returns how many snapshot files to write concurrently. The number grows with the number of files,
+ * because concurrent syncs share one commit of the file system's journal, and renames share one
+ * directory sync.
  */
 function filesAtOnce(files: number): number {
   return Math.min(128, Math.max(4, files >> 3));
 }
 
-/** A file that did not land; its predecessor is whole. */
+/** A snapshot file that could not be written. The previous version of the file is intact. */
 export interface SaveFailure {
   readonly file: string;
-  /** The channels in it; none for the manifest and the sessions. */
+  /** The channels in the file. The list is empty for the manifest and the sessions file. */
   readonly channels: readonly string[];
   readonly error: string;
 }
 
 export interface Stamp {
-  /** The moment the stop began: the same in all of its files. */
+  /** The time when the shutdown began. It is written to all files of that shutdown. */
   readonly writtenAt: Nanoseconds;
-  /** Build revision. */
+  /** The revision of this build. */
   readonly revision: string;
 }
 
-/** Writes single files of one stop. Each lands whole beside its predecessor, or its write throws. */
+/**
+ * Writes the snapshot files of one shutdown. Each file is written under a temporary name and then
+ * atomically replaces its previous version.
+ */
 export class SnapshotWriter {
   readonly #names: DirectorySync;
 
@@ -49,7 +53,10 @@ export class SnapshotWriter {
     this.#names = new DirectorySync(directory);
   }
 
-  /** Lists `files`, and the file of sessions if the broadcast log is one of them. */
+  /**
+   * Writes the manifest. It lists `files`, plus the sessions file if `files` includes the broadcast
+   * log.
+   */
   manifest(files: readonly ChannelsFile[]): Promise<void> {
     const entries = files.map(manifestEntry);
     if (files.some(({ file }) => file === LOG_FILE)) {
@@ -62,7 +69,10 @@ export class SnapshotWriter {
     return this.#write(file, FileKind.Channels, (out) => encodeChannels(out, channels));
   }
 
-  /** Call this after the log has landed. Sessions without their log would refuse the next start. */
+  /**
+   * Writes the sessions file. Call it after the broadcast log is written, because sessions without
+   * their log make the next start fail.
+   */
   sessions(sessions: readonly SessionImage[], groups: readonly GroupImage[]): Promise<void> {
     const encode = (out: ByteWriter) => encodeSessions(out, sessions, groups);
     return this.#write(SESSIONS_FILE, FileKind.Sessions, encode);
@@ -74,11 +84,11 @@ export class SnapshotWriter {
 }
 
 /**
- * Writes everything that a memory provider keeps. The manifest is durable before anything else begins,
- * and the broadcast log is durable before the sessions begin.
+ * Saves all data of a memory provider. The manifest is synced before any other file is written, and
+ * the broadcast log is synced before the sessions are written.
  *
- * @param landed is called for each file of channels that was written
- * @return every file that was not written
+ * @param landed called for each channel file that was written
+ * @return the files that could not be written
  */
 export async function saveSnapshot(
   directory: SnapshotDirectory,
@@ -140,12 +150,12 @@ async function writeFile(
       const out = new ByteWriter();
       let checksum = 0;
       let writing = Promise.resolve();
-      // A failure is heard where it is awaited.
+      // Prevent an unhandled rejection. The error is thrown later, when the write is awaited.
       const heard = (write: Promise<void>) => {
         write.catch(() => undefined);
         return write;
       };
-      // The next piece is encoded while this one is written.
+      // Start writing the buffer without waiting, so that the next buffer is encoded meanwhile.
       const flush = async () => {
         await writing;
         const piece = out.exchange();
@@ -164,7 +174,8 @@ async function writeFile(
     }
     await directory.rename(temporary, file);
   } catch (error) {
-    // What is left of it is nothing anybody reads; the next start removes it too.
+    // Ignore a failure to remove the temporary file. Nothing reads it, and the next start removes
+    // it.
     await directory.remove(temporary).catch(() => undefined);
     throw error;
   }

@@ -11,13 +11,13 @@ import { saveSnapshot } from "./save.ts";
 
 export interface SnapshotSettings {
   readonly directory: SnapshotDirectory;
-  /** Build revision, stamped into every file. */
+  /** The revision of this build, which is written to every file. */
   readonly revision: string;
 }
 
 /**
- * A memory provider's `snapshot_dir` for the life of the provider: its lock, what a start reads and what
- * the one graceful stop writes. Nothing is written in between.
+ * Manages a memory provider's `snapshot_dir`. It holds the directory's lock, loads the snapshots at
+ * startup and saves them at a graceful shutdown. Nothing is written while the broker runs.
  */
 export class SnapshotStore {
   #lock: ProviderLock | undefined;
@@ -30,7 +30,10 @@ export class SnapshotStore {
     private readonly log: Log,
   ) {}
 
-  /** Takes the lock before anything else, then reads what there is. @throws StorageFailure */
+  /**
+   * Locks the directory and then loads the snapshots.
+   * @throws StorageFailure
+   */
   async open(
     stores: readonly StoreSpec[],
     restore: (state: ChannelSnapshot) => void,
@@ -59,22 +62,22 @@ export class SnapshotStore {
     }
   }
 
-  /** Gives the lock back and leaves the directory as it was found. */
+  /** Releases the lock without writing any snapshots. */
   abandon(): void {
     this.#lock?.abandon();
     this.#lock = undefined;
   }
 
   /**
-   * Writes `state` and gives the lock back last.
-   * @throws StorageFailure when a file did not land; each was logged
+   * Saves `state` and then releases the lock.
+   * @throws StorageFailure if a file could not be written. Each such file is logged.
    */
   async close(state: ProviderState, landed?: (entry: ManifestEntry) => void): Promise<void> {
     const lock = this.#lock;
     if (lock === undefined) return;
     this.#lock = undefined;
     const { directory, revision } = this.settings;
-    // A clock that went back must not make this stop look older than the one before it.
+    // If the clock has gone back, this shutdown must still get a later time than the previous one.
     const now = this.clock.wall();
     const writtenAt = now > this.#lastStop ? now : this.#lastStop + 1n;
     const begun = this.clock.monotonic();
@@ -107,5 +110,8 @@ export class SnapshotStore {
   }
 }
 
-/** Files named in the one sentence of a failed stop; the log has a line for each. */
+/**
+ * The maximum number of files named in the error of a failed save. The log has a line for every
+ * file.
+ */
 const MOST_FILES_NAMED = 8;
