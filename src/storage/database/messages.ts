@@ -251,17 +251,25 @@ export interface MatchingAnswer {
   readonly nexts: readonly Offset[];
 }
 
-/** The record that was found, or where to look on. */
+/**
+ * The result of a search by time. If `found` is false, `offset` is where the search must continue.
+ */
 export type TimeAnswer = { readonly offset: Offset; readonly found: boolean };
 
-/** A pass over values ends in the first range that has more than `rows` of them. */
+/**
+ * One step of a scan over a latest store. The step stops in the first range that has more than
+ * `rows` values.
+ */
 export interface ValueScanStep {
   readonly store: number;
   readonly ranges: readonly TopicRange[];
   readonly rows: number;
 }
 
-/** What a walk over values looks for. */
+/**
+ * The values that a scan of a latest store looks for: those that match a filter, or those due for
+ * removal.
+ */
 export type Sought = { readonly filter: string; readonly from: Offset } | RemovalCutoffs;
 
 export interface RangesAnswer {
@@ -271,7 +279,7 @@ export interface RangesAnswer {
 
 export interface ValuesAnswer {
   readonly records: RecordPack;
-  /** What the pass did not come to. */
+  /** The topic ranges that this step did not reach. */
   readonly left: readonly TopicRange[];
 }
 
@@ -281,7 +289,7 @@ export interface DueAnswer extends Pick<ValuesAnswer, "left"> {
 
 export interface TopicsAnswer {
   readonly topics: readonly string[];
-  /** The last topic examined; undefined when that was the end. */
+  /** The last topic examined, or undefined if the scan has reached the end. */
   readonly after: string | undefined;
 }
 
@@ -292,7 +300,7 @@ export interface JobsAnswer {
   readonly lastDelivered: readonly Nanoseconds[];
 }
 
-/** The writer's turn to start the log again from its beginning, once everything in it is copied. */
+/** A request to checkpoint the whole write-ahead log and restart it from the beginning. */
 export interface ResetLog {
   readonly ask: "resetLog";
 }
@@ -301,7 +309,10 @@ export type WriteRequest = PackedPublishes | WriteGroup | ResetLog;
 
 /** A connection to the database, in a worker thread or over a socket. */
 export interface Link<Request> {
-  /** `answered` runs in the turn of the answer; with `death` set the answer never comes. */
+  /**
+   * Sends a request and calls `answered` as soon as the reply arrives. If the connection ends
+   * first, `answered` is called with the error in `death` and no reply.
+   */
   ask<WorkerReply>(
     request: Request,
     transfer: Transferable[],
@@ -314,48 +325,53 @@ export interface Link<Request> {
 export interface Failure {
   readonly kind: FailureKind;
   readonly text: string;
-  /** A decision of the write itself: nothing is wrong with the file. */
+  /** True if the write was rejected by its own checks. The database itself is working. */
   readonly decided?: true;
   readonly unstorable?: true;
-  /** With the kind `full`: the disk has no space, whatever `max_bytes` says. */
+  /** Set with the kind `full` if the disk has no space, as opposed to `max_bytes` being reached. */
   readonly diskFull?: true;
 }
 
 /**
- * Absolute counters of the stores a transaction changed, five numbers each:
- * store, next, floor, bytes, depth.
+ * The new counter values of the stores that a transaction changed. Each store has five numbers: its
+ * index, `next`, `floor`, `bytes` and `depth`.
  */
 export type StoreCounters = readonly number[];
 export const COUNTERS = 5;
 
-/** What a provider finds when it opens. */
+/** The state that a provider loads from its database when it opens. */
 export interface OpenedContents {
-  /** One for each store of the request, in its order. */
+  /** The counters of each requested store, in request order. */
   readonly counters: StoreCounters;
-  /** Per append store, its positions. */
+  /** The reader positions of each append store, by store index. */
   readonly positions: readonly (readonly (readonly [reader: string, offset: Offset])[])[];
   readonly unclaimed: readonly Unclaimed[];
 }
 
-/** What the file and its log came to, looked at now and then. */
+/** The sizes of the database file and its write-ahead log. Only some replies include them. */
 export interface Sizes {
   readonly pages: number;
-  /** Frames in the log, copied or not. */
+  /** The number of frames in the write-ahead log, including those already checkpointed. */
   readonly logFrames: number;
 }
 
-/** What an answer says of the room that its transactions took from the broadcast log. */
+/** The part of a reply that lists the broadcast log messages evicted to make space. */
 export interface Eviction {
   /** The offsets of the messages that were removed. It is absent when none were. */
   readonly evicted?: readonly Offset[];
 }
 
 export interface PublishAnswer extends Eviction {
-  /** Offset of each row, 0 where it took none. Absent after a failure. */
+  /**
+   * The offset of each row, or 0 for a row that gets none. It is absent if the transaction failed.
+   */
   readonly offsets?: Float64Array;
   readonly counters: StoreCounters;
   readonly failure?: Failure;
-  /** Failures of single entries, by the place of their first row, when the group ran one by one. */
+  /**
+   * The failures of individual entries, keyed by the index of their first row. It is set when the
+   * batch was run one entry at a time.
+   */
   readonly failures?: ReadonlyMap<number, Failure>;
   readonly sizes?: Sizes;
 }
@@ -363,16 +379,19 @@ export interface PublishAnswer extends Eviction {
 export type OperationOutcome = { readonly value: unknown } | { readonly failure: Failure };
 
 export interface WriteAnswer extends Eviction {
-  /** Of the first writes; the rest gave way and did not run. */
+  /**
+   * The results of the writes that ran, in order. If the transaction ended early, the remaining
+   * writes have no result.
+   */
   readonly outcomes: readonly OperationOutcome[];
   readonly counters: StoreCounters;
   readonly sizes?: Sizes;
 }
 
-/** The answer of everything else. */
+/** The reply to a read or to a `resetLog` request. */
 export type WorkerReply = OperationOutcome;
 
-/** What `loadSessions` answers with; records and cursors as `SessionStore.load` gives them out. */
+/** The result of the `loadSessions` write, in the form that `SessionStore.load` returns. */
 export interface LoadedSessions {
   readonly sessions: {
     readonly record: SessionRecord;
