@@ -15,7 +15,7 @@ export interface SettleBudget {
 }
 
 /** The result of one writer request, waiting to be reported to its callers. */
-export interface Hearing {
+export interface PendingOutcome {
   /** Runs the callbacks in order until the budget is used up. Returns false if some remain. */
   tell(turn: SettleBudget): boolean;
 }
@@ -36,7 +36,7 @@ export function goesOn(turn: SettleBudget, { reach }: PublishEntry): boolean {
  * immediately. Publishes with a very large fan-out are spread over several event-loop turns.
  */
 export class Outcomes {
-  readonly #waiting = new Fifo<Hearing>();
+  readonly #waiting = new Fifo<PendingOutcome>();
   /** True while results are being reported or a later run is scheduled. */
   #hasTurn = false;
 
@@ -48,8 +48,8 @@ export class Outcomes {
     return this.#waiting.length === 0;
   }
 
-  add(hearing: Hearing): void {
-    this.#waiting.push(hearing);
+  add(outcome: PendingOutcome): void {
+    this.#waiting.push(outcome);
     if (!this.#hasTurn) this.#turn();
   }
 

@@ -10,7 +10,7 @@ import { type Message, recordSize } from "../record.ts";
 import type { ChannelState } from "./channel_state.ts";
 import { carrier, packExtensionRow } from "./extension_packing.ts";
 import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "./messages.ts";
-import { errorOf, goesOn, type Hearing, type SettleBudget } from "./outcomes.ts";
+import { errorOf, goesOn, type PendingOutcome, type SettleBudget } from "./outcomes.ts";
 import { type Pack, Packer } from "./packing.ts";
 
 /** A store of a database provider, which gives access to its cached counters. */
@@ -30,7 +30,7 @@ interface GroupResult {
  * writer is free. An entry that would exceed its channel's `max_bytes` is rejected here, and the
  * other entries are still written.
  */
-export class PublishGroup implements Hearing {
+export class PublishGroup implements PendingOutcome {
   #entries: PublishEntry[] = [];
   /** The failures of rejected entries, by index in `#entries`. */
   #refused: Map<number, StorageFailure> | undefined;

@@ -11,7 +11,7 @@ import type { ChannelState } from "./channel_state.ts";
  * Corrects the timestamps in a write for jumps of the wall clock. The clock may have jumped while
  * the write was queued, or since the session recorded the timestamp.
  */
-export function withStampsPutRight(write: Write): Write {
+export function withAdjustedTimestamps(write: Write): Write {
   if ("record" in write) {
     const { awaySince, willDue } = write.record;
     const record = {

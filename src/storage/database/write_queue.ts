@@ -19,7 +19,7 @@ import { errorOf, Outcomes } from "./outcomes.ts";
 import { Packer } from "./packing.ts";
 import { PublishGroup } from "./publish_group.ts";
 import { type QueuedWrite, SessionTurns } from "./session_turns.ts";
-import { withStampsPutRight } from "./restamping.ts";
+import { withAdjustedTimestamps } from "./restamping.ts";
 import { WaitingEntries } from "./waiting_entries.ts";
 
 /**
@@ -429,7 +429,7 @@ export class WriteQueue {
     yields: boolean,
     putBack: (left: readonly QueuedWrite[]) => void,
   ): void {
-    const writes = group.map((queued) => withStampsPutRight(queued.write));
+    const writes = group.map((queued) => withAdjustedTimestamps(queued.write));
     this.#ask<WriteAnswer>({ ask: "write", writes, yields }, [], (answer) => {
       if (answer === undefined) {
         for (const queued of group) queued.answered(undefined);

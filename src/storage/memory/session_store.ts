@@ -49,7 +49,7 @@ export class MemorySessionStore implements SessionStore {
    * The number of sessions that have each broadcast log offset in flight. Such messages must not be
    * evicted.
    */
-  #onWire = new Map<Offset, number>();
+  #inFlightCounts = new Map<Offset, number>();
 
   /**
    * @param logNext returns the next offset of the broadcast log. Cursors and in-flight rows must
@@ -61,8 +61,8 @@ export class MemorySessionStore implements SessionStore {
     private readonly logNext: () => Offset,
   ) {}
 
-  isOnWire(offset: Offset): boolean {
-    return this.#onWire.has(offset);
+  isInFlight(offset: Offset): boolean {
+    return this.#inFlightCounts.has(offset);
   }
 
   /** Returns the total bytes that the sessions count against the provider's limit. */
@@ -203,14 +203,14 @@ export class MemorySessionStore implements SessionStore {
       return refused(`the window of session ${change.clientId} is full`);
     }
     for (const packetId of freed) {
-      this.#offWire(session.inFlight.get(packetId)!);
+      this.#uncountInFlight(session.inFlight.get(packetId)!);
       session.inFlight.delete(packetId);
     }
     for (const entry of change.put) {
       const replaced = session.inFlight.get(entry.packetId);
-      if (replaced !== undefined) this.#offWire(replaced);
+      if (replaced !== undefined) this.#uncountInFlight(replaced);
       session.inFlight.set(entry.packetId, entry);
-      this.#toWire(entry);
+      this.#countInFlight(entry);
     }
     if (change.cursor !== undefined) {
       session.cursor = change.cursor;
@@ -260,7 +260,7 @@ export class MemorySessionStore implements SessionStore {
       const byId = new Map<number, InFlight>();
       for (const entry of inFlight) {
         byId.set(entry.packetId, entry);
-        this.#toWire(entry);
+        this.#countInFlight(entry);
       }
       this.#keep({ record, bytes, cursor, acknowledgedRanges, inFlight: byId });
       this.count.adjust(bytes);
@@ -281,7 +281,7 @@ export class MemorySessionStore implements SessionStore {
   #forget(session: StoredSession): void {
     this.#sessions.delete(session.record.clientId);
     this.#countMembers(recordOf(session), -1);
-    for (const entry of session.inFlight.values()) this.#offWire(entry);
+    for (const entry of session.inFlight.values()) this.#uncountInFlight(entry);
   }
 
   #found(group: GroupImage): void {
@@ -309,16 +309,16 @@ export class MemorySessionStore implements SessionStore {
     }
   }
 
-  #toWire({ offset, channel }: InFlight): void {
+  #countInFlight({ offset, channel }: InFlight): void {
     if (channel !== undefined) return;
-    this.#onWire.set(offset, (this.#onWire.get(offset) ?? 0) + 1);
+    this.#inFlightCounts.set(offset, (this.#inFlightCounts.get(offset) ?? 0) + 1);
   }
 
-  #offWire({ offset, channel }: InFlight): void {
+  #uncountInFlight({ offset, channel }: InFlight): void {
     if (channel !== undefined) return;
-    const windows = this.#onWire.get(offset) ?? 0;
-    if (windows > 1) this.#onWire.set(offset, windows - 1);
-    else this.#onWire.delete(offset);
+    const windows = this.#inFlightCounts.get(offset) ?? 0;
+    if (windows > 1) this.#inFlightCounts.set(offset, windows - 1);
+    else this.#inFlightCounts.delete(offset);
   }
 }
 
