@@ -77,3 +77,33 @@ Deno.test("A78 --check-config prints the warning where topics cross, and still s
     Deno.removeSync(directory, { recursive: true });
   }
 });
+
+Deno.test("R15 --check-config names a role with implicit AMQP rights beside users with rules", async () => {
+  const place = temporaryPlace();
+  const { directory } = place;
+  Deno.writeTextFileSync(`${directory}/users`, `ann:${cheapHash("a")}\n`, { mode: 0o600 });
+  Deno.writeTextFileSync(
+    `${directory}/saguin.yaml`,
+    configurationText(place, {
+      mqtt: `password_file: ${directory}/users\nacl_file: ${directory}/acl`,
+      broker: 'amqp: {listen: {tcp: {address: "127.0.0.1:5672"}}}',
+    }),
+  );
+  const check = async (implicit: string) => {
+    const connect = "{broker: amqp, allow: [connect]}";
+    Deno.writeTextFileSync(
+      `${directory}/acl`,
+      `roles: {erp: [${connect}, ${QUEUES}], bare: [${connect}]}\n` +
+        `users: {ann: [erp], bob: [bare]}\nimplicit_amqp_rights: ${implicit}`,
+    );
+    const { code, stderr } = await runToEnd(["--check-config", `${directory}/saguin.yaml`]);
+    assert.equal(code, 0);
+    return stderr;
+  };
+  try {
+    assert.match(await check("grant"), /role bare has implicit AMQP.*implicit_amqp_rights: refuse/);
+    assert.doesNotMatch(await check("refuse"), /implicit/);
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+});
