@@ -22,17 +22,27 @@ import { BridgeContext } from "./context.ts";
 import { Retry } from "./retry.ts";
 
 const TICK_MS = 1_000;
-/** A link that held so long, or carried something, begins again with the shortest wait. */
+/**
+ * If a connection lasted this long, or carried a message, the reconnect delay is reset to its
+ * minimum.
+ */
 const STEADY_MS = 10_000;
-/** How often a halted bridge looks whether somebody has removed the cause at the peer. */
+/**
+ * How often a halted bridge reconnects to check whether the oversized record was removed from the
+ * peer.
+ */
 const HALTED_MS = 5 * 60_000;
-/** How long a stop waits for the answers that keep the next start from repeating records. */
+/**
+ * How long shutdown waits for the peer's acknowledgements. Unacknowledged records are sent again
+ * after the next start.
+ */
 const GOODBYE_MS = 1_000;
-/** Reasons that are said during one outage. */
+/** The most distinct failure reasons that are logged during one outage. */
 const MOST_REASONS = 8;
 
 /**
- * One bridge over any number of connections.
+ * One configured bridge to a peer broker. It reconnects as needed and keeps its state across
+ * connections.
  *
  * ```
  * connecting --CONNACK--> connected --end--> down --wait--> (an attempt)
@@ -46,10 +56,10 @@ export class Bridge implements ConnectionEvents {
   readonly subscriptions: PeerSubscriptions;
   readonly rules: OutboundRule[] = [];
   readonly retry: Retry;
-  /** Connections that the peer accepted. */
+  /** The number of connections that the peer has accepted. */
   connections = 0;
   halted = false;
-  /** Monotonic ms at which the link last came or went. */
+  /** When the link last went up or down, in monotonic milliseconds. */
   changedAt: number;
   #connection: PeerConnection | undefined;
   readonly #status: BridgeLane;
@@ -57,7 +67,7 @@ export class Bridge implements ConnectionEvents {
   readonly #said = new Set<string>();
   #carriedBefore = 0;
 
-  /** `home`: the provider of the sessions. */
+  /** @param home the storage provider that holds the broker's sessions */
   constructor(
     settings: BridgeConfiguration,
     private readonly broker: Broker,
@@ -77,7 +87,10 @@ export class Bridge implements ConnectionEvents {
     this.#status = this.outbox.lane(settings.statusTopic ?? "", false);
   }
 
-  /** Finds its positions, before anything is published. @throws StorageFailure */
+  /**
+   * Loads the bridge's stored state and read positions. Call it before anything is published.
+   * @throws StorageFailure
+   */
   async open(): Promise<void> {
     await this.subscriptions.load();
     await this.inbox.load();
@@ -99,7 +112,10 @@ export class Bridge implements ConnectionEvents {
     this.#connect();
   }
 
-  /** What is published after this waits for the next start, as far as it is stored. */
+  /**
+   * Stops the bridge. Messages published afterwards are sent after the next start, if they are
+   * stored.
+   */
   async stop(): Promise<void> {
     const { deps } = this;
     const { clock, timers } = deps.context;
@@ -110,7 +126,7 @@ export class Bridge implements ConnectionEvents {
     while (deps.connected && this.outbox.inFlight > 0 && clock.monotonic() < deadline) {
       await moment();
     }
-    // Without a DISCONNECT the peer publishes the Will, which says offline.
+    // With a status topic, no DISCONNECT is sent, so that the peer publishes the "offline" Will.
     if (deps.connected && deps.settings.statusTopic === undefined) {
       this.#connection!.send(DISCONNECT);
     }
@@ -118,7 +134,7 @@ export class Bridge implements ConnectionEvents {
     this.#connection?.end({ reason: "the broker stops" });
   }
 
-  /** Of the connection that is up. */
+  /** The MQTT version of the current connection, or undefined while the link is down. */
   get protocol(): "5" | "3.1.1" | undefined {
     if (!this.deps.connected) return undefined;
     return this.#connection!.level === 5 ? "5" : "3.1.1";
@@ -212,12 +228,15 @@ export class Bridge implements ConnectionEvents {
     const upMs = this.#change(false);
     this.inbox.lost();
     this.subscriptions.lost();
-    // A message that was set aside waits by itself, and the other rules need the link back.
+    // A message that was set aside has its own retry delay. Reconnect soon for the other rules.
     const setAside = this.outbox.lost(reason);
     if (upMs >= STEADY_MS || carried || setAside) this.retry.reset();
   }
 
-  /** Returns for how many ms it was otherwise. */
+  /**
+   * Records that the link went up or down. Returns how long the previous state lasted, in
+   * milliseconds.
+   */
   #change(connected: boolean): number {
     const before = this.changedAt;
     this.deps.connected = connected;

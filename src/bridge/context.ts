@@ -2,14 +2,20 @@ import type { Context } from "../broker/context.ts";
 import type { BridgeConfiguration } from "../config/bridges.ts";
 import type { LogFields } from "../platform/log.ts";
 
-/** What every part of one bridge is given: its settings, its counters and its voice in the log. */
+/** The state that all parts of one bridge share: its settings, counters and logging. */
 export class BridgeContext {
-  /** The broker stops: nothing more is asked of a store. */
+  /** True once the broker is shutting down. No new storage operations may start. */
   stopped = false;
   connected = false;
-  /** The peer stores no record before the one that it follows, so a topic need not wait for answers. */
+  /**
+   * True if the peer is a saguin broker that stores a record only after the previous one of its
+   * topic. Records can then be sent without waiting for each acknowledgement.
+   */
   chained = false;
-  /** Why the link is down; undefined while it is up, and during the first attempt. */
+  /**
+   * Why the link is down. It is undefined while the link is up and during the first connection
+   * attempt.
+   */
   whyDown: string | undefined;
   sent = 0;
   received = 0;
@@ -25,9 +31,9 @@ export class BridgeContext {
     retention: 0,
   };
   readonly unstored = { no_rule: 0, unmappable: 0, never_accepted: 0, queue_full: 0 };
-  /** Why something was dropped last. */
+  /** The topic of the last dropped message, and the reason. */
   lastDrop: string | undefined;
-  /** When each cause of drops was last written to the log. */
+  /** When each cause of dropped messages was last logged, in monotonic milliseconds. */
   readonly #saidAt = new Map<string, number>();
 
   constructor(readonly settings: BridgeConfiguration, readonly context: Context) {}
@@ -57,7 +63,7 @@ export class BridgeContext {
   }
 }
 
-/** Drops of one cause are one line in this time, with their total. */
+/** Dropped messages are logged at most once per cause in this interval, with their total count. */
 const SAID_EVERY_MS = 60_000;
 
 export const NO_TOPIC = "its rule makes an empty topic of it, or one that begins with $";

@@ -1,4 +1,7 @@
-/** What the rules of a configuration will carry and where it lands, for the command line. */
+/**
+ * Explains, for the command line, which topics the bridge rules forward and where the messages
+ * arrive.
+ */
 import type { BridgeRule } from "../config/bridges.ts";
 import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
 import { plain } from "../config/finding.ts";
@@ -8,12 +11,15 @@ import { TopicMapping } from "../topics/template.ts";
 
 type Way = "in" | "out";
 
-/** A rule that carries a topic, or some topics of a filter. */
+/** A bridge rule that forwards a given topic, or some of the topics of a given filter. */
 export interface Crossing {
   readonly bridge: string;
   readonly direction: Way;
   readonly filter: string;
-  /** What it is called on arrival; null when it is dropped for lack of a name. */
+  /**
+   * The topic at the destination, or null if the rule maps it to no valid topic and drops the
+   * message.
+   */
   readonly topic: string | null;
 }
 
@@ -27,7 +33,10 @@ export class BridgeRoutes {
     );
   }
 
-  /** `subject` is taken as one of this broker for `out`, and as one of the peer for `in`. */
+  /**
+   * Returns the rules that forward a topic or filter. `subject` is read as a local topic for
+   * outbound rules, and as a topic of the peer for inbound rules.
+   */
   crossings(subject: string): Crossing[] {
     const isFilter = /[+#]/.test(subject);
     const ways: Way[] = this.#holders.inside(subject)?.value.type === "queue"
@@ -46,7 +55,7 @@ export class BridgeRoutes {
     );
   }
 
-  /** One line a rule, each followed by an example and by notes. */
+  /** Returns a text with one line for each rule, followed by an example and any notes. */
   summary(): string {
     const lines = this.configuration.bridges.flatMap(({ name, peer, rules }) =>
       rules.flatMap((rule, at) => {

@@ -1,4 +1,7 @@
-/** What a bridge remembers beside positions in logs: small values in a reserved store. */
+/**
+ * Stores small JSON values of a bridge, such as its list of subscriptions, in a reserved latest
+ * store.
+ */
 import { BRIDGE_NOTES } from "../config/bridges.ts";
 import type { Provider } from "../storage/contract.ts";
 import { noteRow, storeRows } from "../storage/notes.ts";
@@ -12,13 +15,19 @@ export class Note<T> {
     this.#topic = name.map(encodeURIComponent).join("/");
   }
 
-  /** @throws StorageFailure */
+  /**
+   * Returns the stored value, or undefined if there is none.
+   * @throws StorageFailure
+   */
   async read(): Promise<T | undefined> {
     const record = await this.provider.latest(BRIDGE_NOTES).get(this.#topic);
     return record && JSON.parse(new TextDecoder().decode(record.message.payload));
   }
 
-  /** @throws StorageFailure */
+  /**
+   * Replaces the stored value.
+   * @throws StorageFailure
+   */
   write(value: T): Promise<void> {
     return storeRows(this.provider, [
       noteRow(this.provider.latest(BRIDGE_NOTES), this.#topic, value),

@@ -1,4 +1,4 @@
-/** A bridge as operations shows it: the rows of `/v1/operations/bridges`, the page and the metrics. */
+/** Builds the status of a bridge for `/v1/operations/bridges`, the web page and the metrics. */
 import type { BridgeRule } from "../config/bridges.ts";
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/clock.ts";
 import type { Bridge } from "./bridge.ts";

@@ -1,9 +1,12 @@
 import type { BridgeConfiguration } from "../config/bridges.ts";
 import type { Timer, Timers } from "../platform/timers.ts";
 
-/** A wait that doubles with each failure, and is jittered so that a fleet does not return as one. */
+/**
+ * A retry timer with exponential backoff. The delay has jitter, so that many brokers do not
+ * reconnect at the same moment.
+ */
 export class Retry {
-  /** Attempts after a failure, since the start. */
+  /** The number of retries since the broker started. */
   count = 0;
   #failures = 0;
   #timer: Timer | undefined;
@@ -18,7 +21,7 @@ export class Retry {
     return this.#timer !== undefined;
   }
 
-  /** Plans the next attempt, unless one is planned. */
+  /** Schedules the next attempt, unless one is already scheduled. */
   failed(atLeastMs = 0): void {
     if (this.waiting) return;
     const { retryMinMs, retryMaxMs } = this.bounds;
@@ -30,7 +33,7 @@ export class Retry {
     });
   }
 
-  /** No attempt is planned, and the next wait is the shortest. */
+  /** Cancels the scheduled attempt and resets the delay to its minimum. */
   reset(): void {
     this.#timer?.cancel();
     this.#timer = undefined;

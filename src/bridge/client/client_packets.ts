@@ -1,4 +1,7 @@
-/** The packets that only a client sends. They are few, so they are built the plain way. */
+/**
+ * Encodes the MQTT packets that only a client sends. They are rare, so the code is simple instead
+ * of fast.
+ */
 import { BRIDGE_GREETING } from "../../broker/publishing/relays.ts";
 import type { BridgeConfiguration } from "../../config/bridges.ts";
 import { PropertyId } from "../../mqtt/codec/properties.ts";
@@ -16,8 +19,8 @@ export const PINGREQ = packet(PacketType.Pingreq << 4, []);
 export const DISCONNECT = packet(PacketType.Disconnect << 4, []);
 
 /**
- * Resumes the session. No Maximum Packet Size is announced: a server would drop what is larger
- * without telling anybody.
+ * Builds a CONNECT that resumes the bridge's session. It sets no Maximum Packet Size, because the
+ * server would then silently drop larger messages.
  */
 export function connectPacket(
   bridge: BridgeConfiguration,

@@ -22,43 +22,55 @@ import {
   ServerPackets,
 } from "./server_packets.ts";
 
-/** What the peer's CONNACK allows. */
+/** The session state and limits that the peer announced in its CONNACK. */
 export interface Terms {
   readonly sessionPresent: boolean;
   readonly window: number;
   readonly maxQos: QoS;
   readonly retains: boolean;
-  /** The peer is a saguin that knows a repeated record by its id. */
+  /** True if the peer is a saguin broker, which detects duplicate records by their id. */
   readonly relays: boolean;
 }
 
 export interface ConnectionLoss {
   readonly reason: string;
-  /** `version`: the peer does not speak this one. `oversize`: it holds what cannot come in. */
+  /**
+   * `version`: the peer does not support this MQTT version. `oversize`: the peer sent a record that
+   * is too large to accept.
+   */
   readonly kind?: "version" | "oversize";
 }
 
 export interface ConnectionEvents {
-  /** Whether the User Properties of a CONNACK are those of this very broker. */
+  /**
+   * Returns true if the User Properties of a CONNACK show that the bridge has connected to its own
+   * broker.
+   */
   isOwn(greeting: Headers): boolean;
   opened(terms: Terms): void;
   published(packet: Incoming): void;
   answered(packet: PeerAcknowledgement): void;
-  /** All that was read is handed over. Nothing more is read until a promise resolves. */
+  /**
+   * Called after all packets of one socket read were handled. Return a promise to pause reading
+   * until it resolves.
+   */
   read(): Promise<void> | undefined;
-  /** The system has taken all that was written. */
+  /** Called when all buffered output has been written to the socket. */
   drained(): void;
-  /** The oldest message that the peer owes an answer for. */
+  /** Returns the oldest message that the peer has not acknowledged. */
   unanswered(): Message | undefined;
-  /** Told once, and nothing after it. */
+  /** Called once when the connection ends. No other event follows. */
   ended(loss: ConnectionLoss): void;
 }
 
-/** Room for what a peer adds to a message of the largest size. */
+/** Extra bytes allowed for the properties that a peer adds to a message of maximum size. */
 const LABEL_BYTES = 1024;
-/** Output beyond which no further message is added. */
+/** When more bytes than this are buffered for output, no more messages are added. */
 const CONGESTED_BYTES = 256 * 1024;
-/** A link this slow (4 kbit/s) still gets a large message through before it counts as dead. */
+/**
+ * The slowest supported link (4 kbit/s). Timeouts are extended by the time that a message takes at
+ * this speed.
+ */
 const SLOWEST_BYTES_PER_MS = 0.5;
 
 const RETURN_CODES = new Map<number, number>([
@@ -69,20 +81,20 @@ const RETURN_CODES = new Map<number, number>([
   [ReturnCode.NotAuthorized, Reason.NotAuthorized],
 ]);
 
-/** One connection to a peer, from the attempt to its end. It keeps no message and retries nothing. */
+/** One MQTT client connection to a bridge's peer. It does not store messages or reconnect. */
 export class PeerConnection {
-  /** Whoever writes here calls `flush`. */
+  /** The output buffer. Call `flush` after writing to it. */
   readonly packets = new PacketWriter();
   readonly #abort = new AbortController();
   #socket: SocketWriter | undefined;
-  /** The likely cause of an end between the handshake and CONNACK. */
+  /** The likely cause to report if the connection ends between the TLS handshake and CONNACK. */
   #suspicion: string | undefined;
   #open = false;
   #paused = false;
   #timer: Timer | undefined;
   #heardAt = 0;
   #wroteAt = 0;
-  /** When the oldest PINGREQ left after which nothing was heard. */
+  /** When the oldest unanswered PINGREQ was sent. Any data from the peer clears it. */
   #askedAt: number | undefined;
   #owed: { readonly message: Message; readonly since: number } | undefined;
 
@@ -95,7 +107,7 @@ export class PeerConnection {
     this.packets.level = level;
   }
 
-  /** Connects, and reads until the end. Never rejects. */
+  /** Connects and reads until the connection ends. The promise never rejects. */
   async run(): Promise<void> {
     const { bridge } = this;
     this.#timer = this.context.timers.after(
@@ -207,7 +219,10 @@ export class PeerConnection {
     });
   }
 
-  /** Pings after silence in either direction, and ends a link that does not answer. */
+  /**
+   * Sends a PINGREQ when either direction is idle, and closes the connection if the peer does not
+   * respond.
+   */
   #watch(keepAliveMs: number): void {
     const now = this.context.clock.monotonic();
     const message = this.events.unanswered();
@@ -216,7 +231,8 @@ export class PeerConnection {
     if (this.#paused || message !== this.#owed?.message) {
       this.#owed = message && { message, since: now };
     }
-    // Some peers drop a message and go on answering pings. Only a new connection may repeat it.
+    // Some peers drop a message but still answer pings. MQTT allows a resend only on a new
+    // connection.
     if (now - (this.#owed?.since ?? now) >= 2 * patienceMs) {
       return this.end({ reason: "the peer left a message unanswered" });
     }
@@ -236,13 +252,13 @@ export class PeerConnection {
     return this.packets.length > CONGESTED_BYTES;
   }
 
-  /** Sends a finished packet behind all that is in `packets`. */
+  /** Sends an encoded packet after everything that is already buffered in `packets`. */
   send(packet: Uint8Array): void {
     this.packets.output.share(packet);
     this.flush();
   }
 
-  /** What is written in one turn leaves in one piece. */
+  /** Schedules a socket write. Packets added in the same event-loop turn are written together. */
   flush(): void {
     this.#socket?.schedule();
   }

@@ -1,4 +1,4 @@
-/** From the address of a peer to a stream of bytes. */
+/** Opens a TCP, TLS or WebSocket connection to a bridge's peer. */
 import { randomBytes } from "node:crypto";
 import type { PeerAddress } from "../../config/peer.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
@@ -11,7 +11,11 @@ import type { Secrets } from "./secrets.ts";
 
 const LONGEST_HEAD_BYTES = 16 * 1024;
 
-/** `signal` ends the attempt, and later the link. `failed` hears what TLS says of its end. */
+/**
+ * Connects to the peer and returns the byte stream.
+ * @param signal aborts the attempt, or closes the connection once it is open
+ * @param failed called with TLS errors that occur after the handshake
+ */
 export async function dial(
   peer: PeerAddress,
   secrets: Secrets,

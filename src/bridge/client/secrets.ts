@@ -1,4 +1,7 @@
-/** The files of a bridge. They are read at every attempt, so a renewal needs no signal. */
+/**
+ * The contents of a bridge's password and certificate files. The files are read for each connection
+ * attempt, so a renewal needs no reload.
+ */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import type { BridgeConfiguration } from "../../config/bridges.ts";
 import type { ReadFile } from "../../config/named_files.ts";
@@ -6,13 +9,16 @@ import { unreadable } from "../../config/walk.ts";
 
 export interface Secrets {
   readonly password: Uint8Array | undefined;
-  /** These three are PEM. */
+  /** `ca`, `cert` and `key` are in PEM format. */
   readonly ca: string | undefined;
   readonly cert: string | undefined;
   readonly key: string | undefined;
 }
 
-/** `refuse` hears of every file that is of no use, with the end of a sentence about it. */
+/**
+ * Reads and validates a bridge's password and certificate files.
+ * @param refuse called for each unusable file, with an error text that follows the file name
+ */
 export function readSecrets(
   bridge: BridgeConfiguration,
   readFile: ReadFile,
@@ -25,7 +31,7 @@ export function readSecrets(
       text = new TextDecoder().decode(readFile(file));
       if (fits(text)) return text;
     } catch (error) {
-      // What the runtime says of a key may quote from it.
+      // Do not report parse errors, because the runtime's message may quote the private key.
       if (text === undefined) says = unreadable(error);
     }
     refuse(file, says);
@@ -47,7 +53,10 @@ export function readSecrets(
   return { password, ca: certificate(bridge.caFile), cert, key };
 }
 
-/** Why a peer would refuse the bridge's own certificate, which peers seldom say. */
+/**
+ * Returns an error text if the bridge's own certificate has expired. Peers rarely report this
+ * reason when they refuse a connection.
+ */
 export function ownCertificateFault({ cert }: Secrets, nowMs: number): string | undefined {
   const end = cert === undefined ? undefined : new X509Certificate(cert).validToDate;
   return end && end.getTime() < nowMs ? `cert_file expired at ${end.toISOString()}` : undefined;

@@ -1,4 +1,4 @@
-/** What a server sends, from bytes. */
+/** Decodes the MQTT packets that a server sends. */
 import { Reason, type ReasonCode, refusalName } from "../../broker/refusals/reason.ts";
 import { MalformedPacket } from "../../mqtt/codec/fault.ts";
 import { PacketReader } from "../../mqtt/codec/primitives.ts";
@@ -6,24 +6,33 @@ import { type PacketProperties, readProperties, Section } from "../../mqtt/codec
 import { PacketType, type PublishPacket } from "../../mqtt/packet.ts";
 import { NO_PROPERTIES, type QoS } from "../../storage/record.ts";
 
-/** Every packet of a server but PUBLISH; what its type lacks is 0 or empty. */
+/**
+ * Any packet from a server except PUBLISH. Fields that the packet type does not have are 0 or
+ * empty.
+ */
 export interface PeerAcknowledgement {
   readonly type: number;
   readonly packetId: number;
-  /** Of a SUBACK the first: filters are asked for one by one. */
+  /**
+   * The reason code. For a SUBACK it is the first code, because the bridge subscribes to one filter
+   * per packet.
+   */
   readonly code: number;
   readonly sessionPresent: boolean;
   readonly properties: Readonly<PacketProperties>;
 }
 
 export interface Incoming extends PublishPacket {
-  /** Why it is no lawful message. To hang up on it would only make the server send it again. */
+  /**
+   * Why the message is invalid, if it is. The bridge stays connected, because the server would
+   * resend the message after a reconnect.
+   */
   readonly fault: string | undefined;
 }
 
 const READ_BYTES = 64 * 1024;
 const LONGEST_HEADER_BYTES = 5;
-/** Of a Reason String, which goes into the log and onto the page. */
+/** The maximum length of a peer's Reason String in the log and on the web page. */
 const LONGEST_REASON = 300;
 
 const SECTIONS = new Map<number, number>([
@@ -38,19 +47,24 @@ const SECTIONS = new Map<number, number>([
   [PacketType.Disconnect, Section.Disconnect],
 ]);
 
-/** Takes bytes into `room` and gives packets, which own their memory. */
+/**
+ * A streaming packet decoder. Read bytes into `room()`, call `filled`, then call `next` for each
+ * packet. The packets do not share memory with the buffer.
+ */
 export class ServerPackets {
   readonly #reader: PacketReader = new PacketReader();
   #bytes = new Uint8Array(READ_BYTES);
   #start = 0;
   #end = 0;
-  /** The size of the packet that is not complete. */
+  /** The total size of the packet that is only partly received. */
   #wanted = 0;
   #opened = false;
 
   constructor(private readonly level: 4 | 5, private readonly largest: number) {}
 
-  /** Where the next read goes. `next` has given all there is. */
+  /**
+   * Returns the buffer for the next socket read. Call it only after `next` has returned undefined.
+   */
   room(): Uint8Array {
     const size = Math.max(READ_BYTES, this.#wanted);
     const rest = this.#bytes.subarray(this.#start, this.#end);
@@ -65,7 +79,10 @@ export class ServerPackets {
     this.#end += count;
   }
 
-  /** @throws MalformedPacket */
+  /**
+   * Returns the next complete packet, or undefined if more bytes are needed.
+   * @throws MalformedPacket
+   */
   next(): PeerAcknowledgement | Incoming | undefined {
     if (!this.#hasHeader()) return undefined;
     const reader = this.#reader;
@@ -142,7 +159,10 @@ export class ServerPackets {
   }
 }
 
-/** A refusal in words: `not authorized (0x87): what the server adds`. */
+/**
+ * Formats a reason code and its Reason String, such as `not authorized (0x87): text from the
+ * server`.
+ */
 export function refusalText(
   { code, properties }: Pick<PeerAcknowledgement, "code" | "properties">,
 ): string {

@@ -1,4 +1,4 @@
-/** A bridge's TLS connection as a link of bytes. */
+/** Wraps a bridge's TLS connection as a `ByteLink`. */
 import type { TLSSocket } from "node:tls";
 import type { PeerAddress } from "../../config/peer.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
@@ -6,7 +6,11 @@ import type { Log } from "../../platform/log.ts";
 import { connectTls } from "../../platform/tls/client.ts";
 import type { Secrets } from "./secrets.ts";
 
-/** `failed` hears of errors after the handshake: TLS 1.3 refuses a client's certificate only then. */
+/**
+ * Opens a TLS connection to the peer.
+ * @param failed called with errors after the handshake, which is when TLS 1.3 rejects a client
+ *   certificate
+ */
 export async function openTlsLink(
   { host, port }: PeerAddress,
   { ca, cert, key }: Secrets,
@@ -28,7 +32,7 @@ class SocketLink implements ByteLink {
 
   async read(buffer: Uint8Array): Promise<number | null> {
     if (this.#rest.length === 0) {
-      // An error was told to the socket's listener.
+      // The socket's error listener has already reported any error.
       const next = await this.#chunks.next().catch(() => undefined);
       if (next === undefined || next.done) return null;
       this.#rest = next.value;

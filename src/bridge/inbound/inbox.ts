@@ -13,32 +13,41 @@ import { type BridgeContext, NO_TOPIC } from "../context.ts";
 import { Retry } from "../retry.ts";
 import { Echoes, Redeliveries } from "./repeats.ts";
 
-/** Beyond this the link is not read: QoS 0 and MQTT 3.1.1 know no Receive Maximum. */
+/**
+ * Reading from the peer pauses when more payload bytes than this are waiting. This limit is needed
+ * because Receive Maximum does not apply to QoS 0 or MQTT 3.1.1.
+ */
 const WAITING_BYTES = 32 * 1024 * 1024;
 const BEYOND_WINDOW = 1_024;
 
-/** A store at hand is asked again sooner than a peer. */
+/** Retry delays for local storage, which are shorter than those for a peer. */
 const STORE_RETRY = { retryMinMs: 100, retryMaxMs: 5_000 };
 
-/** How much of the end of a channel a start reads, to know what the peer sends again. */
+/**
+ * How many of a channel's newest records are read at startup, to detect the duplicates that the
+ * peer resends.
+ */
 const RECALLED_RECORDS = 4_096;
 const RECALLED_BYTES = 8 * 1024 * 1024;
 
 interface InboxEntry {
   readonly packet: Incoming;
-  /** The connection on which it is owed an answer. */
+  /**
+   * The connection that delivered the packet. The acknowledgement is valid only on that connection.
+   */
   readonly connection: PeerConnection;
-  /** Undefined once there is nothing left to store. */
+  /** The publish to store. It is undefined once the message is stored or dropped. */
   request: PublishRequest | undefined;
 }
 
 /**
- * Publishes what the peer delivers, in its order, and acknowledges what is stored. A record waits
- * for the one before it on its topic, which a full store may refuse though it has room for this one.
+ * Publishes the messages received from the peer in order, and acknowledges each one after it is
+ * stored. A message waits for the previous one on its topic, because a full store could refuse that
+ * one and still accept a smaller, later one.
  */
 export class Inbox {
   readonly retry: Retry;
-  /** Why records are held back; undefined while they are stored. */
+  /** Why incoming records cannot be stored at the moment, or undefined if they can. */
   reason: string | undefined;
   readonly #rules: readonly TopicMapping[];
   readonly #clientId: string;
@@ -46,17 +55,19 @@ export class Inbox {
   readonly #redeliveries = new Redeliveries();
   readonly #echoes: Echoes;
   #connection: PeerConnection | undefined;
-  /** All that is not acknowledged, and those of them that no store has seen. */
+  /**
+   * `#entries` holds all unacknowledged messages. `#fresh` holds those not yet passed to storage.
+   */
   readonly #entries = new Fifo<InboxEntry>();
   readonly #fresh = new Fifo<InboxEntry>();
   readonly #refused = new Set<InboxEntry>();
-  /** Records at a store, or refused by it, by topic. */
+  /** For each topic, the number of records that are being stored or waiting for a retry. */
   readonly #busy = new Map<string, number>();
   #due: InboxEntry[] = [];
   #bytes = 0;
-  /** The last refusal came from a full disk or a failed provider. */
+  /** True if the last refusal was caused by a full disk or a failed provider. */
   #storageAway = false;
-  /** QoS 0 broadcasts that went ahead and have no outcome yet. */
+  /** The number of QoS 0 messages that bypassed the queue and have no result yet. */
   #overtaking = 0;
   #pumping = false;
   #unflushed = 0;
@@ -75,7 +86,11 @@ export class Inbox {
     });
   }
 
-  /** Learns what was stored last, whose acknowledgements a crash may have cost. @throws StorageFailure */
+  /**
+   * Reads the newest stored records, so that duplicates are detected if a crash lost their
+   * acknowledgements.
+   * @throws StorageFailure
+   */
   async load(): Promise<void> {
     const { routes, publisher } = this.broker;
     for (const { store } of new Set(this.#rules.flatMap(({ image }) => routes.touched(image)))) {
@@ -98,7 +113,10 @@ export class Inbox {
     if (!sessionPresent) this.#redeliveries.clear();
   }
 
-  /** What is not stored yet stays, since the peer may forget the session. */
+  /**
+   * Handles a lost connection. Messages not yet stored are kept, because the peer may discard the
+   * session and never resend them.
+   */
   lost(): void {
     this.#connection = undefined;
     this.#echoes.clear();
@@ -109,7 +127,7 @@ export class Inbox {
     }
   }
 
-  /** The bridge has sent `message` to the peer. */
+  /** Records that the bridge sent `message` to the peer, so that an echo of it is dropped. */
   sent(message: Message): void {
     if (this.#connection?.level === 4 && this.#rule(message.topic)) this.#echoes.expect(message);
   }
@@ -135,8 +153,8 @@ export class Inbox {
   }
 
   /**
-   * Publishes a QoS 0 broadcast ahead of the records that wait for storage, so that connected subscribers go
-   * on hearing the peer. Returns false if the packet has to wait its turn.
+   * Publishes a QoS 0 broadcast ahead of the records that wait for storage, so that connected
+   * subscribers still get live messages from the peer. Returns false if the packet must be queued.
    */
   #overtakes(packet: Incoming): boolean {
     const { publisher, routes } = this.broker;
@@ -162,14 +180,17 @@ export class Inbox {
     return false;
   }
 
-  /** A PUBREL. Its record was stored before the PUBREC. */
+  /** Answers a PUBREL with PUBCOMP. The record was already stored before the PUBREC was sent. */
   release(packetId: number): void {
     this.#redeliveries.released(packetId);
     this.#connection!.packets.pubcomp(packetId);
     this.#connection!.flush();
   }
 
-  /** Undefined while more may be read. */
+  /**
+   * Applies backpressure. If the inbox is full, returns a promise that resolves when it has space
+   * again.
+   */
   room(): Promise<void> | undefined {
     return this.#full ? new Promise((resolve) => this.#resume = resolve) : undefined;
   }
@@ -183,7 +204,10 @@ export class Inbox {
     return this.#rules.find((rule) => rule.matches(topic));
   }
 
-  /** Undefined for a repeat, and for what is dropped and counted. */
+  /**
+   * Converts a packet to a local publish. Returns undefined for a duplicate, and for a message that
+   * is dropped and counted.
+   */
   #request(packet: Incoming): PublishRequest | undefined {
     const { deps, broker: { publisher, routes } } = this;
     const { name, receiveMaximum } = deps.settings;
@@ -208,7 +232,7 @@ export class Inbox {
   }
 
   #pump(): void {
-    // A store in memory answers within the call.
+    // Guard against re-entry, because a memory store calls back synchronously.
     if (this.#pumping) return;
     this.#pumping = true;
     for (let next; this.reason === undefined && (next = this.#fresh.peek());) {
@@ -228,7 +252,8 @@ export class Inbox {
       refusal === undefined || refusal.passedOn ? this.#stored(entry) : this.#hold(entry, refusal);
     const { publisher } = this.broker;
     publisher.publish(entry.request!, this.#clientId, { answered }, 0, this.#access?.rules);
-    // The window bounds what a bridge adds, and no client is to be paused in its place.
+    // The bridge's receive window already limits its load. Clear the flag so that no client is
+    // paused because of the bridge.
     publisher.saturated = undefined;
   }
 
@@ -243,7 +268,8 @@ export class Inbox {
       this.retry.reset();
       this.deps.warn("a bridge stores what comes in again");
     }
-    // The record is delivered right after this answer, and the next one must not come first.
+    // Defer the next publish. This record is delivered right after this callback and must not be
+    // overtaken.
     if (!this.#pumping) queueMicrotask(() => this.#pump());
   }
 
@@ -274,7 +300,8 @@ export class Inbox {
     }
     if (this.#unflushed === 0) return;
     const { settings, context } = this.deps;
-    // Answers gather only while the store has more work than that.
+    // Delay the acknowledgements only while there are fewer of them than records waiting for
+    // storage.
     if (this.#unflushed >= this.lag) this.#flush();
     else this.#ackTimer ??= context.timers.after(settings.ackIntervalMs, () => this.#flush());
   }

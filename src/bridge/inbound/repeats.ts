@@ -3,12 +3,17 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Message } from "../../storage/record.ts";
 import type { Incoming } from "../client/server_packets.ts";
 
-/** Knows what a peer sends again because an acknowledgement was lost with a connection. */
+/**
+ * Detects messages that the peer resends because their acknowledgement was lost with a connection.
+ */
 export class Redeliveries {
-  /** By packet identifier, oldest first. */
+  /** Digests of recent messages by packet identifier, oldest first. */
   readonly #seen = new Map<number, string>();
 
-  /** Notes a delivery among the last `most`. True when it says DUP and is known. */
+  /**
+   * Remembers a delivery, keeping at most `most` of them. Returns true if the packet has the DUP
+   * flag and was seen before.
+   */
   repeats(packet: Incoming, id: string | undefined, most: number): boolean {
     if (packet.qos === 0) return false;
     const content = `${digest(packet)} ${id}`;
@@ -22,7 +27,10 @@ export class Redeliveries {
     return known;
   }
 
-  /** PUBREL has come: whatever follows under this identifier is new. */
+  /**
+   * Forgets a packet identifier after its PUBREL. The next message with this identifier is a new
+   * one.
+   */
   released(packetId: number): void {
     this.#seen.delete(packetId);
   }
@@ -32,11 +40,14 @@ export class Redeliveries {
   }
 }
 
-/** How long an echo is waited for, and for how many. */
+/** How long an echo is expected, and the most echoes that are tracked at once. */
 const ECHO_MS = 30_000;
 const MOST_ECHOES = 16_384;
 
-/** MQTT 3.1.1 has no No Local: what the bridge sends under a filter of its own comes back once. */
+/**
+ * Detects the bridge's own messages when the peer sends them back. MQTT 3.1.1 has no No Local
+ * option, so a message that matches one of the bridge's subscriptions returns once.
+ */
 export class Echoes {
   readonly #awaited = new Map<string, { count: number; until: number }>();
 
@@ -49,7 +60,10 @@ export class Echoes {
     this.#awaited.set(key, { count, until: this.clock.monotonic() + ECHO_MS });
   }
 
-  /** True for the echo of something that was sent. */
+  /**
+   * Returns true if the packet is the echo of a message that the bridge sent. Each sent message
+   * matches one echo.
+   */
   swallows(packet: Incoming): boolean {
     if (this.#awaited.size === 0) return false;
     const key = `${digest(packet)} ${packet.topic}`;

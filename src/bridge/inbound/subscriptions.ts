@@ -11,21 +11,21 @@ import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
 
 /**
- * Keeps the bridge's session at the peer subscribed to what the inbound rules want, and to nothing
- * else. What the session holds is stored: a rule that was removed is unsubscribed, and a peer of
- * MQTT 3.1.1 is not made to send its retained values again.
+ * Keeps the bridge's subscriptions at the peer equal to the filters of its inbound rules. The list
+ * of subscriptions is stored, so that a removed rule is unsubscribed. It also avoids subscribing
+ * again to an MQTT 3.1.1 peer, which would resend its retained messages.
  */
 export class PeerSubscriptions {
   readonly retry: Retry;
-  /** Reasons by filter. */
+  /** The filters that the peer refused, each with the reason. */
   readonly refused = new Map<string, string>();
   readonly #filters: readonly string[];
   readonly #note: Note<string[]>;
   #held = new Set<string>();
   #noted = "[]";
-  /** Filters that this connection need not ask for. */
+  /** The filters that need no further SUBSCRIBE on this connection. */
   #settled = new Set<string>();
-  /** Filters by packet identifier. */
+  /** The filters of unanswered SUBSCRIBE and UNSUBSCRIBE packets, by packet identifier. */
   readonly #asked = new Map<number, string>();
   #link: { readonly connection: PeerConnection; readonly qos: number } | undefined;
 
@@ -40,13 +40,16 @@ export class PeerSubscriptions {
     });
   }
 
-  /** @throws StorageFailure */
+  /**
+   * Loads the stored list of subscriptions.
+   * @throws StorageFailure
+   */
   async load(): Promise<void> {
     this.#held = new Set(await this.#note.read());
     this.#noted = JSON.stringify([...this.#held]);
   }
 
-  /** The peer has not answered every request. */
+  /** True while a SUBSCRIBE or UNSUBSCRIBE is unanswered. */
   get asking(): boolean {
     return this.#asked.size > 0;
   }
@@ -89,11 +92,15 @@ export class PeerSubscriptions {
     this.#ask();
   }
 
-  /** Subscribes, and when that is answered unsubscribes, so that no gap opens between the two. */
+  /**
+   * Subscribes to the missing filters. Old filters are unsubscribed only after those are
+   * acknowledged, so that no message is missed in between.
+   */
   #ask(): void {
     if (this.#link === undefined || this.asking) return;
     const { connection, connection: { level }, qos } = this.#link;
-    // Some brokers deliver a message once for each subscription that matches it.
+    // Skip filters that a wider one covers, because some brokers deliver a message once for each
+    // matching subscription.
     const wanted = this.#filters.filter((filter) =>
       !this.#filters.some((wider) =>
         covers(wider, filter) && !covers(filter, wider) && !this.refused.has(wider)

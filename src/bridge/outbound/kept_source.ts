@@ -7,12 +7,13 @@ import type { BridgeLane } from "./lane.ts";
 import { LogSource } from "./log_source.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
 
-/** Records that one removal names. */
+/** The most records that one storage call deletes. */
 const REMOVED_AT_ONCE = 10_000;
 
 /**
- * Broadcasts of a rule with `keep`: each is written to a log of the rule before its publisher is
- * answered, and removed once the peer has it.
+ * Buffers broadcasts in storage for a bridge rule with `keep`. Each message is appended to the
+ * rule's own log before the publisher is acknowledged, and deleted once the peer has acknowledged
+ * it.
  */
 export class KeptSource implements BridgeSource {
   #removing = false;
@@ -26,7 +27,10 @@ export class KeptSource implements BridgeSource {
     readonly lane: BridgeLane,
   ) {}
 
-  /** @throws StorageFailure */
+  /**
+   * Opens the rule's log and loads its read position.
+   * @throws StorageFailure
+   */
   static async open(rule: OutboundRule, provider: Provider, lane: BridgeLane): Promise<KeptSource> {
     const store = provider.append(rule.settings.keep!.store);
     const tail = new Tail();
@@ -54,7 +58,7 @@ export class KeptSource implements BridgeSource {
     return this.reader.since;
   }
 
-  /** Of a broadcast that the rule takes. */
+  /** Returns the row that appends a matching publish to the rule's log. */
   copies(message: Message): Copies {
     const row = { kind: "append" as const, store: this.store, message, offset: 0 };
     return {
@@ -66,7 +70,8 @@ export class KeptSource implements BridgeSource {
         this.tail.push(row.offset, message);
         this.reader.fill();
       },
-      // A row that was written all the same is sent, and again when its publisher repeats it.
+      // If the row was stored despite the refusal, it is sent. A retry by the publisher then causes
+      // a duplicate.
       refused: () => {},
     };
   }

@@ -4,54 +4,67 @@ import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
-/** A message on its way out. */
+/** A message that is queued for the peer. */
 export interface Parcel {
-  /** With the topic that it has at the peer. */
+  /** The message, with its topic already mapped to the peer's topic. */
   readonly message: Message;
-  /** A broadcast, which its Message Expiry Interval ends. A record of a channel outlives it. */
+  /**
+   * True if the message is dropped when its Message Expiry Interval ends. This applies to
+   * broadcasts, but not to the records of a channel.
+   */
   readonly perishable: boolean;
-  /** Told once: the peer has it, or it was dropped and counted. */
+  /** Called once, when the peer has accepted the message or it was dropped and counted. */
   done(): void;
-  /** The parcel of its topic that it did not wait for, in a chain. */
+  /**
+   * The previous message of the same topic. It is set only in chained mode, where a message is sent
+   * before the previous one is acknowledged.
+   */
   ahead?: Parcel;
-  /** The number of its last sending in a chain. */
+  /** In chained mode, the sequence number with which the message was last sent. */
   turn?: number;
   finished?: true;
 }
 
-/** The nearest parcel before it that the peer does not have yet. */
+/** Returns the nearest earlier message of the same topic that is still unfinished. */
 export function aheadOf(parcel: Parcel): Parcel | undefined {
   while (parcel.ahead?.finished) parcel.ahead = parcel.ahead.ahead;
   return parcel.ahead;
 }
 
-/** Parcels of one topic. */
+/** The queued and in-flight messages of one topic. */
 interface TopicWindow {
-  /** Those that are ready, in flight or refused, and their QoS. */
+  /** The number of messages that are ready, in flight or refused. They all have the QoS `qos`. */
   out: number;
   qos: number;
-  /** The newest of them. */
+  /** The newest message that was released for sending. */
   last: Parcel | undefined;
-  /** Those of them that came back with one ahead of them, and go again when that one is through. */
+  /**
+   * Messages that the peer refused while an earlier one was unfinished. They are resent when the
+   * earlier one finishes.
+   */
   bounced: Parcel[] | undefined;
   waiting: Fifo<Parcel> | undefined;
 }
 
 /**
- * The parcels of one source in the order in which they may leave: serial for each topic, parallel
- * across topics. One that is refused holds its topic until it is taken. The source bounds their number.
+ * Orders the outgoing messages of one source. Messages of one topic are sent in order, and
+ * different topics in parallel. A refused message blocks its topic until the peer accepts it. The
+ * source limits how many messages are queued.
  */
 export class BridgeLane {
-  /** What the outbox may send now. */
+  /** The messages that the outbox may send now. */
   readonly ready = new Fifo<Parcel>();
   readonly retry: Retry;
-  /** Why the peer does not take something; undefined while it takes everything. */
+  /** Why the peer refuses a message of this lane, or undefined if it refuses none. */
   reason: string | undefined;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
   readonly #refused = new Set<Parcel>();
   #due: Parcel[] = [];
 
-  /** `stored`: false for messages that exist in memory only, which a refusal drops. */
+  /**
+   * @param stored false if the messages exist only in memory; a refused one is then dropped instead
+   *   of retried
+   */
   constructor(
     private readonly deps: BridgeContext,
     private readonly filter: string,
@@ -99,7 +112,10 @@ export class BridgeLane {
     parcel.done();
   }
 
-  /** Refused in a chain, perhaps only for the one ahead. Its own verdict comes once it is the first. */
+  /**
+   * Requeues a chained message that the peer refused, perhaps only because it refused an earlier
+   * one. The message is resent once it is the oldest of its topic.
+   */
   bounce(parcel: Parcel): void {
     if (aheadOf(parcel) === undefined) this.#offer(parcel);
     else (this.#lines.get(parcel.message.topic)!.bounced ??= []).push(parcel);
@@ -125,10 +141,11 @@ export class BridgeLane {
   }
 
   #advance(line: TopicWindow): void {
-    // What is never tried again cannot be overtaken, so it need not wait for an answer.
+    // Messages that are never retried cannot get out of order, so they need not wait for an
+    // acknowledgement.
     const most = this.stored && !this.chained ? this.deps.settings.inflightPerTopic : Infinity;
     for (let next; line.out < most && !line.bounced && (next = line.waiting?.peek());) {
-      // A peer keeps the order only within one QoS.
+      // A peer preserves order only among messages of the same QoS.
       if (line.out > 0 && (next.message.qos !== line.qos || this.reason !== undefined)) return;
       this.#letOut(line, line.waiting!.shift()!);
     }

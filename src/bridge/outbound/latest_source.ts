@@ -7,7 +7,10 @@ import type { BridgeLane } from "./lane.ts";
 import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 
 const SCAN_PAGE = 256;
-/** Topics whose waiting value stays in memory, and how large it may be. Others are read again. */
+/**
+ * Waiting values are kept in memory for at most this many topics, and only up to `SMALL_BYTES`
+ * each. Other values are read from the store when they are sent.
+ */
 const VALUES_IN_HAND = 1_024;
 const SMALL_BYTES = 4_096;
 
@@ -18,13 +21,16 @@ interface ValueChange {
 }
 
 /**
- * Sends the newest change of each topic of a latest channel. The lowest offset that waits is stored,
- * so that a restart finds the changes again that had not left.
+ * Sends the newest value of each changed topic of a latest channel to the peer. The lowest
+ * unacknowledged offset is stored, so that unsent changes are found again after a restart.
  */
 export class LatestSource implements BridgeSource {
-  /** By topic, in the order of their offsets. */
+  /** The changes that wait to be sent, by topic, in offset order. */
   readonly #waiting = new Map<string, ValueChange>();
-  /** Goes on where it stopped: a fresh one would step over all that was deleted. */
+  /**
+   * An iterator over `#waiting`. It is reused, because a new one would have to skip all deleted
+   * entries again.
+   */
   #turn = this.#waiting.entries();
   readonly #sending = new Map<string, ValueChange>();
   readonly #position: StoredPosition;
@@ -48,7 +54,10 @@ export class LatestSource implements BridgeSource {
     }, rule.deps.context.drain);
   }
 
-  /** Before anything is published. @throws StorageFailure */
+  /**
+   * Loads the stored position and finds the unsent changes. Call it before anything is published.
+   * @throws StorageFailure
+   */
   static async open(
     rule: OutboundRule,
     channel: LatestChannel,
@@ -92,7 +101,10 @@ export class LatestSource implements BridgeSource {
     return oldest;
   }
 
-  /** `offset` is 0 for a deletion that found no value here; the peer may have one. */
+  /**
+   * Queues a change of a topic. `offset` is 0 for the deletion of a topic that had no local value.
+   * It is still sent, because the peer may have a value.
+   */
   changed(offset: Offset, message: Message): void {
     const { topic, timestamp, payload } = message;
     if (this.#waiting.delete(topic)) this.rule.deps.unsent.superseded++;
@@ -128,10 +140,13 @@ export class LatestSource implements BridgeSource {
     }
   }
 
-  /** While the link is down values stay where newer ones replace them. */
+  /**
+   * True if another value may be sent. While the link is down, values stay in `#waiting`, where
+   * newer ones replace them.
+   */
   get #hasRoom(): boolean {
     const { settings, connected, stopped } = this.rule.deps;
-    // Topics that the peer refuses do not keep the others from it.
+    // Raise the limit while the peer refuses some topics, so that they do not block the others.
     const most = settings.receiveMaximum + (this.lane.reason === undefined ? 0 : VALUES_IN_HAND);
     return connected && !stopped && !this.#reading && this.#sending.size < most &&
       this.#bytes < BYTES_IN_HAND;
@@ -142,7 +157,8 @@ export class LatestSource implements BridgeSource {
     const good = await this.rule.guarded(this.channel.name, async () => {
       const record = await this.channel.store.get(topic);
       if (this.#waiting.get(topic) !== change) return;
-      // A newer value is about to be reported, and takes the place of this one.
+      // If the offsets differ, `changed` is about to be called with a newer value that replaces
+      // this one.
       if (record === undefined || record.offset === change.offset) {
         this.#send(topic, change, record?.message);
       }

@@ -6,20 +6,26 @@ import { type Message, ownedMessage, recordSize } from "../../storage/record.ts"
 import type { BridgeLane } from "./lane.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
 
-/** What waits for a link that is up and slower than the publishers, and what a message costs besides. */
+/**
+ * The size limit of the queue for a link that is slower than the publishers. Each message counts as
+ * its size plus `OVERHEAD_BYTES`.
+ */
 const QUEUE_BYTES = 32 * 1024 * 1024;
 const OVERHEAD_BYTES = 400;
 
 interface QueuedBroadcast {
   readonly message: Message;
   readonly bytes: number;
-  /** Undefined until its publish is accepted or refused. */
+  /** Whether the broker accepted the publish. It is undefined until that is known. */
   accepted: boolean | undefined;
 }
 
-/** Sends broadcasts from memory, while the link is up. */
+/** Forwards broadcasts to the peer from a memory queue. They are dropped while the link is down. */
 export class LiveSource implements BridgeSource {
-  /** A publish that has to be stored is accepted after a later one that has not. */
+  /**
+   * Publishes that wait for their result. The queue preserves their order, because a publish that
+   * must be stored can be accepted after a later one that need not be.
+   */
   readonly #undecided = new Fifo<QueuedBroadcast>();
   readonly #waiting = new Set<QueuedBroadcast>();
   #bytes = 0;
@@ -38,7 +44,7 @@ export class LiveSource implements BridgeSource {
     return this.#waiting.values().next().value?.message.timestamp;
   }
 
-  /** Of a broadcast that the rule takes. */
+  /** Queues a matching publish for the peer, unless the link is down or the queue is full. */
   copies(published: Message): Copies | undefined {
     const { deps } = this.rule;
     if (deps.whyDown !== undefined) {

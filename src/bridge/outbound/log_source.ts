@@ -7,18 +7,26 @@ import type { BridgeLane } from "./lane.ts";
 import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 import { ReadSize } from "./read_size.ts";
 
-/** Records beyond the window that are in hand, so that the next read runs while they are sent. */
+/**
+ * How many records are read ahead of the send window, so that the next read overlaps with sending.
+ */
 const READ_AHEAD = 256;
-/** A payload is a view of its whole read, and is copied where that would keep more than this alive. */
+/**
+ * A payload shares the buffer of the read that returned it. If that buffer is larger than this, the
+ * payload is copied so that the buffer can be freed.
+ */
 const SHARED_BYTES = 64 * 1024;
 
-/** A log that a rule reads: an append channel, or its kept broadcasts. */
+/**
+ * A log that an outbound rule reads: an append channel, or the broadcasts stored for a rule with
+ * `keep`.
+ */
 export interface Readable {
   readonly channel: ReadChannel;
-  /** Where a rule without a position begins. */
+  /** The offset at which a rule starts if it has no stored position. */
   readonly start: Offset;
   readonly perishable: boolean;
-  /** Records from `position` up to `floor` were removed before they were read. */
+  /** Called when the records from `position` up to `floor` were deleted before they were read. */
   readonly passed: (position: Offset, floor: Offset) => void;
 }
 
@@ -29,23 +37,25 @@ interface TakenRecord {
 }
 
 /**
- * Sends a log from a stored position. No more than one window of records is taken beyond what is
- * stored, so that a crash repeats no more than that.
+ * Sends the records of a log to the peer, starting at a stored position. At most one window of
+ * records is sent past the stored position, so a crash causes at most one window of duplicates.
  *
  * ```
  * stored | #unstored | position, #open | #read | #cursor ... end of the log
  * ```
  */
 export class LogSource implements BridgeSource {
-  /** Acknowledged without a gap. */
+  /** The offsets that are acknowledged without a gap but not yet covered by the stored position. */
   readonly #unstored = new Fifo<Offset>();
-  /** In the lane, or acknowledged behind one that is. */
+  /**
+   * The records that are being sent, and acknowledged records that follow an unacknowledged one.
+   */
   readonly #open = new Fifo<TakenRecord>();
   readonly #read = new Fifo<StoredRecord>();
   readonly #position: StoredPosition;
   readonly #cursor: AppendCursor;
   readonly #readSize: ReadSize;
-  /** Of payloads that are read or in the lane. */
+  /** The total payload bytes of the records that are read ahead or being sent. */
   #bytes = 0;
   #reading = false;
   #planned = false;
@@ -65,9 +75,10 @@ export class LogSource implements BridgeSource {
       label: `${reader} on ${log.channel.store.channel}`,
       stored: { offset: stored ?? 0 },
       current: () => ({ offset: this.position }),
-      // Sending waits for these writes, so none of them may queue behind those of idle sessions.
+      // Sending waits for these writes, so they get priority over the writes of idle sessions.
       save: (standing) => save(standing, "answering"),
-      // A full disk must not stop the records from leaving it, so a failed write opens the window too.
+      // A failed write also advances the window, so that records are still forwarded when the disk
+      // is full.
       tried: (offset) => {
         while ((this.#unstored.peek() ?? offset) < offset) this.#unstored.shift();
         this.fill();
@@ -75,7 +86,10 @@ export class LogSource implements BridgeSource {
     }, drain);
   }
 
-  /** @throws StorageFailure */
+  /**
+   * Creates a source that starts at the rule's stored position.
+   * @throws StorageFailure
+   */
   static async open(rule: OutboundRule, log: Readable, lane: BridgeLane): Promise<LogSource> {
     const source = new LogSource(
       rule,
@@ -92,7 +106,7 @@ export class LogSource implements BridgeSource {
     return (this.#open.peek() ?? this.#read.peek())?.offset ?? this.#cursor.at;
   }
 
-  /** The position as a restart would find it. */
+  /** The stored position, from which sending resumes after a restart. */
   get stored(): Offset {
     return this.#position.stored.offset;
   }
@@ -108,7 +122,7 @@ export class LogSource implements BridgeSource {
 
   tick(): void {
     this.fill();
-    // A loss is reported when it happens, not when the link returns.
+    // Report records lost to retention at once, even while the link is down.
     if (!this.#reading) this.#cursor.stepToFloor(this.log.channel.store.floor());
     if (this.position !== this.stored) this.#position.touch();
   }
@@ -125,7 +139,7 @@ export class LogSource implements BridgeSource {
     this.#bytes += message.payload.length;
   }
 
-  /** Sends and reads what there is room for. */
+  /** Sends records while the window has space, and reads ahead. */
   fill(): void {
     const { settings: { receiveMaximum: window }, stopped } = this.rule.deps;
     if (stopped) return;
@@ -155,7 +169,10 @@ export class LogSource implements BridgeSource {
     this.lane.add({ message, perishable: this.log.perishable, done });
   }
 
-  /** Once for all the answers of one read, so that they share one write of the position. */
+  /**
+   * Runs once for all acknowledgements of one socket read, so that they share one write of the
+   * position.
+   */
   readonly #answered = () => {
     this.#planned = false;
     this.#position.touch();
@@ -168,7 +185,8 @@ export class LogSource implements BridgeSource {
     const good = await rule.guarded(store.channel, async () => {
       await this.#cursor.fetch(this.#readSize.next());
     });
-    // A store in memory answers at once, and a long stretch of other topics would hold the loop.
+    // Yield to the event loop. A memory store answers at once, so a long run of other topics would
+    // block it.
     if (this.#read.length === 0) await new Promise((resolve) => setImmediate(resolve));
     this.#reading = false;
     if (good) this.fill();

@@ -11,19 +11,28 @@ import type { BridgeContext } from "../context.ts";
 import { aheadOf, BridgeLane, type Parcel } from "./lane.ts";
 import { TurnoverMap } from "../../platform/turnover_map.ts";
 
-/** Packet identifiers: the first few are for QoS 2, the last ones are left to subscriptions. */
+/**
+ * Packet identifiers up to this one are for QoS 2. Those above `LAST_PUBLISH_ID` are for
+ * subscriptions.
+ */
 const QOS_2_IDS = 16;
 export const LAST_PUBLISH_ID = 65_000;
 
-/** Messages of one lane in a row. */
+/** The most messages that one lane sends before the next lane is served. */
 const TURN = 16;
-/** Messages with QoS after which local clients are served, however wide the window is. */
+/**
+ * After this many QoS 1 or 2 messages the bridge yields to local clients, even if its window has
+ * space.
+ */
 const BURST = 20;
 
-/** Connections that end on the same message before the peer counts as refusing it. */
+/**
+ * If this many connections end on the same unacknowledged message, the message is treated as
+ * refused.
+ */
 const STRIKES = 3;
 
-/** Refusals of the message itself, which no wait mends. */
+/** Reason codes that reject the message itself, so that a retry cannot succeed. */
 const FOR_GOOD: readonly number[] = [
   Reason.TopicNameInvalid,
   Reason.PacketTooLarge,
@@ -35,24 +44,27 @@ interface Flight {
   readonly parcel: Parcel;
   readonly lane: BridgeLane;
   readonly qos: QoS;
-  /** PUBREC has come. */
+  /** True once the PUBREC has arrived. */
   received: boolean;
-  /** It left before the one ahead of it was answered. */
+  /** True if the message was sent before the previous one of its topic was acknowledged. */
   follows: boolean;
 }
 
 /**
- * The window of one bridge: its lanes take turns in it. What is in flight outlives a connection,
- * and is sent first on the next one.
+ * The send window of one bridge, which its lanes share round-robin. Messages in flight are kept
+ * when a connection is lost, and are sent first on the next one.
  */
 export class BridgeOutbox {
   #link: { readonly connection: PeerConnection; readonly terms: Terms } | undefined;
   readonly #turns = new Set<BridgeLane>();
-  /** Oldest first. */
+  /** The messages in flight by packet identifier, oldest first. */
   readonly #flights = new TurnoverMap<number, Flight>();
-  /** Flights that this connection has not carried yet. */
+  /** The messages in flight that must still be resent on this connection. */
   readonly #again = new Fifo<Flight>();
-  /** QoS 2 identifiers under which the peer may hold what is forgotten here. */
+  /**
+   * QoS 2 packet identifiers that the peer may still hold for a message that this bridge no longer
+   * tracks.
+   */
   readonly #doubtful = new Set(Array.from({ length: QOS_2_IDS }, (_, at) => at + 1));
   #releasing = false;
   readonly #strikes = new WeakMap<Parcel, number>();
@@ -62,7 +74,7 @@ export class BridgeOutbox {
   #burst = 0;
   #saidNoRetain = false;
 
-  /** `left` hears of every message that is written to the peer. */
+  /** @param left called for every message that is written to the peer */
   constructor(
     private readonly deps: BridgeContext,
     private readonly relays: Relays,
@@ -85,7 +97,7 @@ export class BridgeOutbox {
     return this.#flights.size;
   }
 
-  /** The message that has waited longest for its answer. */
+  /** The message that has waited longest for its acknowledgement. */
   get oldest(): Message | undefined {
     return this.#flights.values().next().value?.parcel.message;
   }
@@ -107,8 +119,8 @@ export class BridgeOutbox {
   }
 
   /**
-   * Many brokers refuse a message by hanging up, and MQTT 3.1.1 has no other way. True when a message
-   * was set aside for that.
+   * Handles a lost connection. Many brokers refuse a message by disconnecting, and MQTT 3.1.1 has
+   * no other way. Returns true if the oldest message was set aside as refused for that reason.
    */
   lost(reason: string): boolean {
     this.#link = undefined;
@@ -119,7 +131,7 @@ export class BridgeOutbox {
     const strikes = (this.#strikes.get(parcel) ?? 0) + 1;
     this.#strikes.set(parcel, strikes);
     if (strikes < STRIKES) return false;
-    // Its topic steps back as a whole, so that nothing overtakes it.
+    // Set aside all in-flight messages of the topic, so that they stay in order.
     for (const flight of this.#flights.values()) {
       const same = flight.lane === lane && flight.parcel.message.topic === parcel.message.topic;
       if (!same || flight.received) continue;
@@ -144,7 +156,8 @@ export class BridgeOutbox {
       if (parcel.message.messageId !== "") this.deps.sent++;
       return lane.finish(parcel);
     }
-    // The peer knows of no such exchange: it was finished, or forgotten. A repeat beats a loss.
+    // The peer does not know this packet identifier: it either completed the exchange or lost it.
+    // Resend, because a duplicate is better than a loss.
     if (type === PacketType.Pubcomp) {
       lane.ready.unshift([parcel]);
       return void this.#turns.add(lane);
@@ -155,7 +168,7 @@ export class BridgeOutbox {
     else lane.refuse(parcel, reason);
   }
 
-  /** Sends what there is room for. */
+  /** Sends queued messages while the window has space. Resends go first. */
   pump(): void {
     while (this.#hasRoom && this.#again.length > 0) {
       const flight = this.#again.shift()!;
@@ -168,7 +181,7 @@ export class BridgeOutbox {
       let sent = 0;
       while (sent < TURN && lane.ready.length > 0 && this.#hasRoom && this.#sendNext(lane)) sent++;
       if (sent === 0) continue;
-      // Added again, the lane comes up again in this loop, behind the others.
+      // Adding the lane again moves it to the end, so this loop visits it again after the others.
       this.#turns.delete(lane);
       if (lane.ready.length > 0) this.#turns.add(lane);
     }
@@ -186,11 +199,12 @@ export class BridgeOutbox {
     return this.#flights.size - this.#again.length < window;
   }
 
-  /** False: the lane waits for a packet identifier. */
+  /** Sends the lane's next message. Returns false if no packet identifier is free. */
   #sendNext(lane: BridgeLane): boolean {
     const parcel = lane.ready.peek()!;
     const { maxQos, relays } = this.#link!.terms;
-    // A position moves by answers only. A peer that knows repeats by their id needs no QoS 2.
+    // Stored messages need at least QoS 1, because only acknowledgements advance the position. A
+    // peer that detects duplicates by id does not need QoS 2.
     const wanted = Math.max(parcel.message.qos, lane.stored ? 1 : 0);
     const qos = Math.min(wanted, maxQos, relays ? 1 : 2) as QoS;
     const packetId = qos === 0 ? 0 : qos === 1 ? this.#nextId() : this.#nextQos2Id();
@@ -214,7 +228,10 @@ export class BridgeOutbox {
     return this.#lastId;
   }
 
-  /** A peer would take a new message under an identifier that it still holds for a repeat. */
+  /**
+   * Returns a free QoS 2 packet identifier, if any. Identifiers that the peer may still hold are
+   * released first, or it would treat a new message as a duplicate.
+   */
   #nextQos2Id(): number | undefined {
     if (this.#doubtful.size > 0) {
       if (!this.#releasing) { for (const packetId of this.#doubtful) this.#release(packetId); }
@@ -265,7 +282,8 @@ export class BridgeOutbox {
     const ahead = aheadOf(flight.parcel);
     const own = flight.parcel.turn = ++this.#lastTurn;
     flight.follows = ahead !== undefined;
-    // Behind one that has never left it names itself, which the peer cannot have stored.
+    // If the previous message was never sent, name this one as its own predecessor, so that the
+    // peer refuses it.
     return { own, after: ahead === undefined ? 0 : ahead.turn ?? own };
   }
 

@@ -1,12 +1,13 @@
 import type { Context } from "../../broker/context.ts";
 
 const SMALL_READ = 64;
-/** How long after a publish the next one is expected. */
+/** For this long after a publish, local clients count as active. */
 const EXPECTED_MS = 500;
 
 /**
- * A backlog is read in small steps while local clients publish. It keeps every core of a gateway busy, so a
- * PUBACK may have to wait for a whole read.
+ * Chooses how many records a bridge reads from its backlog at once. Reads are small while local
+ * clients publish, because a backlog keeps all cores of a gateway busy and a PUBACK may have to
+ * wait for a whole read.
  */
 export class ReadSize {
   #publishes = 0;
@@ -14,13 +15,13 @@ export class ReadSize {
 
   constructor(private readonly context: Pick<Context, "clock" | "counters">) {}
 
-  /** Records of the next read; undefined for a full one. */
+  /** Returns the number of records for the next read, or undefined for a read of full size. */
   next(): number | undefined {
     const { clock, counters: { publishesReceived } } = this.context;
     const published = publishesReceived - this.#publishes;
     this.#publishes = publishesReceived;
     if (published > 0) this.#publishedAt = clock.monotonic();
-    // Small reads would not catch up with so many.
+    // At this publish rate, small reads would never catch up.
     if (published > SMALL_READ / 2) return undefined;
     return clock.monotonic() - this.#publishedAt < EXPECTED_MS ? SMALL_READ : undefined;
   }

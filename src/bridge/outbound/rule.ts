@@ -9,27 +9,30 @@ import { TopicMapping } from "../../topics/template.ts";
 import { type BridgeContext, NO_TOPIC } from "../context.ts";
 import type { BridgeLane } from "./lane.ts";
 
-/** What one source holds in memory at most, unless a single message is larger. */
+/** The most payload bytes that one source keeps in memory, unless a single message is larger. */
 export const BYTES_IN_HAND = 8 * 1024 * 1024;
 
-/** One place that a rule takes messages from. */
+/** A source of messages for an outbound rule: a channel, or broadcasts. */
 export interface BridgeSource {
   readonly lane: BridgeLane;
-  /** Messages that wait, at most. */
+  /** An upper estimate of the number of messages that wait to be sent. */
   readonly lag: number;
-  /** When the oldest of them was published. */
+  /** When the oldest waiting message was published. */
   readonly since: Nanoseconds | undefined;
-  /** Called every second: what failed is tried again. */
+  /** Called every second to retry failed work. */
   tick(): void;
 }
 
-/** One outbound rule: which messages are its own, and what they are called at the peer. */
+/**
+ * One outbound bridge rule. It decides which messages to forward and maps their topics for the
+ * peer.
+ */
 export class OutboundRule {
   readonly sources: BridgeSource[] = [];
-  /** By channel, while its store fails. */
+  /** The current storage error of each channel that is failing. */
   readonly failures = new Map<string, string>();
   readonly filter: string;
-  /** The name of its positions. */
+  /** The reader name under which the rule's positions are stored. */
   readonly reader: string;
   readonly #mapping: TopicMapping;
   readonly #ahead: readonly TopicMapping[];
@@ -48,7 +51,10 @@ export class OutboundRule {
       .filter((other) => intersects(other.filter, filter));
   }
 
-  /** True for a message that this rule matches first, and that may leave. */
+  /**
+   * Returns true if this is the first rule that matches the message, and loop detection allows
+   * forwarding it.
+   */
   takes(message: Message): boolean {
     if (!this.carries(message.topic)) return false;
     if (this.relays.mayLeave(message)) return true;
@@ -56,12 +62,15 @@ export class OutboundRule {
     return false;
   }
 
-  /** Whether it is the first rule of its bridge that `topic` matches. */
+  /** Returns true if this is the first outbound rule of its bridge that matches `topic`. */
   carries(topic: string): boolean {
     return this.#mapping.matches(topic) && !this.#ahead.some((rule) => rule.matches(topic));
   }
 
-  /** A message that it takes, as the peer gets it; undefined, and counted, if it has no topic there. */
+  /**
+   * Returns the message with its topic mapped for the peer. If the mapped topic is invalid, counts
+   * a drop and returns undefined.
+   */
   addressed(message: Message): Message | undefined {
     const topic = this.#mapping.map(message.topic);
     if (topic === message.topic) return message;
@@ -72,7 +81,10 @@ export class OutboundRule {
     this.deps.notSent("unmappable", message.topic, reason);
   }
 
-  /** Runs work on a store; a failure is counted, said once, and left to the next tick. */
+  /**
+   * Runs a storage operation and returns true if it succeeded. A failure is logged once and kept in
+   * `failures`, and the next tick retries.
+   */
   async guarded(channel: string, work: () => Promise<void>): Promise<boolean> {
     const { log } = this.deps.context;
     try {

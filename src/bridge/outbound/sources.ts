@@ -1,4 +1,4 @@
-/** Ties an outbound rule to every place in the broker that holds topics of its filter. */
+/** Connects an outbound rule to the channels and broadcasts that match its filter. */
 import type { Broker } from "../../broker/broker.ts";
 import type { AppendChannel } from "../../broker/channels/append.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -10,7 +10,12 @@ import { LogSource, type Readable } from "./log_source.ts";
 import type { BridgeOutbox } from "./outbox.ts";
 import type { OutboundRule } from "./rule.ts";
 
-/** `home`: the provider of the sessions. A queue is never read. @throws StorageFailure */
+/**
+ * Opens a source for each matching append or latest channel, and one for broadcasts. Queues are
+ * never forwarded.
+ * @param home the storage provider that holds the broker's sessions
+ * @throws StorageFailure
+ */
 export async function openSources(
   rule: OutboundRule,
   { routes, publisher }: Broker,
