@@ -15,7 +15,7 @@ import { TableCounts } from "./table_counts.ts";
 import { IngestMaintenance } from "./maintenance.ts";
 
 interface TableRoute {
-  /** Its place in the configuration. */
+  /** The index of the route in the configuration. */
   readonly order: number;
   readonly table: number;
   readonly decode: PayloadDecoder | undefined;
@@ -23,7 +23,10 @@ interface TableRoute {
 
 const encoder = new TextEncoder();
 
-/** Publishes as rows of tables: one more destination of the publish pipeline, which refuses none. */
+/**
+ * Stores published messages as rows of SQL tables. It is one more destination in the publish
+ * pipeline, and never rejects a message because of its payload.
+ */
 export class Ingest implements Copying {
   readonly tables: readonly TableCounts[];
   readonly store: IngestStore;
@@ -50,7 +53,7 @@ export class Ingest implements Copying {
     );
   }
 
-  /** Takes part in what is published from now on. */
+  /** Registers the routes with the publisher, so that later publishes are stored. */
   async join(publisher: Publisher): Promise<void> {
     const decoders = new Decoders(this.store);
     for (const [order, route] of this.configuration.routes.entries()) {
@@ -64,7 +67,7 @@ export class Ingest implements Copying {
     publisher.copying.push(this);
   }
 
-  /** Begins the work that runs beside the publishes. */
+  /** Starts the background work: index builds, rollups and retention. */
   start(): void {
     this.maintenance.start();
     this.#retention.start();
@@ -82,7 +85,10 @@ export class Ingest implements Copying {
     return routed;
   }
 
-  /** A row a table, by the first route that leads there; none of a retained value's removal. */
+  /**
+   * Returns one row for each table with a matching route, decoded by the first such route. The
+   * deletion of a retained message makes no row.
+   */
   copies(message: Message, origin: Protocol): Copies | undefined {
     if (origin === "amqp" && !this.configuration.includeAmqp) return undefined;
     if (message.retain && message.payload.byteLength === 0) return undefined;
@@ -96,7 +102,7 @@ export class Ingest implements Copying {
   }
 }
 
-/** The rows of one publish. */
+/** The ingest rows that one publish produces. */
 class IngestedCopies implements Copies {
   readonly permanent = true;
   readonly rows: IngestRow[] = [];
@@ -133,6 +139,9 @@ class IngestedCopies implements Copies {
     for (const { table, message } of this.rows) this.tables[table].accepted(message);
   }
 
-  /** Rows that a provider of their own has stored stay: the publisher may try again. */
+  /**
+   * Nothing is undone. Rows already stored by a separate provider stay, and the publisher may
+   * retry.
+   */
   refused(): void {}
 }

@@ -1,4 +1,4 @@
-/** The work on ingest tables that runs beside the publishes: new indexes, rollups, deletions. */
+/** Background work on ingest tables: building indexes, updating rollups and deleting rows. */
 import type { Context } from "../broker/context.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import { indexesOf } from "../config/ingest_table.ts";
@@ -13,14 +13,17 @@ import { KeptRollup } from "./rollup.ts";
 
 const ROLLUP_EVERY_MS = 2_000;
 
-/** New questions wait behind a write that waits for a slow one, so a rollup lets some turns pass for them. */
+/**
+ * How many updates in a row a rollup may skip while queries are reading it. An update waits for
+ * running queries, and would block new queries meanwhile.
+ */
 const MOST_TURNS_PASSED = 15;
 
 const RETRY_MS = 30_000;
 const PROGRESS_EVERY_MS = 5_000;
 
 export class IngestMaintenance {
-  /** By the place of their table. */
+  /** The rollups of each table, by table index. */
   readonly rollups: readonly (readonly KeptRollup[])[];
   readonly #turns: readonly Serial[];
   readonly #timers = new Set<Timer>();
@@ -52,14 +55,20 @@ export class IngestMaintenance {
     for (const timer of this.#timers) timer.cancel();
   }
 
-  /** Whether the rollups have counted the rows of a table, or wait for the room that retention makes. */
+  /**
+   * Updates a table's rollups and returns true if retention may delete its rows. That is the case
+   * if every rollup succeeded, or failed only because storage is full.
+   */
   async mayTrim(table: number): Promise<boolean> {
     return (await this.#rollUp(table)).every((error) =>
       error instanceof StorageFailure && error.kind === "full"
     );
   }
 
-  /** Deletes rows in small transactions. The figures come first, since they are found by the rows. */
+  /**
+   * Deletes the chosen rows in small transactions. The rollups are corrected first, because the
+   * rows are needed to find the affected aggregates.
+   */
   erase(table: number, choice: RowChoice): Promise<{ rows: number; figures: number }> {
     const { name } = this.store.tables[table];
     return this.#turns[table].run(async () => {
@@ -79,7 +88,10 @@ export class IngestMaintenance {
     );
   }
 
-  /** Brings the rollups of a table up to date. @return the errors of those that failed */
+  /**
+   * Brings the rollups of a table up to date.
+   * @return the errors of the rollups that failed
+   */
   #rollUp(table: number): Promise<unknown[]> {
     return this.#turns[table].run(async () => {
       const errors = [];
@@ -128,13 +140,13 @@ export class IngestMaintenance {
     if (error !== undefined) this.#after(RETRY_MS, () => this.#buildIndexes());
   }
 
-  /** Logs what `run` throws, and answers with it. */
+  /** Calls `run`. If it throws, logs the error and returns it. */
   async #attempt(work: string, run: () => Promise<void>): Promise<unknown> {
     try {
       await run();
       return undefined;
     } catch (error) {
-      // A provider that closes refuses what is under way.
+      // During shutdown the provider refuses running work, which needs no log line.
       if (!this.#stopped) {
         this.context.log.error("work on an ingest table failed and is tried again", {
           work,

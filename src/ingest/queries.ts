@@ -1,4 +1,7 @@
-/** Answers questions from the pieces of scans, so that many share the readers and none holds the event loop. */
+/**
+ * Runs queries on ingest tables. Rows are read in batches, so that queries share the database
+ * readers and do not block the event loop.
+ */
 import { Buckets, EARLIEST, LATEST } from "../platform/buckets.ts";
 import type { Clock } from "../platform/clock.ts";
 import type {
@@ -16,7 +19,10 @@ import { Groups, Tally } from "./tally.ts";
 
 const LONGEST_MS = 20_000;
 
-/** A point is one value, or the figures of one, at one time. Text counts as more points by its length. */
+/**
+ * The size limit of one query result, in points. A point is one value, or its aggregates, at one
+ * time. A long text counts as several points.
+ */
 const MOST_POINTS = 200_000;
 const MOST_POINTS_OF_ALL = 600_000;
 const CHARACTERS_OF_A_POINT = 128;
@@ -31,8 +37,9 @@ export class TableQueries {
   ) {}
 
   /**
-   * The answer counts against the room of all questions until `use` has ended.
-   * @throws BeyondBounds, StorageFailure
+   * Runs a query and passes its result to `use`. The result counts against the size limit that all
+   * queries share until `use` has finished.
+   * @throws QueryLimitExceeded, StorageFailure
    */
   async ask<T>(query: TableQuery, use: (answer: QueryResult) => Promise<T>): Promise<T> {
     using inquiry = new Inquiry(query, this.store, this.clock, this.#held);
@@ -126,8 +133,10 @@ class Inquiry implements Disposable {
   }
 
   /**
-   * Whole buckets come from the rollup. The ends of the span, and the rows that the rollup has not reached,
-   * come from the table. Undefined where one of its buckets lies across two of the question's.
+   * Computes aggregates from a rollup. Whole buckets are read from the rollup. The edges of the
+   * time range, and rows that the rollup does not include yet, are read from the table. Returns
+   * undefined if the rollup cannot be used, for example because one of its buckets spans two
+   * buckets of the query.
    */
   async #fromRollup(
     buckets: Buckets,

@@ -1,4 +1,4 @@
-/** What can be asked of an ingest table, and what comes back. */
+/** The types of a query on an ingest table and of its result. */
 import type { Zone } from "../platform/buckets.ts";
 import type { Cell, RowChoice } from "../storage/ingest.ts";
 
@@ -9,30 +9,36 @@ export interface TableQuery {
   readonly kind: "last" | "series";
   readonly table: number;
   readonly choice: RowChoice;
-  /** A column of epoch ms, at or after `from` and before `to`. */
+  /** The name of the time column, in Unix milliseconds. Rows match if `from <= time < to`. */
   readonly time: string;
   readonly from: number | undefined;
   readonly to: number | undefined;
-  /** Each set of values of these columns is a series. */
+  /** The columns to group by. Each combination of their values is one series. */
   readonly by: readonly string[];
   readonly values: readonly string[];
-  /** For `last`: each value is the newest that is not NULL, rather than that of the newest row. */
+  /**
+   * For `last` queries: if true, each column gives its newest non-NULL value instead of the value
+   * in the newest row.
+   */
   readonly skipsNull: boolean;
-  /** The width of a bucket; undefined for the readings themselves. */
+  /** The width of a time bucket, or undefined to return the raw readings. */
   readonly every: string | undefined;
   readonly zone: Zone;
   readonly figures: readonly Figure[];
 }
 
 export interface QueryResult {
-  /** The table or rollup that was read. */
+  /** The name of the table or rollup that was read. */
   readonly source: string;
-  /** Of the cells after the time. */
+  /** The names of the columns that follow the time in each row. */
   readonly columns: readonly string[];
   readonly rows: Iterable<readonly [time: number, ...cells: Cell[]]>;
 }
 
-/** A question ran into a bound. No part of an answer is given, because it would look like the whole. */
+/**
+ * A query exceeded a limit. No partial result is returned, because it could be mistaken for a
+ * complete one.
+ */
 export class QueryLimitExceeded extends Error {
   constructor(readonly bound: "size" | "time" | "room", message: string) {
     super(message);

@@ -1,13 +1,14 @@
 import type { IngestScan, IngestStore, RowChoice } from "../storage/ingest.ts";
 
-/** Rows of one transaction, which publishes wait for. */
+/** The most rows in one transaction. It is small because publishes wait for that transaction. */
 export const ROWS_A_WRITE = 250;
 
 export const EVERY_ROW: RowChoice = { among: new Map(), conditions: [] };
 
 /**
- * Deletes the rows that a scan finds now, holding one piece of it at a time. The newest is found first, so
- * that a device that goes on publishing neither loses its new rows nor keeps the deletion from ending.
+ * Deletes the rows that match now, one batch at a time, and returns their number. The highest
+ * matching id is found first. A device that keeps publishing therefore does not lose its new rows
+ * or keep the deletion running.
  */
 export async function removeChosen(
   store: IngestStore,
@@ -18,7 +19,8 @@ export async function removeChosen(
   for await (const rows of store.scan(scan)) {
     for (const [id] of rows) newest = Math.max(newest, id);
   }
-  // A step of the clock may move rows behind the scan.
+  // Repeat until nothing is deleted, because a clock correction can move rows to where the scan has
+  // already been.
   for (let again = newest > -Infinity; again;) {
     const before = removed;
     for await (const rows of store.scan(scan)) {

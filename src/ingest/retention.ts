@@ -5,12 +5,12 @@ import { errorText } from "../platform/log.ts";
 import type { Timer } from "../platform/timers.ts";
 import type { IngestStore } from "../storage/ingest.ts";
 
-/** The shortest time between two sweeps, as for channels. */
+/** The shortest interval between two retention sweeps. It is the same as for channels. */
 const SHORTEST_SWEEP_MS = 1_000;
 
 interface SweptTable {
   readonly name: string;
-  /** Its place in the store. */
+  /** The index of the table in the store. */
   readonly table: number;
   readonly periodMs: number;
 }
@@ -27,7 +27,10 @@ export class IngestRetention {
     tables: readonly Pick<IngestTableConfiguration, "name" | "retentionPeriodMs">[],
     private readonly store: IngestStore,
     private readonly context: Context,
-    /** Awaited first, so that no row goes before it is in the figures of its rollups. False: the rows stay. */
+    /**
+     * Awaited before a sweep, so that no row is deleted before its rollups include it. If it
+     * returns false, the table is skipped.
+     */
     private readonly mayTrim: (table: number) => Promise<boolean>,
   ) {
     this.#swept = tables.flatMap(({ name, retentionPeriodMs: periodMs }, table) =>
@@ -38,7 +41,10 @@ export class IngestRetention {
     this.#everyMs = Math.max(SHORTEST_SWEEP_MS, Math.floor(shortest / 10));
   }
 
-  /** The first sweep runs beside what is published: after a shorter period it may take minutes. */
+  /**
+   * Starts the sweeps in the background. The first one can take minutes if the retention period was
+   * shortened.
+   */
   start(): void {
     if (this.#swept.length > 0) void this.#begin();
   }
@@ -63,16 +69,18 @@ export class IngestRetention {
   async #sweep(due: readonly SweptTable[], began: number): Promise<void> {
     const now = toMilliseconds(this.context.clock.wall());
     const runMs = this.context.clock.monotonic() - this.#startedAt;
-    // Rows that came while the rollups were working may not be counted yet, however old they are by now.
+    // Keep the rows that arrived during the rollup update, even if they have expired. The rollups
+    // may not include them yet.
     const counted = now - Math.ceil(this.context.clock.monotonic() - began);
     for (const each of due) {
       const before = Math.min(now - each.periodMs, counted);
-      // A row from the future is at least as old as this run.
+      // A row with a future timestamp is at least as old as this process, so delete it once the
+      // uptime exceeds the period.
       await this.#trim(each, before, runMs > each.periodMs ? now : undefined);
     }
   }
 
-  /** One that fails is said, and runs again at its next turn. */
+  /** Deletes the expired rows of one table. A failure is logged, and the next sweep retries. */
   async #trim(
     { name, table }: SweptTable,
     before: number,
@@ -86,7 +94,7 @@ export class IngestRetention {
         if (some === 0) break;
       }
     } catch (error) {
-      // A provider that closes under a sweep refuses it.
+      // During shutdown the provider refuses the sweep, which needs no log line.
       if (this.#stopped) return;
       this.context.log.error("an ingest table could not be swept; it is again at its next turn", {
         table: name,

@@ -15,19 +15,19 @@ import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "./removal.ts";
 import { Tally } from "./tally.ts";
 
 /**
- * One rollup at work. Rows are added to its figures in the order of their ids, and the id reached is
- * stored with them, so each row counts once, however late it is and wherever a crash falls. The calls that
- * write are made one at a time.
+ * Maintains one rollup, a table of aggregates per time bucket. Rows are added in id order, and the
+ * last id is stored in the same transaction. Each row is therefore counted once, even if it arrives
+ * late or the broker crashes. Callers must not run two writing methods at the same time.
  */
 export class KeptRollup {
   readonly buckets: Buckets;
-  /** It began empty, and has not reached the end of its table yet. */
+  /** True while a new rollup is still reading the existing rows of its table. */
   filling = false;
   #state: RollupState | undefined;
   readonly #writes = new Serial();
   readonly #readers = new Set<Promise<unknown>>();
 
-  /** @param filters those of the table's routes */
+  /** @param filters the topic filters of the table's routes */
   constructor(
     readonly rollup: Rollup,
     private readonly table: IngestTable,
@@ -41,7 +41,9 @@ export class KeptRollup {
     return this.#readers.size > 0;
   }
 
-  /** The figures and their state stand still while `read` runs. Readers do not wait for each other. */
+  /**
+   * Runs `read` while writes to the rollup are blocked. Several readers can run at the same time.
+   */
   async reading<T>(read: (state: RollupState) => Promise<T>): Promise<T> {
     const { promise, resolve } = Promise.withResolvers<void>();
     await this.#writes.run(() => void this.#readers.add(promise));
@@ -53,7 +55,10 @@ export class KeptRollup {
     }
   }
 
-  /** The same choice among the rollup's own rows; undefined where its groups do not tell. */
+  /**
+   * Translates a selection of table rows to the same selection of rollup rows. Returns undefined if
+   * the rollup's group columns cannot express it.
+   */
   translate(choice: RowChoice): RowChoice | undefined {
     const { by } = this.rollup;
     const { filter, conditions } = choice;
@@ -74,7 +79,7 @@ export class KeptRollup {
       : undefined;
   }
 
-  /** Adds the rows that came since the last call. */
+  /** Adds the rows that were inserted since the last call. */
   async catchUp(progress: (rows: number) => void): Promise<void> {
     const { time, by, values } = this.rollup;
     const { upTo, since } = await this.#known();
@@ -111,12 +116,16 @@ export class KeptRollup {
     if (retentionPeriodMs === undefined) return 0;
     const { upTo, since = EARLIEST } = await this.#known();
     const to = this.buckets.start(now - retentionPeriodMs);
-    // A bound in the future was left by a wrong clock, and would keep all of today's rows out.
+    // A cutoff in the future comes from a wrong clock. Reset it, or it would exclude all current
+    // rows.
     if (to > since || since > now) await this.#change([], false, { upTo, since: to });
     return removeChosen(this.store, { ...EVERY_ROW, table, time: BUCKET, to });
   }
 
-  /** Takes rows out of the figures before they are deleted. @return rows of figures that went or changed */
+  /**
+   * Removes the chosen rows from the aggregates. Call it before those rows are deleted.
+   * @return the number of rollup rows that were deleted or changed
+   */
   async forget(choice: RowChoice): Promise<number> {
     const { name: table, by } = this.rollup;
     const own = this.translate(choice);
@@ -141,7 +150,7 @@ export class KeptRollup {
       ) {
         for (const [id, bucket, ...counts] of stored) {
           const [gone, figures] = [buckets.get(bucket), staying.get(bucket)];
-          // A bucket that retention has taken rows of cannot be computed again.
+          // A bucket cannot be recomputed if retention has deleted some of its rows.
           const whole = counts.every((n, i) =>
             n === (gone?.[i]?.count ?? 0) + (figures?.[i]?.count ?? 0)
           );
@@ -158,7 +167,7 @@ export class KeptRollup {
     return changed;
   }
 
-  /** Figures of those of the rows that were added already. */
+  /** Computes the aggregates of the chosen rows that the rollup already includes. */
   async #tally(
     choice: RowChoice & Pick<IngestScan, "except">,
     from: number,
@@ -188,7 +197,8 @@ export class KeptRollup {
   #change(rows: readonly RollupRow[], replace: boolean, state: RollupState): Promise<void> {
     return this.#writes.run(async () => {
       await Promise.all(this.#readers);
-      // After a failure only the database knows whether it has committed.
+      // Clear the cached state. After a failure, only the database knows whether the change was
+      // committed.
       this.#state = undefined;
       await this.store.changeRollup({ rollup: this.rollup.name, rows, replace, state });
       this.#state = state;

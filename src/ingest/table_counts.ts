@@ -5,12 +5,15 @@ import { columnValue, foundAt } from "../storage/tables/column_values.ts";
 import { documentOf } from "../storage/tables/document.ts";
 import { LONGEST_READ_BYTES } from "./payloads/decoders.ts";
 
-/** What is known of one table since the start. */
+/** The counters of one ingest table since the broker started. */
 export class TableCounts {
   readonly name: string;
-  /** Publishes that were accepted for it. */
+  /** The number of accepted publishes that were stored in the table. */
   rows = 0;
-  /** Values that did not fit their column; under `doc`, payloads that could not be decoded. */
+  /**
+   * For each column, the number of values that did not fit its type. The key `doc` counts payloads
+   * that could not be decoded.
+   */
   readonly misfits = new Map<string, number>();
   readonly #typed: readonly Column[];
 

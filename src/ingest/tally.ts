@@ -1,7 +1,10 @@
 import type { Cell, RollupRow } from "../storage/ingest.ts";
 import { type Figures, figuresOf, merged } from "../storage/tables/figures.ts";
 
-/** Keeps one thing for each group of cells. Rows of one group mostly come in a run. */
+/**
+ * A map from a group's column values to one value. It caches the last lookup, because the rows of a
+ * group usually arrive together.
+ */
 export class Groups<T> {
   readonly #all = new Map<string, readonly [group: readonly Cell[], kept: T]>();
   #last: readonly [group: readonly Cell[], kept: T] | undefined;
@@ -16,7 +19,7 @@ export class Groups<T> {
     return this.#last[1];
   }
 
-  /** In the order of SQL: NULL, numbers, texts. */
+  /** Returns the groups in SQL order: NULL, then numbers, then texts. */
   sorted(): (readonly [group: readonly Cell[], kept: T])[] {
     const rank = (cell: Cell) => cell === null ? 0 : typeof cell === "number" ? 1 : 2;
     return [...this.#all.values()].sort(([a], [b]) => {
@@ -26,16 +29,19 @@ export class Groups<T> {
   }
 }
 
-/** The ids decide between rows of one moment, which a scan brings in any order. */
+/**
+ * Aggregates with the ids of their first and last rows. The ids break ties between rows with the
+ * same time, which a scan returns in any order.
+ */
 type Kept = Figures & { firstId?: number; lastId?: number };
 
-/** Figures by group and bucket. */
+/** Accumulates aggregates by group and time bucket. */
 export class Tally {
-  /** Buckets of all groups. */
+  /** The total number of buckets in all groups. */
   size = 0;
   readonly groups = new Groups(() => new Map<number, (Kept | undefined)[]>());
 
-  /** @param grows hears of each new bucket, and may throw */
+  /** @param grows called before each new bucket is added; it may throw to enforce a limit */
   constructor(private readonly grows?: (group: readonly Cell[]) => void) {}
 
   addRow(
@@ -72,7 +78,7 @@ export class Tally {
     figures.forEach((each, i) => all[i] = merged(all[i], each));
   }
 
-  /** Group after group, each in the order of time. */
+  /** Yields the aggregates, ordered by group and then by time. */
   *rows(): Generator<RollupRow> {
     for (const [group, buckets] of this.groups.sorted()) {
       for (const bucket of Float64Array.from(buckets.keys()).sort()) {

@@ -1,10 +1,16 @@
 import { decode } from "cborg";
 import { jsonText } from "./json_text.ts";
 
-/** Writing the digits of a longer number costs more than its length. */
+/**
+ * The size limit of a CBOR bignum. The cost of converting one to decimal grows faster than its
+ * length.
+ */
 const LONGEST_BIGNUM_BYTES = 64;
 
-/** The tags for numbers of RFC 8949, section 3.4. Any other tag, such as a time's, stands for its content. */
+/**
+ * Decoders for the number tags of RFC 8949, section 3.4. Any other tag, such as a date, is ignored
+ * and its content is used.
+ */
 const NUMBERS: Readonly<Record<string, (content: never) => unknown>> = {
   2: bignum,
   3: (bytes: Uint8Array) => -1n - bignum(bytes),
@@ -20,7 +26,10 @@ function bignum(bytes: Uint8Array): bigint {
   return bytes.reduce((number, byte) => number << 8n | BigInt(byte), 0n);
 }
 
-/** @throws Error where the payload is no CBOR */
+/**
+ * Converts a CBOR payload to JSON text.
+ * @throws Error if the payload is not valid CBOR
+ */
 export function cborAsJson(payload: Uint8Array): string {
   return jsonText(decode(payload, { useMaps: true, tags }));
 }

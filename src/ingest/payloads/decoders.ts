@@ -1,17 +1,25 @@
-/** Payloads that are no JSON become JSON before a provider sees them. A library is loaded where a route needs it. */
+/**
+ * Converts payloads in other formats to JSON before they are stored. A decoder's library is loaded
+ * only if a route needs it.
+ */
 import type { IngestRoute } from "../../config/configuration.ts";
 import type { IngestStore } from "../../storage/ingest.ts";
 import { binaryDocument, textDocument } from "../../storage/tables/document.ts";
 import type { Sparkplug } from "./sparkplug.ts";
 
-/** Answers with JSON. @throws Error where the payload is not of its kind */
+/**
+ * Converts a payload to JSON text.
+ * @throws Error if the payload is not in the expected format
+ */
 export type PayloadDecoder = (payload: Uint8Array, topic: string) => string;
 
-/** The event loop reads no payload that is longer. */
+/** The largest payload that is parsed on the event loop. */
 export const LONGEST_READ_BYTES = 1024 * 1024;
 
 export class Decoders {
-  /** One for all routes, since births and data may go to different tables. */
+  /**
+   * One decoder shared by all routes, because birth and data messages may go to different tables.
+   */
   #sparkplug: Sparkplug | undefined;
 
   constructor(private readonly store: IngestStore) {}

@@ -3,8 +3,9 @@ import { encodeBase64 } from "../../storage/database/base64.ts";
 const DEEPEST = 200;
 
 /**
- * A decoded value as JSON. Whole numbers keep all their digits, bytes are base64, and NaN is null.
- * @throws RangeError where it nests too deep, or a map has a collection for a key
+ * Serialises a decoded value as JSON. Integers keep all their digits, bytes become base64, and NaN
+ * becomes null.
+ * @throws RangeError if the value is nested too deeply, or a map key is a collection
  */
 export function jsonText(value: unknown, depth = 0): string {
   if (depth > DEEPEST) throw new RangeError(`nested deeper than ${DEEPEST}`);

@@ -1,16 +1,19 @@
-/** Sparkplug B as documents. Data messages leave out the names and types that their birth message gave. */
+/**
+ * Converts Sparkplug B payloads to JSON. Data messages omit metric names and types, so these are
+ * remembered from the birth messages.
+ */
 import type { IngestStore } from "../../storage/ingest.ts";
 import { jsonText } from "./json_text.ts";
 import { decodePayload, type SparkplugMetric, type Valued } from "./sparkplug_schema.ts";
 
-/** What is remembered of births, about; beyond it those that were heard of longest ago are forgotten. */
+/** The approximate memory limit for remembered birth messages. Above it, the oldest are evicted. */
 const REMEMBERED_BYTES = 64 * 1024 * 1024;
 const BYTES_OF_AN_ENTRY = 150;
 
-/** Bits of the signed data types, which travel as unsigned numbers. */
+/** The width in bits of each signed data type. Sparkplug transmits these as unsigned numbers. */
 const SIGNED_BITS = new Map([[1, 8], [2, 16], [3, 32], [4, 64]]);
 
-/** The data types from 22 on, which are packed little-endian. */
+/** The array data types, from type 22 on. Their elements are packed little-endian. */
 const NUMBER_ARRAYS = [
   Int8Array,
   Int16Array,
@@ -37,7 +40,10 @@ export class Sparkplug {
   readonly #births = new Map<string, Birth>();
   #bytes = 0;
 
-  /** Reads the newest births of a table: nodes behind a bridge are not born again when this broker starts. */
+  /**
+   * Loads the newest birth messages from a table. Nodes behind a bridge do not resend them when
+   * this broker restarts.
+   */
   async recall(store: IngestStore, table: number): Promise<void> {
     const scan = store.scan({
       table: store.tables[table].name,
@@ -58,9 +64,12 @@ export class Sparkplug {
     }
   }
 
-  /** @throws Error where the payload is no Sparkplug B */
+  /**
+   * Converts a Sparkplug B payload to JSON text.
+   * @throws Error if the payload is not Sparkplug B
+   */
   asJson(payload: Uint8Array, topic: string): string {
-    // A host application's state is JSON already.
+    // The STATE message of a host application is already JSON.
     if (/(^|\/)spBv1\.0\/STATE\/[^/]+$/.test(topic)) return new TextDecoder().decode(payload);
     const { timestamp, seq, uuid, body, metrics } = decodePayload(payload);
     if (metrics.length === 0 && (timestamp ?? seq) === undefined) {
@@ -113,7 +122,7 @@ function partsOf(topic: string): { sender: string; isBirth: boolean } {
   return { sender: topic.replace(kind, "/"), isBirth: kind.exec(topic)?.[1] === "BIRTH" };
 }
 
-/** A metric as it was sent, with its value read. */
+/** Returns a metric's fields as they were sent, with its value decoded. */
 function detailsOf(metric: SparkplugMetric, birth: Birth | undefined) {
   const { alias, timestamp, historical, properties } = metric;
   const name = metric.name || undefined;
@@ -151,7 +160,10 @@ function valueOf(valued: Valued, datatype = valued.datatype ?? 0): unknown {
   };
 }
 
-/** 21.3 for the float that a double would show as 21.299999237060547. */
+/**
+ * Returns a short decimal that equals a 32-bit float, for example 21.3 instead of
+ * 21.299999237060547.
+ */
 function shortest(single: number): number {
   for (let digits = 6; digits < 10; digits++) {
     const short = Number(single.toPrecision(digits));

@@ -1,7 +1,13 @@
-/** The messages of a Sparkplug B payload, with the field numbers of Eclipse Sparkplug 3.0, chapter 6. */
+/**
+ * The protobuf schema of a Sparkplug B payload. Field numbers follow Eclipse Sparkplug 3.0, chapter
+ * 6.
+ */
 import protobuf from "protobufjs";
 
-/** Three messages hold a value in one of the same six fields, under other numbers. */
+/**
+ * Declares the six scalar value fields, numbered from `first`. Three message types have them under
+ * different numbers.
+ */
 function scalars(first: number): string {
   return ["uint32 int", "uint64 long", "float single", "double real", "bool flag", "string text"]
     .map((field, i) => `optional ${field} = ${first + i};`).join(" ");
@@ -27,7 +33,10 @@ const PAYLOAD = protobuf.parse(`
   message Element { ${scalars(1)} }
 `).root.lookupType("Payload");
 
-/** Numbers of 64 bits are their digits. */
+/**
+ * The value fields of a metric, a property or a data set element. 64-bit numbers are decimal
+ * strings.
+ */
 export interface Valued {
   readonly datatype?: number;
   readonly isNull?: boolean;
@@ -58,7 +67,10 @@ export interface Payload {
   readonly body?: Uint8Array;
 }
 
-/** @throws Error where the bytes are no such message */
+/**
+ * Decodes the protobuf of a Sparkplug B payload.
+ * @throws Error if the bytes are not such a message
+ */
 export function decodePayload(bytes: Uint8Array): Payload {
   return PAYLOAD.toObject(PAYLOAD.decode(bytes), { longs: String, arrays: true }) as Payload;
 }
