@@ -1,4 +1,7 @@
-/** The entry of the process. Its threads begin in the file beside it, in the sources as in a bundle. */
+/**
+ * The entry point of the process. Worker threads start in the `worker` file next to this one, both
+ * in the sources and in a bundle.
+ */
 import { run } from "./src/cli/run.ts";
 
 const WORKER = new URL(

@@ -1,6 +1,7 @@
 /**
- * The entry of every thread, which takes its role from its name. It is not the entry of the process,
- * because the runtime keeps for each thread all the sources that its entry could come to import.
+ * The entry point of every worker thread. The thread's name selects its role. This file is separate
+ * from main.ts because the runtime keeps, for each thread, all sources that its entry point could
+ * import.
  */
 import { isStorageWorker } from "./src/storage/sqlite/worker_name.ts";
 import { DOCUMENT_WORKER } from "./src/config/worker_name.ts";
@@ -8,8 +9,8 @@ import { DOCUMENT_WORKER } from "./src/config/worker_name.ts";
 const role = (globalThis as { readonly name?: string }).name ?? "";
 
 if (isStorageWorker(role)) {
-  // A message without a handler is dropped, and the first request comes while the import still loads,
-  // which takes longest when nothing is cached: on the very first start.
+  // Buffer messages until the import has loaded, because a message without a handler is dropped.
+  // The import is slowest on the first start, when nothing is cached.
   const early: MessageEvent[] = [];
   const scope = globalThis as unknown as { onmessage: (event: MessageEvent) => void };
   scope.onmessage = (event) => early.push(event);

@@ -1,14 +1,23 @@
-/** What goes along with the executable: a licence, a configuration, and pages whose links lead somewhere. */
+/**
+ * Lists the files that ship with the executable: the licence, a configuration and the
+ * documentation.
+ */
 
 import type { Target } from "./targets.ts";
 
-/** A file: its name below the directory that is published, and its path below the clone. */
+/**
+ * A file to ship. `name` is its path in the published directory, and `path` is its path in the
+ * repository.
+ */
 export interface Beside {
   readonly name: string;
   readonly path: string;
 }
 
-/** README.md and what it links to: trees whole, since their pages link to one another. */
+/**
+ * The README and the files it links to. Directories are included whole, because their pages link to
+ * each other.
+ */
 const DOCUMENTS = [
   "LICENSE",
   "README.md",
@@ -18,13 +27,16 @@ const DOCUMENTS = [
   "rfcs",
 ];
 
-/** Files by name, sorted, of the clone `root`; documents lie as they do in the clone. */
+/**
+ * Returns the documentation files of the repository at `root`, sorted. They keep their paths when
+ * published.
+ */
 export function documents(root: string): Beside[] {
   return DOCUMENTS.flatMap((path) => filesBelow(root, path)).sort()
     .map((path) => ({ name: path, path }));
 }
 
-/** Everything beside the executable of a target. */
+/** Returns all files that ship with the executable for an operating system. */
 export function filesBeside(root: string, os: Target["os"]): Beside[] {
   return [
     ...documents(root),
@@ -36,14 +48,17 @@ export function filesBeside(root: string, os: Target["os"]): Beside[] {
   ];
 }
 
-/** The files in a directory of `root`, or the file that `path` is, as paths below `root`. */
+/**
+ * Lists the files under `path` recursively, relative to `root`. If `path` is a file, returns only
+ * that file.
+ */
 export function filesBelow(root: string, path: string): string[] {
   if (!Deno.statSync(`${root}/${path}`).isDirectory) return [path];
   return [...Deno.readDirSync(`${root}/${path}`)]
     .flatMap(({ name }) => filesBelow(root, path === "." ? name : `${path}/${name}`));
 }
 
-/** Puts `bytes` at `path`, in directories that are made for it. */
+/** Writes a file and creates its parent directories. */
 export function put(path: string, bytes: Uint8Array, mode: number): void {
   const directory = path.slice(0, path.lastIndexOf("/"));
   Deno.mkdirSync(directory, { recursive: true, mode: 0o755 });

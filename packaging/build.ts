@@ -1,16 +1,17 @@
 /**
- * `make build`: for every target one executable file that needs no installation, and the archives that
- * are published. What is made lies in dist/:
+ * Implements `make build`. For each target it builds one executable file that needs no
+ * installation, and the archive to publish. The output is in dist/:
  *
- *     saguin-<version>-<target>/          saguin, THIRD-PARTY-NOTICES.txt, what beside.ts names
- *     saguin-<version>-<target>.tar.gz    the same
- *     oci/                                context of the container image
- *     checksums.txt                       SHA-256 of everything to download
+ *     saguin-<version>-<target>/          saguin, THIRD-PARTY-NOTICES.txt, files listed in beside.ts
+ *     saguin-<version>-<target>.tar.gz    the same as an archive
+ *     oci/                                build context of the container image
+ *     checksums.txt                       SHA-256 of every download
  *
  *     deno run -A packaging/build.ts [--targets linux-x86_64,linux-arm64] [--kind compiled|portable]
  *
- * Without --kind a target whose base of `deno compile` is there is compiled, and any other becomes a
- * portable single file (rfcs/0008-one-file.md). `--kind compiled` lets Deno fetch its base.
+ * Without --kind, a target is built with `deno compile` if its base binary (denort) is available
+ * locally. Otherwise it becomes a portable single file (rfcs/0008-one-file.md). `--kind compiled`
+ * lets Deno download the base binary.
  */
 import { parseArgs } from "node:util";
 import { gzipSync } from "node:zlib";
@@ -69,7 +70,7 @@ async function main(): Promise<void> {
       Deno.chmodSync(executable, EXECUTABLE_MODE);
       await compareVersion(target, executable, kind, revision);
     } catch (error) {
-      // Nothing that is no build stays where builds are looked for.
+      // Remove the partial output, so that it is not mistaken for a finished build.
       removeTree(directory);
       throw error;
     }
@@ -121,7 +122,10 @@ async function pack(
   Deno.writeFileSync(executable, bytes);
 }
 
-/** What can be run here has to say that it is what was asked for. */
+/**
+ * Checks that `--version` reports the expected build. Targets that cannot run on this machine are
+ * skipped.
+ */
 async function compareVersion(
   target: Target,
   executable: string,
@@ -145,7 +149,10 @@ function writeBeside(directory: string, target: Target, notices: string): void {
   Deno.writeTextFileSync(`${directory}/THIRD-PARTY-NOTICES.txt`, notices);
 }
 
-/** The context of packaging/oci/Containerfile: one directory an architecture, by its name there. */
+/**
+ * Prepares the build context of packaging/oci/Containerfile, with one directory for each
+ * architecture.
+ */
 function layOutImage(architecture: string, executable: string): void {
   const context = `${DIST}/oci`;
   removeTree(`${context}/${architecture}`);
@@ -155,7 +162,10 @@ function layOutImage(architecture: string, executable: string): void {
   Deno.copyFileSync(`${ROOT}/packaging/saguin.yaml`, `${context}/saguin.yaml`);
 }
 
-/** The directory as one file beside it; the same bytes for the same sources. */
+/**
+ * Packs the directory into a .tar.gz next to it and returns its path. The same sources give the
+ * same bytes.
+ */
 function writeArchive(directory: string, { writtenAt }: Revision): string {
   const path = `${directory}.tar.gz`;
   const name = directory.slice(directory.lastIndexOf("/") + 1);

@@ -1,8 +1,11 @@
-/** dist/checksums.txt: the SHA-256 of everything of one version that is there to download. */
+/** Generates dist/checksums.txt, which has the SHA-256 of every download of one version. */
 import { createHash } from "node:crypto";
 import { debianVersion } from "./debian_version.ts";
 
-/** Writes it, in the form that `sha256sum -c` reads. Answers the names in it. */
+/**
+ * Writes checksums.txt in the format that `sha256sum -c` reads. Returns the file names that it
+ * lists.
+ */
 export function writeChecksums(dist: string, version: string): readonly string[] {
   const names = [...Deno.readDirSync(dist)].map(({ name }) => name)
     .filter((name) => isDownload(name, version)).sort();

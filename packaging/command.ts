@@ -1,15 +1,15 @@
-/** Other programs, run to their end. */
+/** Runs external programs and waits for them to exit. */
 
 export interface CommandOptions {
   readonly cwd?: string;
   readonly env?: Record<string, string>;
-  /** Gives the command `env` and nothing else. */
+  /** If true, the command gets only the variables in `env`. */
   readonly clearEnv?: boolean;
 }
 
 /**
- * Standard output of a command.
- * @throws Error with what it wrote, when it fails or is not there
+ * Runs a command and returns its standard output.
+ * @throws Error if the command is not found, or with its output if it fails
  */
 export async function output(
   command: string,
@@ -36,7 +36,7 @@ export async function output(
   throw new Error(`${[command, ...args].join(" ")} ended with ${result.code}:\n${wrote}`);
 }
 
-/** Whether there is a program of that name on PATH. */
+/** Returns true if a program with this name is on PATH. */
 export function onPath(name: string): boolean {
   return (Deno.env.get("PATH") ?? "").split(":").some((directory) => {
     try {

@@ -1,5 +1,6 @@
 /**
- * `make deb`: a Debian package of every Linux target that `make build` has left in dist/.
+ * Implements `make deb`. It builds a Debian package for every Linux target that `make build` has
+ * put in dist/.
  *
  *     deno run -A packaging/deb.ts [--targets linux-x86_64]
  */
@@ -20,7 +21,7 @@ const DIST = `${ROOT}/dist`;
 const SCRIPTS = ["postinst", "prerm", "postrm"];
 
 const DOC = "usr/share/doc/saguin";
-/** What a build leaves of a target, and where Debian wants it. */
+/** The files to install: the name in the build directory, the path in the package, and the mode. */
 const FILES: readonly (readonly [string, string, number])[] = [
   ["saguin", "usr/bin/saguin", 0o755],
   ["saguin.service", "usr/lib/systemd/system/saguin.service", 0o644],
@@ -51,7 +52,7 @@ function isBuilt(target: Target): boolean {
   }
 }
 
-/** What Debian's policy asks every package to have, by its path. */
+/** Returns the documents that Debian policy requires in a package, keyed by path. */
 function debianDocuments(written: Date): Record<string, string> {
   const read = (path: string) => Deno.readTextFileSync(`${ROOT}/${path}`);
   const [, maintainer] = /^Maintainer: (.*)$/m.exec(read("packaging/debian/control"))!;
@@ -67,7 +68,7 @@ function debianDocuments(written: Date): Record<string, string> {
   };
 }
 
-/** The path of the package. */
+/** Builds the Debian package of one target and returns its path. */
 async function packageOf(target: Target, { writtenAt }: Revision): Promise<string> {
   const tree = `${DIST}/.deb-${target.name}`;
   removeTree(tree);
@@ -94,7 +95,7 @@ async function packageOf(target: Target, { writtenAt }: Revision): Promise<strin
     put(`${tree}/DEBIAN/${name}`, Deno.readFileSync(`${ROOT}/packaging/debian/${name}`), mode);
   }
   const path = `${DIST}/saguin_${debianVersion(VERSION)}_${target.debian}.deb`;
-  // What is in it hardly shrinks any more, and is not worth the time of a better compression.
+  // Use gzip. The contents barely compress any further, so a slower method is not worth the time.
   await output("dpkg-deb", ["--root-owner-group", "-Zgzip", "--build", tree, path], {
     env: { SOURCE_DATE_EPOCH: String(writtenAt) },
   });

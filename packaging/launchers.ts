@@ -1,8 +1,11 @@
-/** The launcher of a target: what its single file begins with. */
+/**
+ * Builds the launcher: the small program at the start of a portable single file that unpacks and
+ * runs the rest.
+ */
 import { onPath, output } from "./command.ts";
 import type { Target } from "./targets.ts";
 
-/** Position-dependent, without a C library, and the same bytes from the same compiler. */
+/** Compiler flags for a reproducible, position-dependent executable without a C library. */
 const FLAGS = [
   "-std=c11",
   "-O2",
@@ -11,7 +14,7 @@ const FLAGS = [
   "-Wconversion",
   "-Werror",
   "-ffreestanding",
-  // The loops of memcpy and memset would otherwise be made into calls of themselves.
+  // Without this flag, GCC would turn the loops in memcpy and memset into calls to themselves.
   "-fno-tree-loop-distribute-patterns",
   "-fno-stack-protector",
   "-fno-asynchronous-unwind-tables",
@@ -27,8 +30,8 @@ const FLAGS = [
 const SOURCES = ["cache.c", "inflate.c", "launcher.c", "package.c", "sha256.c", "system.c"];
 
 /**
- * Compiles the launcher of a target that has one in C.
- * @throws Error naming what to install, when no compiler is there
+ * Compiles the C launcher for a target.
+ * @throws Error that names the package to install, if no compiler is found
  */
 export async function compileLauncher(
   root: string,
@@ -48,7 +51,7 @@ export async function compileLauncher(
   return Deno.readFileSync(path);
 }
 
-/** The launcher of every other target, its blanks not filled in. */
+/** Returns the template of the shell launcher, which targets without a C launcher use. */
 export function shellLauncher(root: string): string {
   return Deno.readTextFileSync(`${root}/packaging/launcher/launcher.sh`);
 }

@@ -1,4 +1,4 @@
-/** saguin(1), with the flags of `--help`. */
+/** Generates the saguin(1) man page from the same flag list as `--help`. */
 import { FLAGS } from "../src/cli/flags.ts";
 import { VERSION } from "../src/version.ts";
 

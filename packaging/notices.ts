@@ -1,7 +1,7 @@
-/** The third-party notices: what is inside of a build beside our own code, and under which licences. */
+/** Generates the third-party notices, which list the code bundled in a build and its licences. */
 import { output } from "./command.ts";
 
-/** A graph as `deno info --json` prints it, what is used of it here. */
+/** The parts of the `deno info --json` output that this file uses. */
 interface Graph {
   readonly modules: readonly { readonly kind?: string; readonly npmPackage?: string }[];
   readonly npmPackages: Readonly<Record<string, NpmPackage>>;
@@ -11,11 +11,11 @@ interface NpmPackage {
   readonly name: string;
   readonly version: string;
   readonly dependencies: readonly string[];
-  /** Where the cache holds it. */
+  /** The package's directory in Deno's cache. */
   readonly localPath: string;
 }
 
-/** Everything: our own licence, the packages of npm in the bundle, the runtime. */
+/** Returns the full notices text: saguin's licence, the bundled npm packages and the runtime. */
 export async function thirdPartyNotices(root: string): Promise<string> {
   const own = Deno.readTextFileSync(`${root}/LICENSE`).trimEnd();
   const packages = await bundledPackages(root);
@@ -43,7 +43,7 @@ function heading(text: string): string {
   return `${text}\n${"=".repeat(text.length)}`;
 }
 
-/** The npm packages that main.ts reaches, with what they depend on, sorted. */
+/** Returns the npm packages that main.ts imports, directly or indirectly, sorted. */
 async function bundledPackages(root: string): Promise<readonly NpmPackage[]> {
   const graph = JSON.parse(
     await output(Deno.execPath(), ["info", "--json", "--frozen", "main.ts"], { cwd: root }),
@@ -58,7 +58,10 @@ async function bundledPackages(root: string): Promise<readonly NpmPackage[]> {
   return [...found].sort().map((id) => graph.npmPackages[id]);
 }
 
-/** @throws Error when the package comes without one: then it cannot be passed on */
+/**
+ * Returns the licence text of a package.
+ * @throws Error if the package has none, because it then cannot be redistributed
+ */
 function licenceOf({ name, version, localPath }: NpmPackage): string {
   const file = [...Deno.readDirSync(localPath)].find((entry) =>
     entry.isFile && /^((un)?licen[cs]e|copying)(\.(md|txt))?$/i.test(entry.name)
@@ -68,11 +71,11 @@ function licenceOf({ name, version, localPath }: NpmPackage): string {
 }
 
 /**
- * Name and version of every crate that an executable made by Rust mentions: the paths of its sources,
- * which its messages about faults contain.
+ * Returns the name and version of every crate found in a Rust executable. They are taken from the
+ * source paths in its panic messages.
  */
 export function cratesNamedIn(executable: Uint8Array): readonly string[] {
-  // Byte by byte: a path may stand anywhere between things that are no text.
+  // Decode as Latin-1, because the paths are surrounded by binary data.
   const text = new TextDecoder("latin1").decode(executable);
   const path = /\/([a-z][\w-]*)-(\d+\.\d+\.\d+(?:[+-][\w.+-]*)?)\/src\//gi;
   const found = new Set<string>();
@@ -80,7 +83,7 @@ export function cratesNamedIn(executable: Uint8Array): readonly string[] {
   return [...found].sort();
 }
 
-/** Names one after another, in lines of a readable length. */
+/** Formats names as a comma-separated list, wrapped to a readable width. */
 function lines(names: readonly string[]): string {
   const LONGEST = 96;
   const written: string[] = [];

@@ -1,6 +1,7 @@
 /**
- * `make npm`: a package for npm in dist/, with the bundle of the executables and no dependency but the
- * runtime. An install from git has the sources instead; packaging/npm/saguin runs either.
+ * Implements `make npm`. It builds an npm package in dist/ that contains the bundled program and
+ * depends only on the runtime. An install from git contains the sources instead.
+ * packaging/npm/saguin runs either form.
  */
 import { documents, put } from "./beside.ts";
 import { output } from "./command.ts";

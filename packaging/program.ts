@@ -1,22 +1,25 @@
-/** The program as a folder of JavaScript that needs no cache, no lock file and no network. */
+/** Bundles the program into a directory of JavaScript that needs no cache, lock file or network. */
 import type { BuildKind } from "../src/version.ts";
 import { output } from "./command.ts";
 
 export interface Program {
-  /** Holds nothing but the files. */
+  /** The directory that contains the bundled files and nothing else. */
   readonly directory: string;
-  /** Names without directories, sorted; the process begins in `main.js`, its threads in `worker.js`. */
+  /**
+   * The sorted file names, without directories. The process starts in `main.js` and its threads in
+   * `worker.js`.
+   */
   readonly files: readonly string[];
 }
 
 export const ENTRY = "main.js";
 
-/** What a bundle is made from, relative to the clone. */
+/** The inputs of a bundle, relative to the repository root. */
 const SOURCES = ["main.ts", "worker.ts", "src", "deno.json", "deno.lock", "package.json"];
 
 /**
- * Bundles the sources as they are, with what kind of build they are in and their revision written into
- * them. Pieces that a worker does not need stay files of their own, so that it does not load them.
+ * Bundles the working copy, with the kind of build and the revision written into it. Code splitting
+ * keeps a worker thread from loading code that it does not need.
  */
 export async function bundle(
   root: string,
@@ -49,7 +52,10 @@ export async function bundle(
   return { directory, files };
 }
 
-/** src/version.ts with the two lines a build writes. @throws Error when one is not there to write */
+/**
+ * Returns the text of src/version.ts with `REVISION` and `BUILD` filled in.
+ * @throws Error if either line is missing
+ */
 export function stamped(source: string, kind: BuildKind, revision: string): string {
   return replaced(
     replaced(source, /^(export const REVISION = ")dev(";)$/m, revision),
@@ -63,7 +69,7 @@ function replaced(source: string, line: RegExp, value: string): string {
   return source.replace(line, (_, before: string, after: string) => before + value + after);
 }
 
-/** src/notices.ts as a build has it. */
+/** Returns the text that replaces src/notices.ts in a build. */
 export function noticesModule(notices: string): string {
   return `/** Written by the build: packaging/notices.ts. */\nexport const NOTICES = ${
     JSON.stringify(notices)

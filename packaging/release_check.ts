@@ -1,29 +1,33 @@
 /**
- * Whether a release is one: its tag, the version constant, deno.json and the changelog have to agree,
- * and the changelog has to say of which day it is.
+ * Checks a release. The git tag, the version constant, deno.json and the changelog must have the
+ * same version, and the changelog must give the release date.
  *
  *     deno run -A packaging/release_check.ts v0.1.0 [NOTES_FILE]
  *
- * Prints what disagrees and ends with 1; or writes the changelog's entry to the file.
+ * On a mismatch it prints the problems and exits with 1. Otherwise it writes the changelog entry to
+ * NOTES_FILE.
  */
 import { VERSION } from "../src/version.ts";
 
 export interface Stated {
-  /** As git has it, `v` before the version. */
+  /** The git tag: `v` followed by the version. */
   readonly tag: string;
-  /** src/version.ts */
+  /** The version in src/version.ts. */
   readonly constant: string;
-  /** deno.json */
+  /** The version in deno.json. */
   readonly manifest: string;
-  /** CHANGELOG.md */
+  /** The text of CHANGELOG.md. */
   readonly changelog: string;
 }
 
-/** Semantic versioning 2.0.0 without build metadata: a tag and a file name have no place for it. */
+/** Semantic Versioning 2.0.0 without build metadata, which is not used in tags or file names. */
 const VERSION_FORM =
   /^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)(-(0|[1-9]\d*|\d*[a-zA-Z-][\da-zA-Z-]*)(\.(0|[1-9]\d*|\d*[a-zA-Z-][\da-zA-Z-]*))*)?$/;
 
-/** What keeps this from being a release, a sentence each; empty when nothing does. */
+/**
+ * Returns one sentence for each problem that blocks the release. The list is empty if there is
+ * none.
+ */
 export function disagreements(stated: Stated): readonly string[] {
   const { tag, constant, manifest, changelog } = stated;
   const found: string[] = [];
@@ -49,7 +53,7 @@ export function disagreements(stated: Stated): readonly string[] {
   return found;
 }
 
-/** The first `## <version> - <day>` with what is written below it. */
+/** Parses the first `## <version> - <date>` heading of the changelog and the text below it. */
 export function newestEntry(
   changelog: string,
 ): { readonly version: string; readonly says: string; readonly text: string } | undefined {

@@ -1,18 +1,22 @@
-/** Which state of the sources a build is of, and when that was written. */
+/** Finds the source revision of a build and its commit time. */
 import { output } from "./command.ts";
 
 export interface Revision {
-  /** Twelve hexadecimal digits of the commit, "+changes" behind them when files differ from it. */
+  /** The first twelve hex digits of the commit, followed by "+changes" if files are modified. */
   readonly text: string;
-  /** Seconds since 1970: of the commit, so that two builds of it make the same bytes. */
+  /**
+   * The commit time in Unix seconds. Builds use it as their timestamp, so that they are
+   * reproducible.
+   */
   readonly writtenAt: number;
 }
 
 const DIGITS = 12;
 
 /**
- * Asks git. Where the sources are no clone, SAGUIN_REVISION and SOURCE_DATE_EPOCH say it.
- * @throws Error when neither does
+ * Returns the revision from git. SAGUIN_REVISION and SOURCE_DATE_EPOCH override it, for sources
+ * that are not a git clone.
+ * @throws Error if neither git nor the environment gives a revision
  */
 export async function revisionOf(root: string): Promise<Revision> {
   const given = Deno.env.get("SAGUIN_REVISION");

@@ -1,10 +1,16 @@
-/** The runtimes that are packed in: the npm packages of the pinned Deno, and the base of `deno compile`. */
+/**
+ * Gets the Deno runtime to embed in a build: the npm package of the pinned version, or the base
+ * binary of `deno compile`.
+ */
 import { createHash } from "node:crypto";
 import { output } from "./command.ts";
 import { packRuntime, type Runtime } from "./single_file.ts";
 import { RUNTIME_VERSION, type Target, TARGETS } from "./targets.ts";
 
-/** @throws Error when this Deno is not the one whose packages are known */
+/**
+ * Checks that the running Deno is the pinned version.
+ * @throws Error if it is not
+ */
 export function requirePinnedRuntime(): void {
   if (Deno.version.deno === RUNTIME_VERSION) return;
   throw new Error(
@@ -13,8 +19,8 @@ export function requirePinnedRuntime(): void {
 }
 
 /**
- * The runtime of a target from its npm package, checked against the integrity that is written down.
- * What was fetched and deflated once stays in `store`.
+ * Returns a target's runtime from its npm package, verified against the hash in targets.ts. The
+ * download and its compressed form are cached in the directory `store`.
  */
 export async function runtimeOf(target: Target, store: string): Promise<Runtime> {
   const directory = `${store}/${RUNTIME_VERSION}-${target.name}`;
@@ -50,8 +56,8 @@ async function fetchPackage(target: Target, directory: string): Promise<string> 
 }
 
 /**
- * Where `deno compile` finds its base for a target without the network: a file for DENORT_BIN, or its
- * own download cache; undefined when there is none.
+ * Finds a local base binary (denort) for `deno compile`, either in DENORT_BIN or in Deno's download
+ * cache. Returns undefined if there is none for the target.
  */
 export async function compileBase(
   target: Target,
@@ -69,13 +75,17 @@ export async function compileBase(
   return exists(cached) ? { denortBin: undefined } : undefined;
 }
 
-/** The target that an executable is of, by its first bytes; undefined when it is of none. */
+/**
+ * Identifies the target of an executable from its header. Returns undefined if it matches no
+ * target.
+ */
 export function executableOf(path: string): Target | undefined {
   using file = Deno.openSync(path);
   const bytes = new Uint8Array(20);
   if (file.readSync(bytes) !== bytes.length) return undefined;
   const view = new DataView(bytes.buffer);
-  // ELF: magic, e_machine at 18. Mach-O of 64 bits: magic, cputype.
+  // ELF has its magic at offset 0 and e_machine at 18. 64-bit Mach-O has its magic at 0 and cputype
+  // at 4.
   const isElf = view.getUint32(0) === 0x7f454c46;
   const isMach = view.getUint32(0, true) === 0xfeedfacf;
   const machine = isElf ? view.getUint16(18, true) : isMach ? view.getUint32(4, true) : undefined;

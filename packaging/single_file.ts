@@ -1,6 +1,7 @@
 /**
- * The portable single file: a launcher, and behind it the runtime and the program. The layout is told
- * in launcher/package.h, which reads it; launcher/launcher.sh reads the simpler one of `writeShellFile`.
+ * Builds the portable single file: a launcher followed by the runtime and the program.
+ * launcher/package.h describes the layout. launcher/launcher.sh reads the simpler layout that
+ * `shellFile` writes.
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
@@ -9,7 +10,7 @@ import { ENTRY, type Program } from "./program.ts";
 import { tar, type TarEntry } from "./tar.ts";
 
 const MAGIC = "SAGUPACK";
-/** Hexadecimal digits of a hash in the name of a directory. */
+/** How many hex digits of a hash are used in a directory name. */
 const NAME_DIGITS = 16;
 const EXECUTABLE_MODE = 0o755;
 const FILE_MODE = 0o644;
@@ -17,12 +18,12 @@ const FILE_MODE = 0o644;
 /** A runtime in its uncompressed and its deflated form. */
 export interface Runtime {
   readonly bytes: Uint8Array;
-  /** Raw deflate (RFC 1951). */
+  /** The runtime compressed with raw deflate (RFC 1951). */
   readonly packed: Uint8Array;
 }
 
 interface PackedFile {
-  /** `<directory>/<name>` below the directory it is unpacked to. */
+  /** The path `<directory>/<name>`, relative to where the file is unpacked. */
   readonly path: string;
   readonly executable: boolean;
   readonly bytes: Uint8Array;
@@ -39,7 +40,10 @@ function sha256(...pieces: readonly Uint8Array[]): Buffer {
   return hash.digest();
 }
 
-/** Directories are named after what is in them, so that what is there under a name is always that. */
+/**
+ * Lists the files to pack. Each directory is named by a hash of its contents, so the same name
+ * always means the same files.
+ */
 function unpacked(runtime: Runtime, program: Program): readonly PackedFile[] {
   const name = (hash: Buffer) => hash.toString("hex").slice(0, NAME_DIGITS);
   const sources = program.files.map((file) => ({
@@ -63,7 +67,10 @@ function unpacked(runtime: Runtime, program: Program): readonly PackedFile[] {
   ];
 }
 
-/** What is executed, paths below the unpacked directory beginning with "@/". */
+/**
+ * Returns the command line that the launcher executes. "@/" stands for the directory of the
+ * unpacked files.
+ */
 function commandLine(files: readonly PackedFile[], flags: readonly string[]): string[] {
   const entry = files.find(({ path }) => path.endsWith(`/${ENTRY}`))!;
   return [
@@ -74,7 +81,7 @@ function commandLine(files: readonly PackedFile[], flags: readonly string[]): st
   ];
 }
 
-/** The bytes of a file that begins with a launcher of packaging/launcher/launcher.c. */
+/** Builds a single file that starts with the C launcher (packaging/launcher/launcher.c). */
 export function singleFile(
   launcher: Uint8Array,
   runtime: Runtime,
@@ -105,8 +112,8 @@ export function singleFile(
 }
 
 /**
- * The bytes of a file that begins with packaging/launcher/launcher.sh, for systems whose executables
- * cannot be made here: the script with its blanks filled in, and a gzipped tar file.
+ * Builds a single file for targets without a C launcher. It is packaging/launcher/launcher.sh with
+ * its placeholders filled in, followed by a gzipped tar file.
  */
 export function shellFile(
   script: string,
@@ -134,7 +141,8 @@ export function shellFile(
       Math.ceil(files.reduce((sum, { bytes }) => sum + bytes.length, 0) / 1024 / 1024),
     ),
   });
-  // Its own length is in the script, always in as many digits.
+  // The script contains its own length. Pad the number to the placeholder's width, so that the
+  // length does not change.
   const blank = "@OFFSET@";
   const length = Buffer.byteLength(filled);
   if (!filled.includes(blank)) throw new Error(`launcher.sh has no ${blank}`);
@@ -163,7 +171,9 @@ function u64(value: number): Buffer {
   return bytes;
 }
 
-/** u16 length and the bytes, a NUL at their end. */
+/**
+ * Encodes a string as a u16 length followed by its bytes and a NUL. The length includes the NUL.
+ */
 function text(value: string): Buffer {
   const bytes = Buffer.from(`${value}\0`);
   const length = Buffer.alloc(2);

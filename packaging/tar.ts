@@ -1,8 +1,8 @@
-/** Tar files (POSIX ustar) that depend on nothing but what is put into them. */
+/** Writes reproducible tar files (POSIX ustar). */
 import { Buffer } from "node:buffer";
 
 export interface TarEntry {
-  /** At most 100 bytes, without a leading slash. */
+  /** The file's path, of at most 100 bytes and without a leading slash. */
   readonly path: string;
   readonly mode: number;
   readonly bytes: Uint8Array;
@@ -11,7 +11,10 @@ export interface TarEntry {
 const BLOCK = 512;
 const LONGEST_PATH = 100;
 
-/** A tar file of regular files owned by root, all of one time (seconds since 1970). */
+/**
+ * Builds a tar file of regular files owned by root. All get the modification time `time`, in Unix
+ * seconds.
+ */
 export function tar(entries: readonly TarEntry[], time: number): Uint8Array {
   const pieces: Uint8Array[] = [];
   for (const entry of entries) {

@@ -1,23 +1,29 @@
-/** What is built for: the machines of the first release, and where each one's runtime comes from. */
+/** The platforms that saguin is built for, and where each one's runtime comes from. */
 
 export interface Target {
-  /** As in the names of the files that are built. */
+  /** The target's name in the names of the built files. */
   readonly name: string;
   readonly os: "linux" | "darwin";
   readonly arch: "x86_64" | "aarch64";
-  /** As `deno compile --target` and Deno.build.target have it. */
+  /** The target triple, as used by `deno compile --target` and `Deno.build.target`. */
   readonly triple: string;
   /** The npm package that holds the runtime. */
   readonly runtimePackage: string;
-  /** Subresource integrity of that package's tarball at the pinned version. */
+  /** The Subresource Integrity hash of the runtime package's tarball at the pinned version. */
   readonly integrity: string;
-  /** C compilers that make this target's launcher, the first that is there; none: it is a shell script. */
+  /**
+   * The C compilers that can build the launcher. The first one found is used. If the list is empty,
+   * the launcher is a shell script.
+   */
   readonly compilers: readonly string[];
-  /** What Debian calls the architecture; absent where there is no Debian. */
+  /** The Debian name of the architecture. Targets without a Debian package have none. */
   readonly debian?: string;
 }
 
-/** The version that `integrity` is of. A build by any other Deno is refused. */
+/**
+ * The pinned Deno version, to which the `integrity` hashes belong. Building with any other version
+ * fails.
+ */
 export const RUNTIME_VERSION = "2.9.6";
 
 export const TARGETS: readonly Target[] = [
@@ -71,14 +77,14 @@ function compilers(arch: Target["arch"]): readonly string[] {
   return native ? ["cc", "gcc", cross] : [cross];
 }
 
-/** The target this machine runs, if it is one. */
+/** Returns the target that matches this machine, if there is one. */
 export function hostTarget(): Target | undefined {
   return TARGETS.find(({ triple }) => triple === Deno.build.target);
 }
 
 /**
- * The targets of a list such as `linux-x86_64,macos-arm64`; every one there is, when nothing is listed.
- * @throws Error naming the first that is none
+ * Parses a list such as `linux-x86_64,macos-arm64`. An empty list means all targets.
+ * @throws Error for an unknown name
  */
 export function targetsNamed(list: string | undefined): readonly Target[] {
   if (list === undefined || list === "") return TARGETS;

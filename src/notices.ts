@@ -1,6 +1,6 @@
 /**
- * The text of `--licenses`: our own licence and those of everything that is bundled. A build writes
- * them here; where nothing is bundled there is nothing to pass on.
+ * The output of `--licenses`. A build replaces it with saguin's licence and the licences of
+ * everything bundled. This default is for running from the sources, where nothing is bundled.
  */
 export const NOTICES =
   "saguin is under the MIT licence: see LICENSE beside its sources. Nothing is bundled with " +

@@ -1,21 +1,25 @@
-/** What this program is: the figures that every report about it begins with. */
+/** The version and build information of this program. */
 
-/** The one version of this broker; a release whose tag says otherwise is refused. */
+/** The version of this broker. The release check fails if the git tag differs from it. */
 export const VERSION = "0.1.0-rc.1";
 
-/** The revision it was built from; a build writes it here. At most 24 bytes, as snapshots keep it. */
+/**
+ * The source revision, which the build writes here. It has at most 24 bytes, to fit in a snapshot
+ * file.
+ */
 export const REVISION = "dev";
 
 /**
- * How it came to run: from its sources, as the portable single file that unpacks its runtime, as an
- * executable made by `deno compile`, or as the bundle in the package for npm.
+ * How the program is packaged: not at all (run from the sources), as the portable single file that
+ * unpacks its runtime, as an executable made by `deno compile`, or as the bundle in the npm
+ * package.
  */
 export type BuildKind = "source" | "portable" | "compiled" | "npm";
 
-/** A build writes it here. */
+/** The kind of this build. The build script replaces the value. */
 export const BUILD: BuildKind = "source";
 
-/** The line of `--version`: version, revision, kind of build, runtime and machine. */
+/** Returns the output of `--version`: version, revision, kind of build, runtime and platform. */
 export function versionLine(): string {
   const { deno, v8 } = Deno.version;
   return `saguin ${VERSION} (${REVISION}, ${BUILD}, Deno ${deno}, V8 ${v8}, ${Deno.build.target})`;

@@ -1,34 +1,46 @@
-/** Warnings that one peer can cause again and again: the first few are written, the others counted. */
+/**
+ * Limits the rate of warnings that a peer can trigger repeatedly. The first few are logged and the
+ * rest are counted.
+ */
 import type { Log, LogFields, LogLevel } from "./log.ts";
 import type { Timers } from "./timers.ts";
 
-/** Lines of one kind that are written as they come. */
+/** How many warnings of one kind are logged before the rest are only counted. */
 export const WRITTEN_AT_ONCE = 10;
 
-/** How often the count of the others is written; who has been quiet for so long begins anew. */
+/**
+ * How often the count of suppressed warnings is logged. A kind with none suppressed in this period
+ * is logged normally again.
+ */
 export const COUNTED_FOR_MS = 60_000;
 
-/** Kinds that are told apart, since peers make up names. Beyond them a message is one kind for all. */
+/**
+ * The most kinds of warning that are tracked, since peers can invent any number of names. Above
+ * this limit, new peers share one count for each message.
+ */
 export const MOST_KINDS = 100;
 
-/** One message about one peer for one reason, or about all that found no place. */
+/**
+ * The counts for one kind of warning: one message, peer and reason. Above `MOST_KINDS`, one message
+ * for all remaining peers.
+ */
 interface MessageTally {
   readonly msg: string;
   written: number;
-  /** Not written since the last count. */
+  /** The number of warnings suppressed since the count was last logged. */
   held: number;
-  /** Of the last that was held. */
+  /** The fields of the last suppressed warning. */
   latest: LogFields;
 }
 
 /**
- * A log in which no peer can fill a disk: a client that publishes where it may not, ten thousand times a
- * second, is ten lines and then one a minute with their number. Only warnings that name a peer are held
- * back, and none at level debug. Counters are nobody's business here and stay exact.
+ * A log wrapper that stops a peer from filling the disk with warnings. A client that is refused ten
+ * thousand times a second causes ten lines, and then one line a minute with the count. Only
+ * warnings that name a peer are suppressed, and none at log level debug. Metrics are not affected.
  */
 export class CoalescingLog implements Log {
   readonly #kinds = new Map<string, MessageTally>();
-  /** By their message, which is constant: what found no place among the kinds. */
+  /** The counts for warnings above the `MOST_KINDS` limit, keyed by their constant message text. */
   readonly #others = new Map<string, MessageTally>();
   #armed = false;
 
@@ -53,7 +65,7 @@ export class CoalescingLog implements Log {
     if (peer === undefined || this.enabled("debug")) return this.under.warn(msg, fields);
     if (!this.enabled("warn")) return;
     const kind = this.#kind(msg, peer, fields!);
-    // A line that names its limit has said all that there is to say.
+    // A warning that names a limit is logged only once, because repeats add no information.
     const most = fields!.limit === undefined ? WRITTEN_AT_ONCE : 1;
     if (kind.written >= most) {
       kind.held++;
@@ -65,7 +77,7 @@ export class CoalescingLog implements Log {
     this.under.warn(msg, last ? { ...fields, more: "counted" } : fields);
   }
 
-  /** Writes the counts; what is not written at a stop never is. */
+  /** Logs the counts of suppressed warnings. Call it at shutdown, or they are lost. */
   flush(): void {
     for (const kind of this.#kinds.values()) this.#count(kind, kind.latest);
     for (const kind of this.#others.values()) this.#count(kind, { peers: "several" });
@@ -108,8 +120,8 @@ export class CoalescingLog implements Log {
 type PeerKey = LogFields[string];
 
 /**
- * Whom a line is about: the name that was given, or where it came from, without its port; of a job that
- * nobody could do, its queue.
+ * Returns the peer that a log line is about: the client id, the user, the address without its port,
+ * or the listener. For a failed job it is the queue.
  */
 function peerOf({ client, user, address, listener, queue }: LogFields): PeerKey {
   if (client) return client;

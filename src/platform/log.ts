@@ -6,27 +6,30 @@ export type LogLevel = "debug" | "info" | "warn" | "error";
 
 const RANK: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
 
-/** The longest value of one field, in UTF-8 bytes; client-chosen strings are cut here. */
+/**
+ * The maximum length of a field's value, in UTF-8 bytes. Longer strings, which clients may choose,
+ * are truncated.
+ */
 const LONGEST_VALUE_BYTES = 256;
 
 export type LogFields = Readonly<Record<string, string | number | bigint | boolean | undefined>>;
 
 /**
- * Structured log of the broker: one logfmt line a call, on standard output.
- * `msg` is a constant sentence; whatever varies is a field, so equal lines can be counted.
+ * The broker's structured log. Each call writes one logfmt line to standard output. `msg` is a
+ * constant sentence and all variable data goes into fields, so that equal lines can be counted.
  */
 export interface Log {
   debug(msg: string, fields?: LogFields): void;
   info(msg: string, fields?: LogFields): void;
   warn(msg: string, fields?: LogFields): void;
   error(msg: string, fields?: LogFields): void;
-  /** True when a line of `level` would be written; asked before building costly fields. */
+  /** Returns true if lines of `level` are written. Check it before building expensive fields. */
   enabled(level: LogLevel): boolean;
 }
 
 /**
- * A line that cannot be written, on a full disk or into a pipe that nobody holds any more, stops nobody:
- * it is counted, and the next line that can be written says how many are missing.
+ * Writes log lines in logfmt. A failed write, such as to a full disk or a closed pipe, does not
+ * throw. Lost lines are counted, and their number is logged when writing works again.
  */
 export class LogfmtLog implements Log {
   #rank: number;
@@ -71,7 +74,7 @@ export class LogfmtLog implements Log {
       }
       this.write(this.#text(level, msg, fields));
     } catch {
-      // There is nowhere else to say it: the next line that can be written does.
+      // The error cannot be logged now. The next successful write reports the count.
       this.#lost++;
     }
   }
@@ -114,9 +117,9 @@ function quoted(text: string): string {
 }
 
 /**
- * Writes each line to `output` at once. A line of which only the beginning could be written is closed
- * before the next, so that the next is whole.
- * @throws what `output` throws, the line being lost
+ * Returns a function that writes each line to `output` without buffering. If a line was only partly
+ * written, a newline is added before the next one.
+ * @throws the error from `output`, in which case the line is lost
  */
 export function lineWriter(
   output: { writeSync(bytes: Uint8Array): number },
@@ -134,9 +137,9 @@ export function lineWriter(
   };
 }
 
-/** The sentence of an error, for a log field. */
+/** Returns the message of an error, for use in a log field. */
 export function errorText(error: unknown): string {
-  // The runtime's own words advise flags that no operator of this program has.
+  // Deno's own message suggests permission flags that an operator of this program cannot set.
   if (error instanceof Deno.errors.NotCapable) {
     return "files under /proc, /sys and /dev are closed to this program";
   }
