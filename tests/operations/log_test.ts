@@ -140,6 +140,8 @@ Deno.test("02b 3.1 each step of a job and each deletion is a line at debug, a de
     "debug leased a job 2",
     "warn moved a job to its dead-letter channel 2 attempts_exhausted",
   ]);
+  const { fields } = house.log.lines.findLast(({ msg }) => msg.startsWith("moved a job"))!;
+  assert.deepEqual([fields.offset, fields.letter].map(Number), [2, 1]);
   for (const payload of ["1", "2", "", ""]) await published(writer, "s/a", payload);
   await published(writer, "l/a", "1");
   assert.deepEqual(steps().slice(9), ["debug deleted a value"]);

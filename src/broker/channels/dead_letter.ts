@@ -163,13 +163,13 @@ export class DeadLetterMoves {
   }
 
   async #move(job: Job, lease: Lease | undefined, reason: DeadLetterReason): Promise<boolean> {
-    const moved = deadLetter(job, {
+    const message = deadLetter(job, {
       queue: this.store.channel,
       filter: this.policy.filter,
       reason,
       at: this.context.clock.wall(),
     });
-    const record = await this.store.deadLetter(job.offset, lease, moved, this.into.store);
+    const record = await this.store.deadLetter(job.offset, lease, message, this.into.store);
     if (record === undefined) return false;
     this.moved++;
     if (reason === "expired") this.expired++;
@@ -179,7 +179,7 @@ export class DeadLetterMoves {
       offset: job.offset,
       attempts: job.attempts,
       reason,
-      moved: record.offset,
+      letter: record.offset,
     });
     return true;
   }
