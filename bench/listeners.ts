@@ -31,7 +31,7 @@ const { values } = parseArgs({
   },
 });
 if (values.help) {
-  console.log('bench/listeners.ts [--connections 2000] [--doors "tcp,tls ECDSA"] [--smoke]');
+  console.log('bench/listeners.ts [--connections 2000] [--listeners "tcp,tls ECDSA"] [--smoke]');
   Deno.exit(0);
 }
 const connections = Number(values.connections ?? (values.smoke ? 40 : 2_000));

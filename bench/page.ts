@@ -74,7 +74,7 @@ await until(
 const times = ROUTES.map((): number[] => []);
 const spent = ROUTES.map((): number[] => []);
 for (let round = 0; round < ROUNDS; round++) {
-  // A survey is shared for a second.
+  // The stats are cached for a second.
   await sleep(1_000);
   for (const [i, route] of ROUTES.entries()) {
     spent[i].push(

@@ -98,7 +98,7 @@ function guarded(place: Place, ports: readonly number[]): string {
 }
 
 /** Sends bytes and reads until the broker closes, or has been silent for a while; what it said. */
-async function exchange(conn: Deno.Conn, ...config: readonly Uint8Array[]): Promise<string> {
+async function exchange(conn: Deno.Conn, ...parts: readonly Uint8Array[]): Promise<string> {
   let said = "";
   const reading = (async () => {
     const buffer = new Uint8Array(16_384);
@@ -108,7 +108,7 @@ async function exchange(conn: Deno.Conn, ...config: readonly Uint8Array[]): Prom
       said += new TextDecoder("latin1").decode(buffer.subarray(0, count));
     }
   })();
-  for (const part of config) {
+  for (const part of parts) {
     await conn.write(part).catch(() => {});
     await new Promise((resolve) => setTimeout(resolve, 100));
   }

@@ -82,8 +82,8 @@ Deno.test("S178 S85 a full disk refuses publishes, loses nothing that was acknow
 
   // Copied out before the mount goes with its broker; a stop takes the log in.
   const copy = `${broker.directory}/broker.db`;
-  for (const closeReason of ["", "-wal"]) {
-    Deno.copyFileSync(`${disk}/broker.db${closeReason}`, copy + closeReason);
+  for (const suffix of ["", "-wal"]) {
+    Deno.copyFileSync(`${disk}/broker.db${suffix}`, copy + suffix);
   }
   assert.deepEqual((await check(copy)).findings, []);
   const database = openDatabase(copy, { readOnly: true });

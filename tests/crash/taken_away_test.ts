@@ -56,8 +56,8 @@ function rename(
   to: (path: string) => string,
   from = (p: string) => p,
 ): void {
-  for (const closeReason of ["", "-wal", "-shm"]) {
-    Deno.renameSync(from(broker.database + closeReason), to(broker.database + closeReason));
+  for (const suffix of ["", "-wal", "-shm"]) {
+    Deno.renameSync(from(broker.database + suffix), to(broker.database + suffix));
   }
 }
 

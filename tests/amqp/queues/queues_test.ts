@@ -264,8 +264,8 @@ Deno.test("A42 max_ready_bytes: a message alone above it stays", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_ready_bytes: 1000" });
   using client = await house.client();
   await client.declare("q");
-  const body = (deadLetter: string, size: number) =>
-    amqp.publish(1, "", "q", deadLetter.repeat(size));
+  const body = (character: string, size: number) =>
+    amqp.publish(1, "", "q", character.repeat(size));
   await client.send(body("a", 400), body("b", 400), body("c", 400));
   assert.deepEqual((await client.drain("q")).map((each) => each[0]), ["a", "b"]);
   await client.send(body("d", 5_000));

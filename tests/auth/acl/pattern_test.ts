@@ -38,8 +38,8 @@ Deno.test("02b 7.4 a star is any run of characters, none included", () => {
 
 Deno.test("02b 7.4 patterns match as the regular expressions they stand for", () => {
   const random = seeded("pattern");
-  const some = (deadLetters: string, longest: number) =>
-    Array.from({ length: random.between(0, longest) }, () => random.pick([...deadLetters])).join(
+  const some = (alphabet: string, longest: number) =>
+    Array.from({ length: random.between(0, longest) }, () => random.pick([...alphabet])).join(
       "",
     );
   for (let i = 0; i < 20_000; i++) {

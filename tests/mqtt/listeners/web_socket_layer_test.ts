@@ -10,23 +10,23 @@ function layered(request: Uint8Array) {
   let letGo!: () => void;
   pipe.held = new Promise((resolve) => letGo = resolve);
   pipe.receive(request);
-  let teardown = 0;
+  let closings = 0;
   const layer = webSocketLayer(() => ({ sameOrigin: true, allowedOrigins: [] }));
   const carried = layer({ link: pipe, address: "peer", certified: true, proved: "name" }, {
     log: new RecordingLog(),
     timers: new ManualTime(),
     listener: "ws",
-    closing: () => teardown++,
+    closing: () => closings++,
   });
-  return { pipe, carried, letGo, teardown: () => teardown };
+  return { pipe, carried, letGo, closings: () => closings };
 }
 
 Deno.test("02a 13.3 a request that is not upgraded has given its place back before it is answered", async () => {
-  const { pipe, carried, letGo, teardown } = layered(
+  const { pipe, carried, letGo, closings } = layered(
     new TextEncoder().encode("GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
   );
   await new Promise((resolve) => setTimeout(resolve, 20));
-  assert.equal(teardown(), 1);
+  assert.equal(closings(), 1);
   assert.equal(pipe.written.length, 0);
   letGo();
   assert.equal(await carried, undefined);
@@ -34,10 +34,10 @@ Deno.test("02a 13.3 a request that is not upgraded has given its place back befo
 });
 
 Deno.test("an upgraded connection keeps its place, its address and its proved name", async () => {
-  const { carried, letGo, teardown } = layered(upgradeRequest());
+  const { carried, letGo, closings } = layered(upgradeRequest());
   letGo();
   const { address, proved } = (await carried)!;
-  assert.deepEqual([address, proved, teardown()], ["peer", "name", 0]);
+  assert.deepEqual([address, proved, closings()], ["peer", "name", 0]);
 });
 
 Deno.test("a peer that is gone before its answer is nobody's connection", async () => {

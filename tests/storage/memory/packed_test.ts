@@ -90,16 +90,16 @@ async function step(random: Random, twins: Twins): Promise<void> {
 
 Deno.test("S28 S57 S75 S192 a log that a snapshot brought back answers as the one it was written from", async () => {
   const random = seeded("packed records");
-  const aclContext = new SnapshotFixture();
+  const fixture = new SnapshotFixture();
   const [path, otherPath] = [await Deno.makeTempDir(), await Deno.makeTempDir()];
   const directory = new ForgetfulDirectory(path);
   const twins = new Twins([
-    await aclContext.start(new ForgetfulDirectory(otherPath), STORES),
-    await aclContext.start(directory, STORES),
+    await fixture.start(new ForgetfulDirectory(otherPath), STORES),
+    await fixture.start(directory, STORES),
   ]);
   const restart = async () => {
-    await aclContext.stop(twins.providers[1]);
-    twins.providers[1] = await aclContext.start(directory, STORES);
+    await fixture.stop(twins.providers[1]);
+    twins.providers[1] = await fixture.start(directory, STORES);
   };
   try {
     for (let i = 0; i < RECORDS; i++) await twins.publish(some(random));

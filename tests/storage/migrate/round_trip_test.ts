@@ -94,13 +94,13 @@ Deno.test("S160 a provider opens what was moved and goes on, both ways", () =>
   inDirectory(async (path) => {
     const [from, database, back] = [`${path}/from`, `${path}/a.db`, `${path}/back`];
     await Deno.mkdir(from);
-    const aclContext = new SnapshotFixture();
-    const memory = await aclContext.start(new FileDirectory(from));
+    const fixture = new SnapshotFixture();
+    const memory = await fixture.start(new FileDirectory(from));
     const dice = new Dice(11);
     const deliveries: Deliveries = { leases: [] };
     for (let i = 0; i < STEPS; i++) await draw(dice)[1](memory, deliveries);
-    await aclContext.stop(memory);
-    const first = await aclContext.start(new FileDirectory(from));
+    await fixture.stop(memory);
+    const first = await fixture.start(new FileDirectory(from));
     const expected = await everything(first);
     await first.abandon();
 
@@ -112,8 +112,8 @@ Deno.test("S160 a provider opens what was moved and goes on, both ways", () =>
     await sqlite.provider.open(STORES);
     assert.equal(await everything(sqlite.provider), expected);
     await sqlite.stop();
-    const again = await aclContext.start(new FileDirectory(back));
-    assert.deepEqual(aclContext.said(), []);
+    const again = await fixture.start(new FileDirectory(back));
+    assert.deepEqual(fixture.said(), []);
     assert.equal(await everything(again), expected);
     await again.abandon();
   }));

@@ -5,7 +5,7 @@ import { inTempDir, RecordedLog } from "./support/provider.ts";
 
 /** A watch of `filePath` on a slow disk: `meanwhile` happens before its `nth` answer arrives. */
 function watched(filePath: string, nth: number, meanwhile: (watch: FileWatch) => unknown) {
-  for (const closeReason of ["", "-wal"]) Deno.writeTextFileSync(filePath + closeReason, "");
+  for (const suffix of ["", "-wal"]) Deno.writeTextFileSync(filePath + suffix, "");
   const timers = new HeapTimers({ monotonic: () => 0, wall: () => 0n }, assert.ifError);
   const log = new RecordedLog();
   const watch = new FileWatch({ provider: "plant", filePath, timers, log, changed() {} });
@@ -24,7 +24,7 @@ function watched(filePath: string, nth: number, meanwhile: (watch: FileWatch) =>
 }
 
 function takeAway(filePath: string): void {
-  for (const closeReason of ["", "-wal"]) Deno.removeSync(filePath + closeReason);
+  for (const suffix of ["", "-wal"]) Deno.removeSync(filePath + suffix);
 }
 
 Deno.test("S6 a database that goes with its log in the middle of a look is the file that is named", () =>

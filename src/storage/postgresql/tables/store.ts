@@ -162,7 +162,7 @@ export class PostgresqlIngest implements IngestStore, Runner {
     return this.#idle.pop() ?? new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         this.#waiting.delete(take);
-        reject(storageFailure(new Error("every connection for questions stays busy"), this.place));
+        reject(storageFailure(new Error("every connection for queries stays busy"), this.place));
       }, this.timeoutMs);
       const take = (reader: PostgresqlReader) => {
         clearTimeout(timer);
