@@ -191,7 +191,7 @@ Deno.test("N2 two routes into one table agree on what it is, whichever of them s
 Deno.test("C3 a memory provider under ingest is refused", () => {
   assert.deepEqual(refusals(`${LEAST}ingest: {storage: ram, routes: ["a:t"]}\n`), [
     'ingest.storage "ram" is a memory provider, which has no tables; ' +
-    "name a provider of type sqlite in ingest.storage",
+    "name a provider of type sqlite or postgresql in ingest.storage",
   ]);
   const [says] = refusals(
     `${LEAST.replace("default: disk", "default: ram")}ingest: {routes: ["a:t"]}\n`,

@@ -19,7 +19,7 @@ function checkStorage(amqp: Block, providers: readonly Block[], findings: Findin
   const provider = providers.find(({ name }) => name === setting?.value);
   if (setting === undefined || provider?.text("type") !== "memory") return;
   const says = "is a memory provider, which could not keep a durable queue; " +
-    "name a provider of type sqlite in broker.amqp.storage";
+    "name a provider of type sqlite or postgresql in broker.amqp.storage";
   findings.add(setting.place, setting.path, says, setting.text);
 }
 

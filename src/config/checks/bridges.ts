@@ -64,7 +64,7 @@ class BridgeChecks {
     if (block.text("direction") === "in") {
       this.#refuse(block, "keep", "is for what goes out, and the peer keeps the rest; remove it");
     } else if (provider?.text("type") === "memory") {
-      const says = "needs a disk; name a provider of type sqlite in broker.session.storage";
+      const says = "needs a disk; name a provider of type sqlite or postgresql in broker.session.storage";
       this.#refuse(block, "keep", says);
     }
   }

@@ -60,7 +60,7 @@ function checkStorage(ingest: Block, providers: readonly Block[], findings: Find
   const provider = providers.find(({ name }) => name === setting?.value);
   if (setting === undefined || provider?.text("type") !== "memory") return;
   const says = "is a memory provider, which has no tables; " +
-    "name a provider of type sqlite in ingest.storage";
+    "name a provider of type sqlite or postgresql in ingest.storage";
   findings.add(setting.place, setting.path, says, setting.text);
 }
 

@@ -232,9 +232,9 @@ class DatabaseCheck {
       for (const { offset, headers } of deadLetters) {
         const of = movedMessageOf(parseHeaders(headers));
         if (of === undefined) continue;
-        if (of >= next) findings.add("has letters of jobs that never were", `${offset} of ${of}`);
+        if (of >= next) findings.add("has dead letters of jobs that never were", `${offset} of ${of}`);
         else if (job.get(name, of) !== undefined) {
-          findings.add("has letters of jobs that are still queued", `${offset} of ${of}`);
+          findings.add("has dead letters of jobs that are still queued", `${offset} of ${of}`);
         }
       }
       findings.end();

@@ -168,9 +168,9 @@ class SnapshotCheck {
       const of = movedMessageOf(message.headers);
       if (of === undefined) continue;
       if (of >= queue.next) {
-        findings.add("has letters of jobs that never were", `${offset} of ${of}`);
+        findings.add("has dead letters of jobs that never were", `${offset} of ${of}`);
       } else if (jobs.has(of)) {
-        findings.add("has letters of jobs that are still queued", `${offset} of ${of}`);
+        findings.add("has dead letters of jobs that are still queued", `${offset} of ${of}`);
       }
     }
     findings.end();

@@ -145,12 +145,12 @@ const BROKEN: readonly (readonly [name: string, sql: string, ...findings: string
   [
     "S143 a job that is queued and dead",
     "UPDATE records SET headers = '[[\"saguin-dlq-offset\",\"2\"]]' WHERE channel = 'jobs__dlq'",
-    "channel jobs__dlq has letters of jobs that are still queued: 1 of 2",
+    "channel jobs__dlq has dead letters of jobs that are still queued: 1 of 2",
   ],
   [
     "S143 a letter of no job",
     "UPDATE records SET headers = '[[\"saguin-dlq-offset\",\"9\"]]' WHERE channel = 'jobs__dlq'",
-    "channel jobs__dlq has letters of jobs that never were: 1 of 9",
+    "channel jobs__dlq has dead letters of jobs that never were: 1 of 9",
   ],
   [
     "S32 a job with a history that cannot be",

@@ -115,8 +115,8 @@ Deno.test("S143 D17 the checker finds jobs that are queued and dead, and empty r
   ];
   assert.deepEqual(await findings({ channels }), [
     `%24saguin%2Fretained.snapshot: channel ${RETAINED} holds a value that says nothing: of topic t`,
-    "jobs.snapshot: channel jobs__dlq has letters of jobs that are still queued: 2 of 2",
-    "jobs.snapshot: channel jobs__dlq has letters of jobs that never were: 3 of 9",
+    "jobs.snapshot: channel jobs__dlq has dead letters of jobs that are still queued: 2 of 2",
+    "jobs.snapshot: channel jobs__dlq has dead letters of jobs that never were: 3 of 9",
   ]);
 });
 
