@@ -216,7 +216,7 @@ class Inquiry implements Disposable {
         const index = [...new Set([...choice.among.keys(), ...by, time, ...values])].join(", ");
         throw new QueryLimitExceeded(
           "time",
-          `the question was given up after ${
+          `the query was given up after ${
             LONGEST_MS / 1000
           } s; ask for a shorter span, or give the table the index [${index}] or a rollup`,
         );

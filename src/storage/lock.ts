@@ -34,7 +34,7 @@ export class ProviderLock {
    * for one small write, so it is called before the listeners open.
    *
    * @throws StorageFailure if another broker holds the lock or the file cannot be written. A lock
-   *   file that this call created is removed again.
+   *   file that this call created is removed again, unless another broker holds it.
    */
   static take(path: string, provider: string): ProviderLock {
     return ProviderLock.takeFor(path, `storage provider "${provider}"`);
