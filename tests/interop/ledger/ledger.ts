@@ -66,11 +66,17 @@ export class Destination {
   /** The message of each stream that arrived last. */
   readonly last = new Map<Stream, Message>();
   readonly #newest = new Map<Stream, Message>();
+  /** Like `#newest`, but without the values that a full disk may have passed on unstored. */
+  readonly #newestStored = new Map<Stream, Message>();
 
   constructor(private readonly ledger: Ledger, readonly terms: Terms) {}
 
-  /** Records an arrival and returns its message. `topic` is the topic at this broker. */
-  receive(topic: string, payload: string, how = ""): Message | undefined {
+  /**
+   * Records an arrival and returns its message.
+   * @param topic the topic at this broker
+   * @param hasOffset true if the delivery has a `saguin-offset`, which proves that it was stored
+   */
+  receive(topic: string, payload: string, how = "", hasOffset = false): Message | undefined {
     const { ledger, terms } = this;
     const message = ledger.find(payload);
     if (message?.payload !== payload || message.stream.topic !== topic) {
@@ -94,16 +100,34 @@ export class Destination {
     else if (newest !== message && terms.ordered && !message.mayBeOvertaken) {
       if (isState ? message.sends === 1 : !repeated) fail(`received a message after #${newest.id}`);
     }
+    const mayBeUnstored = stream.qos === 0 && !hasOffset && ledger.mayMeetFullDisk(message);
+    if (isState && !mayBeUnstored && message.id > (this.#newestStored.get(stream)?.id ?? 0)) {
+      this.#newestStored.set(stream, message);
+    }
     if (!repeated) ledger.progress++;
     this.arrived.add(message);
     this.last.set(stream, message);
     return message;
   }
 
+  /**
+   * Records that the reader has a new connection. It may now get the stored value of a `latest`
+   * topic, even if the last connection brought a newer value that was not stored.
+   */
+  reconnected(): void {
+    for (const stream of this.#newest.keys()) {
+      if (stream.area.kind !== "latest") continue;
+      const stored = this.#newestStored.get(stream);
+      if (stored === undefined) this.#newest.delete(stream);
+      else this.#newest.set(stream, stored);
+    }
+  }
+
   /** Forgets all arrivals, so that everything is owed again. */
   forget(): void {
     this.arrived.clear();
     this.#newest.clear();
+    this.#newestStored.clear();
   }
 
   /** The acknowledged messages that have to arrive here and have not. */
@@ -146,6 +170,12 @@ export class Ledger {
   refusing = false;
   /** How many messages had been published when everything owed had last arrived. */
   settled = 0;
+  /** For each full disk, the ids of the messages that the broker may have handled during it. */
+  readonly fullDisks: { from: number; below: number }[] = [];
+
+  mayMeetFullDisk({ id }: Message): boolean {
+    return this.fullDisks.some(({ from, below }) => id >= from && id < below);
+  }
 
   step(text: string): void {
     this.steps.push(text);
@@ -229,9 +259,9 @@ export class Ledger {
     let evictions = this.counted.get(EVICTIONS) ?? 0;
     for (const [metric, messages] of dropped) {
       const counted = this.counted.get(metric) ?? 0;
-      const acknowledgedRanges = Math.max(0, messages.length - counted);
-      if (acknowledgedRanges <= evictions) {
-        evictions -= acknowledgedRanges;
+      const uncounted = Math.max(0, messages.length - counted);
+      if (uncounted <= evictions) {
+        evictions -= uncounted;
         continue;
       }
       this.fail(

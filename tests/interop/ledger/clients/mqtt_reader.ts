@@ -48,6 +48,7 @@ export class MqttReader extends MqttClient implements Consumer {
 
   protected override connected(sessionPresent: boolean): void {
     this.#withheld = [];
+    this.reading.destination.reconnected();
     if (!sessionPresent) {
       this.#unreleased.clear();
       this.#granted = undefined;
@@ -74,7 +75,8 @@ export class MqttReader extends MqttClient implements Consumer {
     const { destination, originalTopic = (topic) => topic } = this.reading;
     const { topic, qos, packetId, dup } = packet;
     const how = `(${this.name}, QoS ${qos}, packet ${packetId}${dup ? ", DUP" : ""})`;
-    const message = destination.receive(originalTopic(topic), payload, how);
+    const hasOffset = packet.properties.userProperties?.some(([name]) => name === "saguin-offset");
+    const message = destination.receive(originalTopic(topic), payload, how, hasOffset);
     if (message === undefined || this.#granted === undefined) return;
     if (qos < Math.min(this.#granted, message.stream.qos)) {
       this.run.ledger.fail(`${this.name} was served below the QoS that it was granted`, message);

@@ -60,6 +60,9 @@ export const fullDisk: Fault = {
   configure: configureBallast,
   async strike(run) {
     run.ledger.refusing = true;
+    // QoS 0 publishes have no answer, so earlier ones may still be under way.
+    const ids = { from: run.ledger.settled + 1, below: Infinity };
+    run.ledger.fullDisks.push(ids);
     run.store.fill();
     run.publish(30);
     await fillWithBallast(run);
@@ -75,5 +78,6 @@ export const fullDisk: Fault = {
     await run.traffic(30);
     run.ledger.step("the disk has room again");
     run.store.free();
+    ids.below = run.ledger.nextId;
   },
 };
