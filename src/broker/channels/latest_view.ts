@@ -25,6 +25,7 @@ import {
 } from "../broadcast/latest_scan.ts";
 import { TopicsOnWire } from "./topics_on_wire.ts";
 import { sendUnstored } from "./unstored.ts";
+import { UnstoredTopics } from "./unstored_topics.ts";
 import { ValuesAhead } from "./values_ahead.ts";
 import { WaitingValues } from "./waiting_values.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
@@ -107,6 +108,8 @@ export class LatestView implements DeliverySource {
   #givenUp: ClientLink | undefined;
   readonly #ahead = new ValuesAhead();
   readonly #onWire = new TopicsOnWire();
+  /** The topics that the scan after an ACL reload must skip. It is created on first use. */
+  #unstored: UnstoredTopics | undefined;
   /** True while the view waits to retry a failed read. */
   #readFailed = false;
   #closed = false;
@@ -221,6 +224,7 @@ export class LatestView implements DeliverySource {
   changed(record: StoredRecord, order: number): void {
     const { topic } = record.message;
     this.#onWire.changed(topic, order);
+    this.#unstored?.delete(topic);
     if (this.#ahead.reported(topic, order)) return;
     const grant = this.session.grant(record.message);
     if (grant === undefined) {
@@ -242,8 +246,14 @@ export class LatestView implements DeliverySource {
   /** Sends a QoS 0 publish that could not be stored, unless it would overtake a stored one. */
   passOn(message: Message): void {
     if (this.#offline) return;
-    const caughtUp = !this.#busy && !this.#sender.storing;
-    sendUnstored(this.session, this.channel.name, message, caughtUp, this.context);
+    const { session, channel, context } = this;
+    const { topic } = message;
+    // After a denied value, an ACL reload reads the store again. It must not send the older value.
+    const unstored = this.#refused === NOTHING
+      ? undefined
+      : this.#unstored ??= new UnstoredTopics(session.outbox.queueBytes * WAITING_SHARE);
+    const inOrder = !this.#busy && !this.#sender.storing && (unstored?.fits(topic) ?? true);
+    if (sendUnstored(session, channel.name, message, inOrder, context)) unstored?.add(topic);
   }
 
   #keep(record: StoredRecord, order: number): void {
@@ -330,7 +340,8 @@ export class LatestView implements DeliverySource {
     const sent = scan.kind === "resume" && (this.#onWire.carries(topic, offset) ||
       (this.sentBeforeStart?.has(offset) === true &&
         this.session.mayRead(topic, this.channel.name)));
-    if (!newerWaits && !sent) {
+    const newerSent = scan.kind === "changes" && this.#unstored?.has(topic) === true;
+    if (!newerWaits && !newerSent && !sent) {
       const handed = this.#hand(record, offset, undefined, scan.kind !== "changes");
       if (handed === "blocked") return false;
       this.#waiting.delete(topic);
@@ -514,6 +525,7 @@ export class LatestView implements DeliverySource {
     this.#spilled = NOTHING;
     this.#refused = NOTHING;
     this.#refusedKept = NOTHING;
+    this.#unstored = undefined;
     this.#resuming = true;
   }
 
@@ -559,6 +571,7 @@ export class LatestView implements DeliverySource {
     this.#nextScan = undefined;
     this.#waiting.clear();
     this.#ahead.clear();
+    this.#unstored = undefined;
     this.#onWire.clear();
   }
 }

@@ -8,21 +8,23 @@ import { shedAtOnce } from "../session/shed.ts";
  * Sends one session a QoS 0 publish that its channel could not store. The delivery has no offset and changes
  * no position. It is never queued: if it cannot leave now, it is dropped and counted.
  *
- * @param caughtUp false if stored records are still to be sent, which this publish must not overtake
+ * @param inOrder false if an older stored record could be sent after this publish
+ * @returns true if the publish was sent
  */
 export function sendUnstored(
   session: Session,
   channel: string,
   message: Message,
-  caughtUp: boolean,
+  inOrder: boolean,
   context: Context,
-): void {
+): boolean {
   const { outbox } = session;
-  if (!outbox.connected) return;
+  if (!outbox.connected) return false;
   const grant = session.grant(message);
-  if (grant === undefined || !session.mayRead(message.topic, channel)) return;
-  if (!caughtUp || !outbox.canSend() || !outbox.resent()) {
-    return shedAtOnce(session, message.topic, context);
+  if (grant === undefined || !session.mayRead(message.topic, channel)) return false;
+  if (!inOrder || !outbox.canSend() || !outbox.resent()) {
+    shedAtOnce(session, message.topic, context);
+    return false;
   }
   const hasProperties = outbox.level === 5;
   const sent = outbox.sendUnacknowledged({
@@ -37,4 +39,5 @@ export function sendUnstored(
   });
   if (sent) context.counters.delivered++;
   else context.counters.sessionDeliveriesDropped.add("too_large");
+  return sent;
 }

@@ -302,3 +302,35 @@ Deno.test("D8.21 an unstored publish reaches nobody whom the ACL denies its topi
     await taken(reader, `${name}/open`, "open");
   }
 });
+
+/** Gives everybody the channel `state`, except for the topics that `denials` name. */
+function loadStateAcl(house: House, ...denials: string[]): void {
+  const rules = ["{channel: state, allow: [write, read]}", ...denials];
+  house.broker.access.replace(acl(`roles: {r: [${rules}]}\nanonymous: [r]`, house.configuration));
+}
+
+const DENY_SECRET = "{topic: +/secret, deny: [read]}";
+
+overBoth("D13.12 a reload sends no stored value after an unstored one", CHANNELS, async (house) => {
+  loadStateAcl(house);
+  using reader = await house.client({ clientId: "r" });
+  using writer = await house.client({ clientId: "w" });
+  await subscribed(reader, "state/#", 0);
+  loadStateAcl(house, DENY_SECRET);
+  await published(writer, "state/secret", "withheld");
+  await published(writer, "state/open", "old");
+  await taken(reader, "state/open", "old");
+  house.faults.refuse("submit", "disk", 1);
+  await published(writer, "state/open", "new", { qos: 0 });
+  await taken(reader, "state/open", "new");
+  loadStateAcl(house);
+  await taken(reader, "state/secret", "withheld");
+  await nothingMore(reader);
+
+  // A later stored value of the topic is read back like any other.
+  loadStateAcl(house, "{topic: +/open, deny: [read]}");
+  await published(writer, "state/open", "newest");
+  await nothingMore(reader);
+  loadStateAcl(house);
+  await taken(reader, "state/open", "newest");
+});
