@@ -174,8 +174,8 @@ export class Broker {
   }
 
   /**
-   * The number of messages in the broadcast log that a session or shared group still has to
-   * receive.
+   * The number of messages in the broadcast log (the stored messages of ordinary topics) that a
+   * session or shared subscription still has to receive.
    */
   get logLength(): number {
     return this.#broadcastLog.owed;
@@ -242,8 +242,8 @@ export class Broker {
   }
 
   /**
-   * Restores the incoming QoS 2 messages that wait for a PUBREL. Those whose session no longer
-   * exists are dropped and counted.
+   * At startup, restores the incoming QoS 2 messages that wait for a PUBREL. A message whose
+   * session no longer exists is dropped and counted.
    */
   async #restoreHolds(): Promise<void> {
     for (const provider of this.#providers.values()) {
@@ -279,8 +279,9 @@ export class Broker {
   }
 
   /**
-   * Checks the Will of a validated CONNECT, and creates or resumes its session. Resolves to the
-   * claim on the session, or to the reason why the CONNECT does not get it.
+   * Checks the Will of a validated CONNECT, and creates or resumes the client's session. Returns a
+   * `SessionClaim`, with which the listener finishes the handshake. Returns `PassedOver` if a newer
+   * CONNECT with the same client id got the session, or a `Refusal`.
    */
   async connect(request: ConnectRequest): Promise<SessionClaim | PassedOver | Refusal> {
     if (request.will !== undefined) {
@@ -308,7 +309,8 @@ export class Broker {
   }
 
   /**
-   * Handles a publish to a `$saguin/` control topic. Any replies have been sent when it resolves.
+   * Handles a request that a client publishes to one of the broker's own `$saguin/` topics. The
+   * promise resolves after any replies have been sent.
    */
   request(
     session: Session,
@@ -323,8 +325,8 @@ export class Broker {
   }
 
   /**
-   * Runs `work` with the session's storage writes raised to the "answering" priority, because the
-   * client is waiting for a reply.
+   * Runs `work` while the session's storage writes have a higher priority, because the client is
+   * waiting for a reply.
    */
   async #answering<T>(session: Session, work: () => Promise<T>): Promise<T> {
     const store = this.#sessionProvider.sessions();
@@ -337,8 +339,9 @@ export class Broker {
   }
 
   /**
-   * Runs `work` like `#answering`, and also holds the client id's lock. It is used for changes to
-   * the session's record, which must not overlap with a takeover.
+   * Runs `work`, which changes the stored session, while holding the lock of the client id, so that
+   * no session takeover runs at the same time. The session's storage writes have a higher priority
+   * meanwhile, because the client is waiting for a reply.
    */
   #changing<T>(session: Session, work: () => Promise<T>): Promise<T> {
     return this.#answering(session, () => this.sessions.inTurn(session.clientId, work));
@@ -375,8 +378,8 @@ export class Broker {
   }
 
   /**
-   * Resolves in the next event-loop turn, when every publish that was read earlier has entered the
-   * publish pipeline. It does not wait for any disk write.
+   * Waits for the next event-loop turn. By that time, the broker has started to process every
+   * PUBLISH that it read earlier. Does not wait for any disk write.
    */
   publishTurn(): Promise<void> {
     return new Promise((resolve) => setTimeout(resolve, 0));
@@ -428,8 +431,8 @@ export class Broker {
 const HUNG_UP = { code: 0x98 as ReasonCode, reason: "hung up by an administrator" };
 
 /**
- * Creates the object of every configured channel on its store, and returns each with its topic
- * filters.
+ * Creates every configured channel in its storage provider. Returns the channels together with the
+ * topic filters that select their messages.
  */
 function placeChannels(
   configuration: Configuration,
@@ -484,7 +487,10 @@ function placeChannels(
   return placements;
 }
 
-/** Returns the stores that the storage provider `name` must open. */
+/**
+ * Lists the stores that the storage provider `name` must open: one for each of its channels, and
+ * those for the broker's own data, such as retained messages.
+ */
 function storesOf(configuration: Configuration, name: string): StoreSpec[] {
   const stores: StoreSpec[] = configuration.channels
     .filter((channel) => channel.storage === name)

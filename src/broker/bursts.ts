@@ -11,55 +11,58 @@ import type { Message, Offset } from "../storage/record.ts";
 export const UNSEEN_BYTES = 2 * 1024 * 1024;
 
 /**
- * Returns the time in ms that a client reading at `limits.slowest_reader` needs for `bytes` in the
- * kernel's socket buffers.
+ * Returns the time in ms that the slowest supported client needs to read `bytes` from the kernel's
+ * socket buffers. `slowestReader` is that client's speed in bytes per second.
  */
 export function readingMs(bytes: number, slowestReader: number | undefined): number {
   return slowestReader === undefined ? 0 : 1_000 * Math.min(bytes, UNSEEN_BYTES) / slowestReader;
 }
 
 /**
- * The interval in ms at which the broker checks that the reader of a queue with borrowed memory
- * makes progress. `limits.write_timeout` is used if that is shorter.
+ * The interval in ms between checks that a client is still reading while its delivery queue is
+ * above the size limit. `limits.write_timeout` is used instead if that setting is shorter.
  */
 const CHECK_MS = 5_000;
 
 /**
- * The estimated memory overhead of a queued message, in bytes. `PLACE_BYTES` is the overhead of
- * each queue entry that refers to it.
+ * The estimated memory overhead of a queued message, in bytes. It is counted once, however many
+ * delivery queues contain the message.
  */
 const MESSAGE_BYTES = 256;
 const PLACE_BYTES = 80;
 
 /**
- * Returns how many bytes a queue may borrow without a new sign that its client is reading. The
- * amount is smaller if `limits.slowest_reader` is off.
+ * Returns by how many bytes a delivery queue may grow above its size limit without a new sign that
+ * the client is reading. The amount is smaller if the setting `limits.slowest_reader` is off.
  */
 function trustedBytes({ burstBytes, slowestReader }: Limits): number {
   return Math.max(8 * 1024 * 1024, burstBytes / (slowestReader === undefined ? 8 : 2));
 }
 
 /**
- * Identifies a queued message: either the message object in memory, or its offset in the broadcast
- * log.
+ * Identifies a queued message: either the message object in memory, or the message's offset in the
+ * broadcast log (the stored messages of ordinary topics).
  */
 type BurstKey = Message | Offset;
 
-/** The reader of a delivery queue: one session, or all members of a shared group together. */
+/**
+ * The reader of a delivery queue: one session, or all members of a shared subscription together.
+ */
 export interface Taker {
   readonly connected: boolean;
   /** A counter that changes whenever a delivery is sent or acknowledged. */
   readonly progress: number;
   /**
-   * True if the client may be reading although the broker sees no progress, because it has
-   * acknowledged a message before or its socket buffer is full.
+   * True if the client may be reading slowly although the broker sees no progress. That is assumed
+   * if the client has acknowledged a message before, or if bytes are waiting to be written to its
+   * socket.
    */
   readonly mayBeReading: boolean;
 }
 
 /**
- * A queue of pending deliveries that is limited by `limits.session_queue_bytes` and may borrow
- * burst memory above that limit.
+ * A queue of pending deliveries whose size limit is `limits.session_queue_bytes`. During a burst of
+ * messages, the queue may exceed that limit by borrowing from a shared memory pool.
  */
 export interface Borrower {
   readonly length: number;
@@ -68,14 +71,17 @@ export interface Borrower {
    * limit.
    */
   readonly excess: number;
-  /** Drops the oldest delivery, counts the drop, and calls `Loan.taken`. */
+  /**
+   * Drops the oldest delivery from the queue and counts the drop. Must call `Loan.taken`, which
+   * returns the freed memory to the shared pool.
+   */
   dropOldest(): void;
 }
 
 /**
- * The memory pool of `limits.burst_bytes`. Sessions and shared groups borrow from it to queue
- * deliveries above their own limits while their clients keep reading. A message counts once,
- * however many queues hold it. Publishers are never slowed down.
+ * A shared memory pool, of size `limits.burst_bytes`, that absorbs bursts of messages without
+ * slowing publishers down. A delivery queue borrows from the pool to grow above its own size limit
+ * while its client keeps reading. A message counts once, however many queues contain it.
  */
 export class Bursts {
   readonly loans = new Set<Loan>();
@@ -89,8 +95,8 @@ export class Bursts {
   }
 
   /**
-   * Updates the pool's usage when one more queue (`by` is 1) or one queue fewer (`by` is -1) holds
-   * the message above its limit.
+   * Updates the memory pool's usage for one message. `by` is 1 when a delivery queue borrows memory
+   * for the message, and -1 when a queue returns that memory.
    */
   count(key: BurstKey, bytes: number, by: 1 | -1): void {
     const before = this.#waiters.get(key) ?? 0;
@@ -101,8 +107,9 @@ export class Bursts {
   }
 
   /**
-   * Drops deliveries until the pool is within `limits.burst_bytes`. The queues that have borrowed
-   * most shrink first, by a sixteenth at a time, so that the search for them is rarely needed.
+   * Drops queued deliveries until the shared memory pool is within `limits.burst_bytes`. The queues
+   * that have borrowed most from the pool shrink first. They shrink by a sixteenth at a time, so
+   * that the search for the largest queue runs rarely.
    */
   makeRoom(): void {
     while (this.#bytes > this.limits.burstBytes) {
@@ -114,8 +121,8 @@ export class Bursts {
 }
 
 /**
- * Enforces the size limit of one delivery queue. While the queue's client keeps reading, the newest
- * deliveries may borrow from the burst pool instead of forcing old ones out.
+ * Enforces the size limit of one delivery queue. While the client keeps reading, the queue may
+ * borrow from a shared memory pool instead of dropping its oldest deliveries.
  */
 export class Loan {
   readonly #keys = new Fifo<BurstKey>();
@@ -123,11 +130,14 @@ export class Loan {
   #lent = 0;
   #largest = 0;
   #checkTimer: Timer | undefined;
-  /** The value of `taker.progress` when the reader was found to have stopped reading. */
+  /**
+   * The value of the reader's progress counter when the broker found that the reader had stopped.
+   * The queue may borrow memory again only after the counter has changed.
+   */
   #stoppedAt = -1;
   /**
-   * The value of `taker.progress` when the queue last grew. `#onTrust` counts the bytes added since
-   * that value last changed.
+   * The value of the reader's progress counter when the queue last borrowed memory. A different
+   * value later shows that the client is still reading.
    */
   #seenAt = -1;
   #onTrust = 0;
@@ -148,8 +158,9 @@ export class Loan {
   }
 
   /**
-   * True if the queue may grow above its limit. If the connection breaks during a burst, the queue
-   * keeps its borrowed memory until the next progress check.
+   * True if the delivery queue may grow above its size limit by borrowing memory. A queue that has
+   * already borrowed may continue after its client disconnects, until the next periodic check of
+   * the reader.
    */
   get granted(): boolean {
     const { taker, bursts: { limits } } = this;
@@ -162,8 +173,8 @@ export class Loan {
   }
 
   /**
-   * Called when a delivery of `bytes` was added to a queue that is above its limit. Borrows memory
-   * for it, or drops the oldest deliveries.
+   * Called when a delivery of `bytes` was added to a queue that is above its size limit. Borrows
+   * from the shared memory pool for the new delivery, or drops the oldest deliveries.
    */
   added(key: BurstKey, bytes: number): void {
     const { bursts, granted, lent, taker: { progress } } = this;
@@ -185,8 +196,8 @@ export class Loan {
   }
 
   /**
-   * Called when the queue has become shorter. Returns to the pool the memory of the deliveries that
-   * now fit within the queue's limit.
+   * Called when the delivery queue has become shorter. Returns borrowed memory to the shared pool
+   * for the deliveries that now fit within the queue's own size limit.
    */
   taken(): void {
     const { list } = this;
@@ -198,8 +209,8 @@ export class Loan {
   }
 
   /**
-   * Drops the oldest deliveries until at most `most` bytes are borrowed. The newest delivery is
-   * never dropped.
+   * Drops the queue's oldest deliveries until the queue borrows at most `most` bytes from the
+   * shared memory pool. The newest delivery is never dropped.
    */
   shrink(most: number): void {
     while (this.#lent > most) {
@@ -225,9 +236,10 @@ export class Loan {
   }
 
   /**
-   * Checks the reader's progress periodically, and takes back the borrowed memory if it has
-   * stopped. `stalledMs` adds up check intervals and not clock time, so that a pause of the broker
-   * itself does not count against the reader.
+   * Checks periodically that the client is still reading, and takes back the queue's borrowed
+   * memory if the client has stopped. `stalledMs` is the time without progress. It is a sum of
+   * check intervals, not clock time, so a pause of the broker itself does not count against the
+   * client.
    */
   #watch(stalledMs: number): void {
     const { taker, bursts: { limits, timers } } = this;

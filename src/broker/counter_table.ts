@@ -1,12 +1,15 @@
 /**
- * Declares counters in a table. One row gives the field that the code increments, its copy in the stats,
- * its metric, and its share of a plot on the page. The tables are in `broker/counters.ts` and
- * `amqp/counters.ts`.
+ * Helpers that declare statistics counters as rows of a table. One row defines the field that the
+ * code increments, its Prometheus metric, and the dashboard plot that includes it. The tables are
+ * in `broker/counters.ts` and `amqp/counters.ts`.
  */
 
 type LabelValue = string | number;
 
-/** Counts by the value of one label. Only the broker chooses the values, so their number is limited. */
+/**
+ * A counter that keeps a separate count for each value of one Prometheus label. Clients cannot
+ * choose the label values, so the number of counts is limited.
+ */
 export class LabelledCounter<Label extends LabelValue> {
   readonly #counts = new Map<Label, number>();
 
@@ -23,35 +26,44 @@ export class LabelledCounter<Label extends LabelValue> {
   }
 }
 
-/** The plots of the page that show the rate of a sum of counters. */
+/** The names of the dashboard's plots. Each plot shows the rate of a sum of counters. */
 export type Plot = "publishes" | "deliveries" | "bytes_in" | "bytes_out" | "dropped";
 
 interface CounterRow {
-  /** The name in `/metrics`, which is permanent. A row without one has no metric of its own. */
+  /**
+   * The counter's name in the Prometheus `/metrics` output. The name must never change. A counter
+   * without a name has no metric of its own.
+   */
   readonly metric?: string;
   /** The description of the counter, which is also the help text of its metric. */
   readonly help: string;
   /** The Prometheus type. The default is "counter"; a value that can fall is a "gauge". */
   readonly type?: "counter" | "gauge";
-  /** The metric that this one follows in a scrape. By default it follows the row above. */
+  /**
+   * The name of the metric after which this counter is listed in `/metrics`. By default, counters
+   * are listed in the order of their declaration.
+   */
   readonly after?: string;
-  /** The plot of the page that includes this counter. */
+  /** The dashboard plot that includes this counter. */
   readonly plot?: Plot;
 }
 
 export interface LabelledRow<Label extends LabelValue> extends CounterRow {
-  /** The name of the label. */
+  /** The name of the counter's Prometheus label. */
   readonly label: string;
-  /** Label values that have a series from the start. Without them a series appears at its first count. */
+  /**
+   * The label values that `/metrics` lists from startup, with a count of 0. Any other value is
+   * listed only after it has been counted once.
+   */
   readonly values?: readonly Label[];
-  /** Returns the text of a label value in a scrape. The default is `String`. */
+  /** Formats a label value for the `/metrics` output. By default, `String(value)` is used. */
   text?(value: Label): string;
 }
 
-/** The rows of one protocol, by the name of their field. */
+/** The declarations of one protocol's counters, by counter name. */
 export type CounterTable = Readonly<Record<string, CounterRow | LabelledRow<LabelValue>>>;
 
-/** Declares a number, which the code increments with `counters.name++`. */
+/** Declares a counter without labels, which the code increments with `counters.name++`. */
 export function counter(row: CounterRow): CounterRow {
   return row;
 }
@@ -61,7 +73,7 @@ export function labelled<const Label extends LabelValue>(row: LabelledRow<Label>
   return row;
 }
 
-/** The union of the label values that a row accepts. */
+/** The union type of the label values that the counter declaration `Row` accepts. */
 export type LabelOf<Row> = Row extends LabelledRow<infer Label> ? Label : never;
 
 type CounterFields<Table> = {
@@ -70,17 +82,23 @@ type CounterFields<Table> = {
     : number;
 };
 
-/** The values of a table's counters at one moment. */
+/** A snapshot of the values of all counters that `Table` declares. */
 export type CopyOf<Table> = {
   readonly [Name in keyof Table]: Table[Name] extends { readonly label: string }
     ? ReadonlyMap<LabelOf<Table[Name]>, number>
     : number;
 };
 
-/** A copy of the counters of any table, for code that reads them row by row. */
+/**
+ * A snapshot of counter values by counter name. A labelled counter has one number for each label
+ * value.
+ */
 export type CounterValues = Readonly<Record<string, number | ReadonlyMap<LabelValue, number>>>;
 
-/** Returns a base class that has one field for each row of `table`, and a method to copy them. */
+/**
+ * Returns a base class that has one field for each counter declared in `table`, and a `copy` method
+ * that takes a snapshot of the values.
+ */
 export function countersOf<Table extends CounterTable>(table: Table) {
   class TableCounters {
     constructor() {
@@ -109,7 +127,7 @@ export function totalOf(value: CounterValues[string]): number {
   return typeof value === "number" ? value : value.values().reduce((sum, each) => sum + each, 0);
 }
 
-/** Returns the sum of the counters of `table` that belong to `plot`. */
+/** Returns the sum of the counters in `table` that the dashboard shows in `plot`. */
 export function plotTotal(plot: Plot, table: CounterTable, values: CounterValues): number {
   return Object.entries(table)
     .reduce((sum, [name, row]) => row.plot === plot ? sum + totalOf(values[name]) : sum, 0);

@@ -7,7 +7,10 @@ import { type ReasonCode, refusalName } from "./refusals/reason.ts";
 /** The event that caused a Will to be published. */
 export type WillCause = "immediate" | "delayed" | "session_ended" | "start";
 
-/** The counters of MQTT and of the broker's core, in the order of a scrape. A new one is one more row. */
+/**
+ * Declares the counters of MQTT and of the broker core, in the order in which `/metrics` lists
+ * them. To add a counter, add one entry.
+ */
 export const BROKER_COUNTERS = {
   connections: counter({
     metric: "saguin_connections_total",
@@ -154,7 +157,10 @@ export type SessionDropCause = LabelOf<typeof BROKER_COUNTERS.sessionsDropped>;
 /** The values of the broker's counters at one moment. */
 export type CountersCopy = CopyOf<typeof BROKER_COUNTERS>;
 
-/** Holds one field for each row of `BROKER_COUNTERS`, and the lists of recent refusals and losses. */
+/**
+ * The broker's live statistics: one field for each declared counter, and lists of recent refusals
+ * and of readers that lost records to retention.
+ */
 export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly refusedClients = new RefusedClients();
   readonly refusedPublishers = new RefusedClients();
@@ -162,8 +168,9 @@ export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly positionLosses = new PositionLosses();
 
   /**
-   * Counts a message that is dropped at once when it returns to a group's backlog, or when the backlog has
-   * no space for it. It also counts as held, so that held - drained - dropped stays the size of the backlogs.
+   * Counts a message that is dropped instead of being added to the backlog of a shared
+   * subscription. The message is also counted as added, so that added minus sent minus dropped
+   * still equals the size of the backlogs.
    */
   shareDropped(cause: ShareDropCause): void {
     this.sharesHeld++;

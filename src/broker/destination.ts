@@ -18,11 +18,14 @@ interface AnyDestination {
 interface AppendDestination extends AnyDestination {
   readonly kind: "append";
   readonly store: AppendStore;
-  /** Sends a QoS 0 publish that a full disk refused to the connected subscribers, without an offset. */
+  /**
+   * Sends a QoS 0 message to the connected subscribers although it could not be stored because the
+   * disk is full. The message has no offset.
+   */
   passOn(message: Message): void;
   /**
-   * Returns the fan-out cost of delivering a record on `topic` after it is acknowledged, in the
-   * unit of `PublishEntry.reach`.
+   * Estimates how many subscribers a record on `topic` will be delivered to after its publisher is
+   * acknowledged.
    */
   reach(topic: string): number;
 }
@@ -30,10 +33,16 @@ interface AppendDestination extends AnyDestination {
 export interface LatestDestination extends AnyDestination {
   readonly kind: "latest";
   readonly store: LatestStore;
-  /** Sends a QoS 0 publish that a full disk refused to the connected subscribers, without an offset. */
+  /**
+   * Sends a QoS 0 message to the connected subscribers although it could not be stored because the
+   * disk is full. The message has no offset.
+   */
   passOn(message: Message): void;
   reach(topic: string): number;
-  /** Called when a publish deleted a topic that had no value. Such a deletion uses no offset. */
+  /**
+   * Called when a publish asked to delete the stored value of a topic, but the topic had no value.
+   * No offset is assigned to such a publish.
+   */
   deletedNothing(message: Message): void;
 }
 

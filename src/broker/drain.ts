@@ -3,8 +3,8 @@ import type { Timers } from "../platform/timers.ts";
 import { type Priority, StorageFailure } from "../storage/contract.ts";
 
 /**
- * State that acknowledgements change and that is written to storage after a delay, such as a read
- * position, an in-flight window or a list of deletions.
+ * State that changes when a client acknowledges messages, and that is written to storage after a
+ * delay. Examples are a read position and the list of in-flight messages.
  */
 export interface Flushable {
   /** Names the client and the channel or store, for log lines. */
@@ -19,9 +19,9 @@ export interface Flushable {
 }
 
 /**
- * Batches the storage writes for acknowledgements. It flushes them
- * `broker.session.ack_commit_interval` after the first one arrived, outside the code that reads
- * packets. The timer runs only while there are changes, so an idle broker writes nothing.
+ * Batches the storage writes that clients' acknowledgements cause. A batch is written
+ * `broker.session.ack_commit_interval` after its first change, outside the code that reads packets.
+ * The timer runs only while there are changes, so an idle broker writes nothing.
  */
 export class AckDrain {
   #dirty = new Set<Flushable>();

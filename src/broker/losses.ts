@@ -3,7 +3,8 @@ import type { Offset } from "../storage/record.ts";
 import { cutToBytes } from "./refusals/refused_clients.ts";
 
 /**
- * The maximum number of readers whose losses are kept in memory. The log has the complete history.
+ * The maximum number of entries in the in-memory table of readers that lost unread records to
+ * retention. The broker's log output reports every loss.
  */
 export const MOST_LOSSES = 1_000;
 
@@ -28,7 +29,7 @@ export interface Passing {
 export interface PositionLoss {
   readonly reader: string;
   readonly channel: string;
-  /** This field and the next three describe the last time that retention overtook the reader. */
+  /** The type of the reader at its most recent loss of records. */
   kind: Passing["kind"];
   lastPosition: Offset;
   lastFloor: Offset;
@@ -41,13 +42,13 @@ export interface PositionLoss {
 
 /**
  * A table of the readers that lost unread records to retention. When the table is full, a new
- * reader replaces the one that lost the fewest records, but only if it has lost more.
+ * reader replaces the reader with the fewest lost records, if the new reader has lost more.
  */
 export class PositionLosses {
   readonly #losses = new Map<string, PositionLoss>();
   /**
-   * The number of losses that were not added to the full table or that evicted another reader from
-   * it.
+   * How many times a new reader found the table full, so that either this reader or an older entry
+   * is missing from the table.
    */
   untracked = 0;
 
@@ -61,7 +62,10 @@ export class PositionLosses {
     return this.#losses.values();
   }
 
-  /** Records a loss. The reader's name is truncated to `longest` bytes. */
+  /**
+   * Notes that retention deleted records that a reader had not read. The reader's name is truncated
+   * to `longest` bytes.
+   */
   add(passing: Passing, longest: number): void {
     const { channel, kind, reported, position, floor, at } = passing;
     const reader = cutToBytes(passing.reader, longest);

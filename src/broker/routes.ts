@@ -12,7 +12,7 @@ import type { Destination } from "./destination.ts";
 export type Route =
   | { readonly kind: "channel"; readonly channel: Destination }
   | { readonly kind: "broadcast" }
-  /** One of the five request topics under `$saguin/`. */
+  /** A request to the broker itself, published to a topic under `$saguin/`. */
   | { readonly kind: "control"; readonly request: ControlTopic }
   | { readonly kind: "refused"; readonly refusal: Refusal };
 
@@ -38,15 +38,18 @@ const RESERVED = "$saguin/";
 const NOT_DEFINED = "this is not a topic saguin defines";
 
 /**
- * The refusal for a publish under `$SYS`. Bridges publish their state there by default and no
- * client can read it, so this refusal does not close the connection and is not counted as an error.
+ * The result of a publish to a `$SYS` topic: the message is dropped. Bridges of other brokers
+ * publish their state there by default, so the connection stays open and no error is counted.
  */
 export const DROPPED: Refusal = {
   code: Reason.NotAuthorized,
   reason: "what is published under $SYS is dropped",
 };
 
-/** Resolves a topic to its route: a channel, a plain broadcast, a control request or a refusal. */
+/**
+ * Decides from the topic where a publish goes: into a channel, to ordinary MQTT subscribers, or to
+ * the broker's `$saguin/` request handler. A publish to an invalid topic is refused.
+ */
 export class Routes<Channel extends Destination = Destination> {
   readonly #holders: TopicHolders<Placement<Channel>>;
   readonly #byName = new Map<string, Placement<Channel>>();
@@ -78,14 +81,14 @@ export class Routes<Channel extends Destination = Destination> {
     return this.#holders.holder(topic)?.channel;
   }
 
-  /** Returns the channels that hold any topic that `filter` can match. */
+  /** Returns the channels that store at least one topic that `filter` can match. */
   touched(filter: string): Channel[] {
     return this.#holders.touched(filter).map((placement) => placement.channel);
   }
 
   /**
-   * Returns the queue that contains every topic that `filter` matches. Returns undefined if there
-   * is none, or if a more specific channel contains them.
+   * Returns the queue channel that stores every topic that `filter` matches, or undefined if no
+   * single queue does.
    */
   insideQueue(filter: string): Channel | undefined {
     const channel = this.#holders.inside(filter)?.value.channel;

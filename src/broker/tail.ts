@@ -9,7 +9,7 @@ import { Fifo } from "../platform/fifo.ts";
 
 /**
  * The maximum number of recent records that a channel caches for consumers that are nearly caught
- * up. `TAIL_BYTES` limits their total size.
+ * up.
  */
 export const TAIL_RECORDS = 256;
 const TAIL_BYTES = 1024 * 1024;
@@ -24,9 +24,9 @@ export class Tail {
   #bytes = 0;
 
   /**
-   * Appends a record that was just committed, and returns it with its own copy of the payload. If
-   * its offset does not follow the previous one, because the channel had no consumers meanwhile,
-   * the cache is cleared first.
+   * Adds a newly committed record to the cache, and returns the record with its own copy of the
+   * payload. The cache must have no gaps, so it is cleared first if `offset` does not follow the
+   * last cached offset.
    */
   push(offset: Offset, message: Message): StoredRecord {
     const record = { offset, message: ownedMessage(message) };

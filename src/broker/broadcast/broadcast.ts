@@ -19,31 +19,35 @@ const NOBODY: readonly Session[] = [];
 const NO_DEBTS: readonly Debt[] = [];
 
 /**
- * The recipients of a broadcast message, split by how they get it. They are determined at publish
- * time. All messages on a topic share one object until a subscription changes, because it may list
- * thousands of sessions.
+ * The subscribers that receive a published message, split into those for which it is stored first
+ * and those that get it from memory. There may be thousands, so all messages on a topic share one
+ * object until a subscription changes.
  */
 export interface Audience {
   /**
-   * The recipients that get the message through the broadcast log: durable sessions that subscribed
-   * at QoS 1 or 2.
+   * The recipients for which the message is stored before delivery: persistent sessions that
+   * subscribed at QoS 1 or 2.
    */
   readonly debts: readonly Debt[];
-  /** All other recipients. They get the message directly from memory. */
+  /**
+   * The recipients that get the message directly from memory, without storage: non-persistent
+   * sessions, and all deliveries at QoS 0.
+   */
   readonly live: readonly Session[];
 }
 
 interface RememberedAudience extends Audience {
   /**
-   * The client ids of subscribers with No Local. The recipients of their own messages are computed
-   * separately.
+   * The client ids of the subscribers that use No Local. When one of them publishes on the topic,
+   * the cached recipients do not apply and are computed again.
    */
   apart?: ReadonlySet<string>;
 }
 
 /**
- * Splits `subscribers` into those served through the broadcast log and those served from memory.
- * `granted` returns a session's subscription options for the message.
+ * Splits `subscribers` into those for which a message must be stored (persistent sessions at QoS 1
+ * or 2) and those that get it from memory. `granted` returns a session's subscription options for
+ * the message.
  */
 function divide(
   subscribers: readonly Session[],
@@ -63,17 +67,20 @@ function divide(
 }
 
 /**
- * Fans out messages whose topic belongs to no channel to the sessions that are subscribed at
- * publish time. Durable sessions get them through the broadcast log, and all other sessions from
- * memory.
+ * Delivers ordinary MQTT messages, whose topic belongs to no channel, to the sessions that are
+ * subscribed at publish time. Such a message is called a broadcast. At QoS 1 and 2, it is stored
+ * first for persistent sessions. All other deliveries come from memory.
  */
 export class Broadcast {
   readonly order: PublishOrder;
   readonly #tree = new SubscriptionTree<Session, Session>();
   readonly #subscribers = new Map<string, readonly Session[]>();
-  /** Caches the recipients of QoS 1 and 2 messages, for the topics in `#subscribers`. */
+  /** Caches, by topic, the recipients of QoS 1 and 2 messages. */
   readonly #audiences = new Map<string, RememberedAudience>();
-  /** The total number of session entries in the two caches. */
+  /**
+   * The total length of all cached lists of subscribers and recipients. It is used to limit the
+   * memory of the caches.
+   */
   #remembered = 0;
 
   constructor(providers: readonly Provider[] = []) {
@@ -115,8 +122,8 @@ export class Broadcast {
   }
 
   /**
-   * Splits the `subscribers` of the message's topic into those that get `message` through the
-   * broadcast log and those that get it from memory.
+   * Splits `subscribers` into those for which `message` must be stored (persistent sessions at QoS
+   * 1 or 2) and those that get it from memory.
    */
   audience(message: Message, subscribers: readonly Session[]): Audience {
     if (message.qos === 0) return { debts: NO_DEBTS, live: subscribers };
@@ -146,8 +153,8 @@ export class Broadcast {
   }
 
   /**
-   * Delivers `message` from memory to the sessions in `live`, which do not get it through the
-   * broadcast log.
+   * Delivers `message` from memory to the sessions in `live`, which do not need the message to be
+   * stored.
    */
   deliver(message: Message, live: readonly Session[]): void {
     if (live.length === 0) return;

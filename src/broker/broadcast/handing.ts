@@ -4,26 +4,29 @@ import type { Session } from "../session/session.ts";
 import type { LogWindow } from "./log_window.ts";
 
 /**
- * The interface through which a session's `LogWindow` reports to a shared group on the deliveries
- * that the group assigned to that session.
+ * A shared subscription (a group), as one member's session sees it. The session reports through
+ * this interface what happens to the messages that the group assigned to it.
  */
 export interface HandingGroup {
   readonly name: string;
-  /** True if the group's cursor is persisted in the session store. */
+  /** True if the shared subscription's read position is kept in storage. */
   readonly kept: boolean;
-  /** The number of members in the group. */
+  /** The number of members of the shared subscription. */
   readonly size: number;
   /**
-   * Returns the highest cursor that can safely be stored for the group in the same write as the
-   * deliveries assigned to `window`.
+   * Returns the highest read position of the shared subscription that is safe to store together
+   * with one member's in-flight messages (`window`).
    */
   cursorWith(window: LogWindow): Offset;
   /**
-   * Called when the assignment of the message at `offset` has been stored with the member's
-   * in-flight window.
+   * Called when the message at `offset` has been stored as in flight to the member that it was
+   * assigned to.
    */
   handOverStored(offset: Offset): void;
-  /** Called when the group's cursor has been stored together with a member's in-flight window. */
+  /**
+   * Called when the shared subscription's read position has been stored, together with a member's
+   * in-flight messages.
+   */
   cursorStored(cursor: Offset): void;
   /**
    * Called when the member has acknowledged the message, or the message was dropped because the
@@ -31,13 +34,13 @@ export interface HandingGroup {
    */
   finished(offset: Offset): void;
   /**
-   * Requeues a message that a member did not acknowledge. The store already has a row that records
-   * the requeue.
+   * Requeues, in memory, a message that a member of the shared subscription did not acknowledge.
+   * Storage must already mark the message as requeued.
    */
   giveBack(offset: Offset, bytes: number): void;
   /**
-   * Called when the store has a requeue row for `offset` that no longer applies, so that the row
-   * gets deleted.
+   * Called when storage marks the message at `offset` as requeued although it no longer is. The
+   * shared subscription then deletes the mark.
    */
   rowStale(offset: Offset): void;
   /**
@@ -48,21 +51,21 @@ export interface HandingGroup {
   ): { readonly retainAsPublished: boolean; readonly identifiers: readonly number[] };
 }
 
-/** A broadcast log message that is about to be sent to a session. */
+/** A stored message that is about to be sent to a session at QoS 1 or 2. */
 export interface Handing {
   readonly offset: Offset;
-  /** The size of the message in bytes, as `recordSize` computes it. */
+  /** The size of the stored message in bytes. */
   readonly bytes: number;
   readonly delivery: Delivery;
   readonly dup: boolean;
   /**
-   * The shared group that assigned the message, or undefined if it is for one of the session's own
-   * subscriptions.
+   * The shared subscription that assigned the message to the session, or undefined if the message
+   * matched an ordinary subscription.
    */
   readonly group: HandingGroup | undefined;
   /**
-   * True if the message had been requeued in the group. Its requeue row is deleted in the write
-   * that stores this assignment.
+   * True if the message was requeued because another member of the shared subscription did not
+   * acknowledge it. Its stored "requeued" mark is deleted when the new delivery is stored.
    */
   readonly returned: boolean;
 }

@@ -3,14 +3,14 @@ import { type Offset, recordSize, type StoredRecord } from "../../storage/record
 import { SubscriptionTree } from "../../topics/tree.ts";
 
 /**
- * The maximum number of values in one page of a scan. `PAGE_BYTES` is the target size of a page. A
- * scan holds only one page in memory.
+ * The maximum number of stored values that a scan reads at once, as one page. A scan holds only one
+ * page in memory.
  */
 const PAGE_VALUES = 64;
 const PAGE_BYTES = 256 * 1024;
 /**
- * The number of values in the first page, which is read before the average size of a value is
- * known.
+ * The number of stored values in a scan's first read. Later reads are sized from the average size
+ * of the values.
  */
 const FIRST_PAGE_VALUES = 8;
 
@@ -21,13 +21,14 @@ export interface ScanFilter {
   readonly filter: string;
   /** The lowest offset to deliver. Values with lower offsets are skipped. */
   readonly from: Offset;
-  /** True if stored deletions are delivered too. */
+  /** True if the scan also returns tombstones, which mark that a topic's value was deleted. */
   readonly deletions: boolean;
 }
 
 /**
- * The offset range of the deletions that a session must receive as changes, even if its
- * subscription did not ask for deletions in the initial state.
+ * The offset range of the tombstones (marks of deleted values) that a session must receive. They
+ * count as changes, so they are sent even if the subscription did not ask for tombstones in the
+ * initial state.
  */
 export interface OwedDeletions {
   readonly from: Offset;
@@ -37,18 +38,20 @@ export interface OwedDeletions {
 
 /** The reason why a scan reads values from the store. */
 export type ScanKind =
-  /** A SUBSCRIBE asked for the current state. */
+  /** A SUBSCRIBE asked for the current value of each matching topic. */
   | "state"
-  /** The session has reconnected. */
+  /** The client has reconnected and needs the values that it has not received yet. */
   | "resume"
   /**
-   * More changes were pending than a view keeps in memory, so they are read back from the store.
+   * More values changed than the subscriber's queue in memory can hold, so they are read back from
+   * storage.
    */
   | "changes";
 
 /**
- * Iterates over the stored values that match a session's filters, one filter after another and one
- * page at a time. A topic that matches several filters is returned only once.
+ * Iterates over the stored last values (of retained messages or a latest channel) that match a
+ * session's topic filters. It reads one filter after another, one page at a time. A topic that
+ * matches several filters is returned only once.
  */
 export class LatestScan {
   /** The filters that have not been scanned completely, including the current one. */
@@ -67,7 +70,10 @@ export class LatestScan {
   /** True while a page is being read from the store. */
   reading = false;
 
-  /** If `owedDeletions` is given, stored deletions outside that offset range are skipped. */
+  /**
+   * Creates a scan of the values in `store` that match `filters`. If the offset range
+   * `owedDeletions` is given, tombstones (marks of deleted values) outside that range are skipped.
+   */
   constructor(
     readonly kind: ScanKind,
     private readonly store: LatestStore,
@@ -91,8 +97,8 @@ export class LatestScan {
   }
 
   /**
-   * Returns the lowest offset that the scan may still return. Only the remaining filters for which
-   * `counts` returns true are considered.
+   * Returns the lowest offset that the scan may still return. Considers only the unfinished topic
+   * filters that the predicate `counts` accepts.
    */
   lowest(counts: (filter: string) => boolean): Offset {
     let lowest = NOTHING;
@@ -102,7 +108,10 @@ export class LatestScan {
     return lowest;
   }
 
-  /** Adds a filter to the scan. If the scan already has that filter, it restarts it. */
+  /**
+   * Adds a topic filter to the scan. If the scan already has that filter, the filter is scanned
+   * again from the beginning.
+   */
   add(added: ScanFilter): void {
     this.drop(added.filter);
     this.#left.set(added.filter, added);
@@ -133,7 +142,7 @@ export class LatestScan {
     return undefined;
   }
 
-  /** Advances past the current `value`. */
+  /** Advances the scan to the next value. */
   step(): void {
     this.#pageAt++;
   }
@@ -153,9 +162,9 @@ export class LatestScan {
   }
 
   /**
-   * Reads the next page for the current filter, or finds that the filter is finished. Call it when
-   * `filter` is defined and `value` is undefined. Rejects if the store cannot be read, and the next
-   * call then tries again.
+   * Reads the next page of values for the current topic filter, or moves on if that filter has no
+   * more values. Call it only when the previous page is used up and a filter remains. If the read
+   * fails, the promise rejects and the next call tries again.
    */
   async read(): Promise<void> {
     const current = this.#current!;

@@ -15,19 +15,22 @@ interface QueuedDelivery {
   readonly message: Message;
   readonly grant: SubscriptionGrant;
   readonly qos: 0 | 1 | 2;
-  /** The session's `filterVersion` at the time when `grant` was computed. */
+  /**
+   * The version number of the session's subscriptions and permissions when the message was queued.
+   * If the number has changed, the message is matched again before it is sent.
+   */
   readonly filterVersion: number;
   readonly bytes: number;
   /**
-   * The end of the session's pending broadcast log messages when this one was queued. Log messages
-   * below this offset were published earlier.
+   * The end offset of the session's queue of stored messages when this in-memory message was
+   * queued. Stored messages with lower offsets were published before this message.
    */
   readonly logEnd: Offset;
 }
 
 /**
- * A position in the sequence of one session's broadcasts. It has two parts, because messages arrive
- * both from memory and through the broadcast log.
+ * A position in the sequence of messages for one session. It has two parts, because the session has
+ * two queues: one in memory, and one of stored messages.
  */
 export interface Mark {
   /**
@@ -38,25 +41,25 @@ export interface Mark {
   readonly logEnd: Offset;
 }
 
-/** Holds each session's `LiveQueue`. Every session in the registry has one. */
+/** Gives each session its `LiveQueue`, the queue of messages that are kept only in memory. */
 export const liveQueues = new SessionSlot<LiveQueue>();
 
 /**
- * A session's queue of broadcast deliveries that are kept only in memory: all QoS 0 messages, and
- * all messages for a non-durable session. It is limited by `limits.session_queue_bytes`, and may
- * borrow from `Bursts` while the client reads.
+ * A session's queue of messages that are kept only in memory: all QoS 0 messages, and all messages
+ * for a non-persistent session. Its limit is `limits.session_queue_bytes`, plus borrowed shared
+ * memory while the client keeps reading.
  *
- * Messages from the broadcast log never overtake these deliveries, and a retained publish never
- * overtakes messages from the log. The last value of a topic therefore arrives last, whatever its
- * QoS.
+ * The session's stored messages never overtake these messages, and a retained publish never
+ * overtakes stored messages. The last value of a topic therefore arrives last, whatever its QoS.
  */
 export class LiveQueue implements DeliverySource, Borrower {
   readonly #waiting = new Fifo<QueuedDelivery>();
-  /** The number of deliveries that have been removed from `#waiting` so far. */
+  /** The total number of deliveries that have left the queue so far. */
   #taken = 0;
   #bytes = 0;
   /**
-   * The position at which retained messages are being sent. Deliveries after this position wait.
+   * The queue position at which the retained messages for a SUBSCRIBE are being sent. Deliveries
+   * after this position wait until the retained messages are sent.
    */
   #held: Mark | undefined;
   #loan: Loan | undefined;
@@ -74,7 +77,10 @@ export class LiveQueue implements DeliverySource, Borrower {
     return this.session.outbox.excess;
   }
 
-  /** The position after every broadcast that has arrived for the session so far. */
+  /**
+   * The position after the last message that has been queued for the session, in memory or in
+   * storage.
+   */
   get mark(): Mark {
     return { queued: this.#taken + this.length, logEnd: this.#logEnd };
   }
@@ -83,7 +89,10 @@ export class LiveQueue implements DeliverySource, Borrower {
     return logReaders.of(this.session)?.end ?? 0;
   }
 
-  /** Returns true if every broadcast before the given position has been sent. */
+  /**
+   * Returns true if every message that was queued for the session before the given position has
+   * been sent.
+   */
   hasSent({ queued, logEnd }: Mark): boolean {
     return this.#taken >= queued && this.#logHasSent(logEnd);
   }
@@ -93,8 +102,8 @@ export class LiveQueue implements DeliverySource, Borrower {
   }
 
   /**
-   * Pauses all deliveries after `mark`, both from memory and from the broadcast log. Pass undefined
-   * to resume them.
+   * Pauses the session's messages after the position `mark`, whether they are queued in memory or
+   * in storage. Pass undefined to resume them.
    */
   holdAt(mark: Mark | undefined): void {
     if (mark === this.#held) return;
@@ -103,8 +112,9 @@ export class LiveQueue implements DeliverySource, Borrower {
   }
 
   /**
-   * Called when the head of the queue or the pause position has changed. Wakes the log reader and
-   * the retained messages, which may have been waiting for that.
+   * Called when the first message in the queue, or the position at which sending is paused, has
+   * changed. Lets the stored and retained messages continue that were waiting for earlier messages
+   * in this queue.
    */
   #moved(): void {
     const end = Math.min(this.#held?.logEnd ?? Infinity, this.#waiting.peek()?.logEnd ?? Infinity);
@@ -211,8 +221,8 @@ export class LiveQueue implements DeliverySource, Borrower {
   }
 
   /**
-   * Drops all queued deliveries. It is called when the connection closes, because they are not kept
-   * for offline clients.
+   * Drops all queued deliveries when the connection closes, because messages that are only in
+   * memory are not kept for offline clients.
    */
   clear(): void {
     while (this.length > 0) this.#take();

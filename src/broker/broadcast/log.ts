@@ -7,7 +7,10 @@ import type { Owed } from "./owed.ts";
 import { Watermark } from "./watermark.ts";
 import type { Flushable } from "../drain.ts";
 
-/** The minimum time in ms between two warnings that the broadcast log is full. */
+/**
+ * The minimum time in ms between two warnings that storage has no space for the messages of
+ * persistent sessions.
+ */
 const FULL_WARNING_MS = 10_000;
 
 /**
@@ -16,23 +19,24 @@ const FULL_WARNING_MS = 10_000;
  */
 const RELEASE_BATCH = 500;
 
-/** A recipient of broadcast log messages: a durable session or a shared group. */
+/**
+ * A recipient for which messages are stored until it has received them: a persistent session or a
+ * shared subscription.
+ */
 export interface Debt {
   /**
-   * Adds a pending message to the recipient. All recipients share the same `owed` object, because
-   * there may be very many of them.
+   * Adds a stored message to the recipient's queue. All recipients get the same `owed` object, to
+   * save memory when there are very many of them.
    */
   owe(owed: Owed): void;
-  /**
-   * Called when a message for the recipient could not be stored because the broadcast log is full.
-   */
+  /** Called when a message for the recipient is lost because storage is full. */
   lost(): void;
 }
 
 /**
- * The broadcast log stores each message for durable sessions and shared groups once, however many
- * recipients it has. This class counts the remaining recipients of each message, and deletes the
- * message when none is left.
+ * The broadcast log stores the messages that wait for persistent sessions and shared subscriptions.
+ * Each message is stored once, however many recipients it has. This class counts the remaining
+ * recipients of each message, and deletes the message when none is left.
  */
 export class BroadcastLog implements Flushable {
   readonly label = "removals from the broadcast log";
@@ -52,21 +56,24 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * The lowest offset whose recipients are not known yet, because `recorded` has not been called
-   * for it. No reader's cursor may be higher than this.
+   * The lowest offset in the log whose message has not been queued for its recipients yet. No
+   * reader's position may be higher, or the reader could miss that message.
    */
   get end(): Offset {
     return this.#reported.next;
   }
 
-  /** The number of messages that still have a recipient. */
+  /**
+   * The number of stored messages that at least one session or shared subscription still has to
+   * receive.
+   */
   get owed(): number {
     return this.#owers.size;
   }
 
   /**
-   * Called when a message has been committed to the log. Caches it, and adds it to the pending
-   * messages of each recipient in `debts`.
+   * Called when a message has been committed to the log. Caches the message and queues it for each
+   * recipient in `debts`.
    */
   recorded(offset: Offset, message: Message, debts: readonly Debt[]): void {
     this.tail.push(offset, message);
@@ -87,9 +94,9 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * Counts the messages that a full provider has evicted. They are counted here because a session
-   * or group notices the loss only when it reaches the message, and never if the broker restarts
-   * first.
+   * Counts the undelivered messages that a full storage provider has deleted to free space. They
+   * are counted at once, because a recipient would notice the loss only when it reaches the
+   * message, and never after a restart.
    */
   #evicted(offsets: readonly Offset[]): void {
     const owed = offsets.flatMap((offset) => this.#owers.get(offset) ?? []);
@@ -117,8 +124,8 @@ export class BroadcastLog implements Flushable {
   }
 
   /**
-   * Records at startup that `owers` sessions and groups still have to receive the message at
-   * `offset`.
+   * Called at startup with the number of recipients (`owers`) that still have to receive the stored
+   * message at `offset`. A message without recipients is deleted.
    */
   restore(offset: Offset, owers: number): void {
     if (owers === 0) this.#release(offset);

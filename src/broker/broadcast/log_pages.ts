@@ -4,30 +4,33 @@ import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 import type { BroadcastLog } from "./log.ts";
 
 /**
- * The maximum number of records in one storage read for a reader that is behind. `READ_BYTES`
- * limits their total size.
+ * The maximum number of stored messages that are read at once for a session or shared subscription
+ * that is catching up.
  */
 const READ_RECORDS = 64;
 const READ_BYTES = 256 * 1024;
 
 /**
- * Fetches broadcast log messages for one reader, in ascending order. It looks first in the cache of
- * the newest messages and then in the page that it last read. Otherwise it reads a new page and
- * calls `ready` when that has arrived.
+ * Fetches stored messages for one session or shared subscription, in offset order. It looks first
+ * in the cache of the newest messages, and then in the page of messages that it last read. If
+ * neither has the message, it reads a new page and then calls the `ready` callback.
  */
 export class LogPages {
   #page: readonly StoredRecord[] = [];
   #at = 0;
   /**
-   * `#from` and `#to` (exclusive) give the offset range that the page covers. An offset in this
-   * range that has no record in the page was deleted.
+   * The first offset of the range that the cached page was read from. An offset in that range
+   * without a message in the page was deleted.
    */
   #from: Offset = 0;
   #to: Offset = 0;
   #reading = false;
   #closed = false;
 
-  /** `label` names the reader in log lines. */
+  /**
+   * `label` names the reader in log lines. `ready` is called when a page of messages has been read
+   * from storage.
+   */
   constructor(
     private readonly broadcastLog: BroadcastLog,
     private readonly label: string,
@@ -40,8 +43,9 @@ export class LogPages {
   }
 
   /**
-   * Returns the message at `offset`, or "gone" if it was evicted to free space. Returns undefined
-   * if it must be read first, and `ready` is called when the read has finished.
+   * Returns the stored message at `offset`, or "gone" if it was deleted to free space. If the
+   * message is not cached, starts a read and returns undefined. The caller tries again after the
+   * `ready` callback.
    */
   at(offset: Offset): Message | "gone" | undefined {
     const record = this.broadcastLog.tail.at(offset);

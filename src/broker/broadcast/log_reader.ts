@@ -16,35 +16,40 @@ import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { type Borrower, Loan } from "../bursts.ts";
 
 /**
- * Holds each session's `LogReader`. Only a durable session has one, and it is created before the
- * session's first subscription.
+ * Gives each persistent session its `LogReader`, which sends the stored messages that wait for the
+ * session. The reader is created before the session's first subscription.
  */
 export const logReaders = new SessionSlot<LogReader>();
 
 /**
- * The result of one attempt to send a log message: it was dealt with ("handed"), the in-flight
- * window is full ("blocked"), or it waits for a storage operation ("later").
+ * The result of one attempt to send a stored message to a session:
+ * - "handed": the message was sent or dropped.
+ * - "blocked": the in-flight window is full.
+ * - "later": a storage read or write must finish first.
  */
 type SendOutcome = "handed" | "blocked" | "later";
 
 /**
- * Queues the broadcast log messages that a durable session has not been sent yet, and sends them in
- * order. It exists as long as the session does, connected or offline. Messages that shared groups
- * assign to the session also go through its `window`.
+ * One persistent session's queue of unsent messages in the broadcast log (the stored messages of
+ * ordinary topics). It sends them in order, and exists as long as the session does. Its in-flight
+ * window also tracks the messages that shared subscriptions assign to the session.
  */
 export class LogReader implements DeliverySource, Debt, Borrower {
   readonly window: LogWindow;
   readonly #owed = new OwedList();
   /**
-   * The log copies of retained messages for this session, which are sent first. Undefined if there
-   * are none.
+   * The retained messages that were copied to storage for this session after a SUBSCRIBE. They are
+   * sent before all other queued messages. Undefined if there are none.
    */
   #copies: OwedList | undefined;
   #end: Offset = 0;
   #heldFrom: Offset = Infinity;
   #loan: Loan | undefined;
   readonly #pages: LogPages;
-  /** The other sources that send through `window` and must be woken when it has capacity. */
+  /**
+   * The other senders, such as shared subscriptions, that use this reader's in-flight window. They
+   * are woken when the window has space.
+   */
   readonly #others = new Set<DeliverySource>();
   #closed = false;
 
@@ -74,8 +79,8 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * The number of pending messages that are not yet in flight, without the copies of retained
-   * messages.
+   * The number of messages that are queued for the session and not yet in flight. Retained messages
+   * for a new subscription are not counted.
    */
   get length(): number {
     return this.#owed.length;
@@ -91,7 +96,7 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Returns true if every pending message below the offset `end` has been sent on the current
+   * Returns true if every queued message with an offset below `end` has been sent on the current
    * connection.
    */
   hasSent(end: Offset): boolean {
@@ -104,17 +109,17 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Pauses the messages from `offset` on, so that earlier messages from another source reach the
-   * session first.
+   * Pauses sending of the stored messages from `offset` on, so that earlier messages that are
+   * queued in memory reach the client first.
    */
   holdFrom(offset: Offset): void {
     this.#heldFrom = offset;
   }
 
   /**
-   * Queues a log message for the session. Above the session's limit the oldest messages are
-   * dropped, unless the client is reading and can borrow burst memory. Queues nothing if the
-   * session ended while the message was being stored.
+   * Queues a stored message for the session. If the queue exceeds its size limit, the oldest
+   * messages are dropped, unless the client is reading and shared spare memory is available. Queues
+   * nothing if the session has ended.
    */
   owe(owed: Owed): void {
     if (this.#closed) return this.broadcastLog.settle(owed.offset);
@@ -128,8 +133,8 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Queues the log copy of a retained message ahead of the other pending messages. The retained
-   * message is older than they are, although its copy was written later.
+   * Queues the stored copy of a retained message ahead of the session's other queued messages. The
+   * retained message was published before them, although its copy has a higher offset.
    */
   oweCopy(owed: Owed): void {
     if (this.#closed) return this.broadcastLog.settle(owed.offset);
@@ -147,7 +152,10 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     this.#context.counters.sessionDeliveriesDropped.add("storage_full");
   }
 
-  /** The list that holds the next message to send. */
+  /**
+   * The queue that holds the next message to send. Retained messages for a new subscription come
+   * before all other messages.
+   */
   get #due(): OwedList {
     return this.#copies ?? this.#owed;
   }
@@ -163,8 +171,8 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Releases a pending message as if it had been acknowledged. If `cause` is given, counts it as
-   * dropped.
+   * Gives up a message that was queued for the session, as if the client had acknowledged it. If
+   * `cause` is given, the message is counted as dropped.
    */
   #release(owed: Owed, cause: DropCause | undefined): void {
     if (cause !== undefined) this.#context.counters.sessionDeliveriesDropped.add(cause);
@@ -193,8 +201,8 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Tries to send one pending message. "later" means that a storage read or write will wake the
-   * reader when it finishes.
+   * Tries to send one queued message. The result "later" means that a storage read or write must
+   * finish first, and will then restart the sending.
    */
   #step(owed: Owed): SendOutcome {
     if (this.window.full) {
@@ -256,8 +264,8 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   }
 
   /**
-   * Registers another source that sends through `window`, so that it is woken together with this
-   * reader.
+   * Registers another sender, such as a shared subscription, that uses this reader's in-flight
+   * window. The sender is woken when the window has space.
    */
   addSource(source: DeliverySource): void {
     this.#others.add(source);
@@ -299,8 +307,8 @@ export class LogReader implements DeliverySource, Debt, Borrower {
   // --------------------------------------------------------------------------------- start and end
 
   /**
-   * Adds a pending message without checking the session's limit. Startup uses it to restore the
-   * queue, and the limit is enforced again when the next new message arrives.
+   * Adds a message to the session's queue without checking the size limit, as needed to restore the
+   * queue at startup. The limit is enforced again when the next new message arrives.
    */
   restore(owed: Owed): void {
     if (owed.offset >= this.#end) this.#end = owed.offset + 1;
@@ -308,7 +316,10 @@ export class LogReader implements DeliverySource, Debt, Borrower {
     this.session.outbox.charge(charged(owed));
   }
 
-  /** Releases all of the session's pending log messages. Call it when the session ends. */
+  /**
+   * Called when the session ends. Gives up all its queued messages, so that storage can delete
+   * those that no other recipient needs.
+   */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;

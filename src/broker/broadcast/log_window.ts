@@ -21,8 +21,8 @@ import { Changes, type Receipt } from "./window_changes.ts";
 import { retryDelay } from "../../platform/retry.ts";
 
 /**
- * The estimated memory overhead in bytes of an in-flight log message. It is counted in addition to
- * `ENTRY_BYTES` and the size of the message.
+ * The estimated extra memory, in bytes, for tracking an in-flight message of a persistent session.
+ * It is added to the message's size and to the overhead that every in-flight message has.
  */
 export const LOG_ENTRY_BYTES = OWED_BYTES + 192;
 
@@ -32,14 +32,14 @@ interface SentEntry {
 }
 
 /**
- * Tracks the broadcast log messages that are in flight to one durable session, and stores that
- * state in batches. It exists as long as the session does, connected or offline. It also writes the
- * rows of `channelRows`.
+ * Tracks the messages that are in flight to one persistent session from the broadcast log (the
+ * stored messages of ordinary topics). It stores that state in batches, together with the in-flight
+ * state of deliveries from channels.
  *
- * A QoS 1 message is sent at once, with a packet identifier derived from its offset. A broker that
- * was killed before it stored the identifier therefore uses the same one again. A QoS 2 message, or
- * a message whose derived identifier is in use, is stored before it is sent. Later messages then
- * wait too, which keeps the order.
+ * A QoS 1 message is sent before its state is stored. Its packet identifier is derived from its
+ * offset, so a resend after a crash has the same identifier. A QoS 2 message, or a message whose
+ * derived identifier is in use, is sent only after its state is stored. Later messages wait behind
+ * it to keep the order.
  */
 export class LogWindow implements WindowSource, Flushable, RowWriter {
   readonly #out = new TurnoverMap<number, SentEntry>();
@@ -48,14 +48,14 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
    * acknowledgement is not stored yet.
    */
   #unwritten = 0;
-  /** True if a source is waiting for the window to stop being full. */
+  /** True if a sender found the in-flight window full and must be woken when there is space. */
   #wanted = false;
   #flushScheduled = false;
   #changes = new Changes();
-  /** The packet identifiers for which the store has, or may have, an in-flight row. */
+  /** The packet identifiers of the deliveries that are, or may be, stored as in flight. */
   readonly #rows = new Set<number>();
   readonly #writes = new Serial();
-  /** The entries that will be sent, in this order, once their packet identifiers are stored. */
+  /** The deliveries that will be sent, in this order, once their packet identifiers are stored. */
   #storing: WindowEntry[] = [];
   #storingUnderWay = false;
   #channelRows: ChannelRows | undefined;
@@ -64,13 +64,19 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   constructor(
     readonly session: Session,
     private readonly broadcastLog: BroadcastLog,
-    /** The stored cursor: the lowest offset that the session has not acknowledged. */
+    /**
+     * The session's stored read position: the lowest offset that the session has not acknowledged.
+     */
     private cursor: Offset,
     /**
-     * Returns the lowest pending offset that is not yet in flight, or Infinity if there is none.
+     * Returns the lowest offset that is queued for the session and not yet in flight, or Infinity
+     * if there is none.
      */
     private readonly firstOwed: () => Offset,
-    /** Called when sources that waited for capacity or for earlier deliveries may continue. */
+    /**
+     * Called when sending may continue, because the in-flight window has space again or earlier
+     * deliveries have been stored.
+     */
     private readonly roomMade: () => void,
   ) {}
 
@@ -84,8 +90,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * The in-flight rows of deliveries from channels. The object is created on first use, because
-   * most sessions never need it.
+   * The stored state of the session's in-flight QoS 2 deliveries from channels. The object is
+   * created on first use, because most sessions never need it.
    */
   get channelRows(): ChannelRows {
     return this.#channelRows ??= new ChannelRows(this.session.outbox, this);
@@ -96,8 +102,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * True if nothing more may be sent until acknowledgements are stored. This limits the duplicates
-   * after a crash to one Receive Maximum.
+   * True if no more messages may be sent until the client's acknowledgements are stored. As a
+   * result, a crash causes at most Receive Maximum duplicates.
    */
   get full(): boolean {
     return this.#unwritten >= this.session.outbox.window.receiveMaximum;
@@ -112,8 +118,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Asks for acknowledgements to be stored as soon as there are any, so that a full window opens
-   * again. `roomMade` is called afterwards.
+   * Called when the in-flight window is full. Stores the client's acknowledgements as soon as there
+   * are any, without the usual delay, so that sending can continue.
    */
   makeRoom(): void {
     this.#wanted = true;
@@ -121,8 +127,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Schedules a flush in a microtask, so that it includes all changes that the currently running
-   * code makes.
+   * Schedules a write of the changed in-flight state in a microtask, so that the write includes all
+   * changes that the currently running code makes.
    */
   #flushSoon(): void {
     if (this.#flushScheduled) return;
@@ -136,8 +142,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   // ------------------------------------------------------------------------------------- sending
 
   /**
-   * Sends a log message, or stores its packet identifier first and sends it afterwards. Returns
-   * false and does nothing if the message exceeds the client's Maximum Packet Size.
+   * Sends a stored message to the session at QoS 1 or 2. If necessary, the packet identifier is
+   * stored first and the message is sent afterwards. Returns false and does nothing if the message
+   * exceeds the client's Maximum Packet Size.
    */
   hand(handing: Handing): boolean {
     const { session } = this;
@@ -266,8 +273,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Updates an entry with the current subscription options before it is resent. Withdraws it if the
-   * client may no longer read its topic.
+   * Prepares an unacknowledged delivery for resending, by applying the current subscription
+   * options. The message is not resent if the ACL no longer lets the client read its topic. Returns
+   * false if the delivery must leave the in-flight window.
    */
   resend(entry: WindowEntry): boolean {
     const { message } = entry.delivery;
@@ -286,9 +294,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Gives up an entry that the client may no longer read, and returns true if it stays in the
-   * window. A QoS 2 entry stays and is ended with PUBREL, because the client holds its packet
-   * identifier until PUBCOMP.
+   * Cancels an unacknowledged delivery that the ACL no longer lets the client read. A QoS 1
+   * delivery is dropped, and the result is false. A QoS 2 delivery stays in flight and is ended
+   * with PUBREL, because the client remembers its packet identifier until PUBCOMP.
    */
   #withdraw(entry: WindowEntry): boolean {
     if (entry.qos === 2) {
@@ -323,14 +331,14 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Schedules a write of the cursor after a pending message was released without an
-   * acknowledgement.
+   * Schedules a write of the session's read position, after a queued message was dropped or was
+   * sent without needing an acknowledgement.
    */
   moved(): void {
     this.#touch();
   }
 
-  /** True when changes of the window wait to be written. */
+  /** True if the session's in-flight state or read position has changes that are not stored yet. */
   get dirty(): boolean {
     return this.#changes.any && this.kept;
   }
@@ -341,8 +349,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns the range of sent offsets above `cursor`. A message in this range counts as
-   * acknowledged unless it has an in-flight row, so it is not resent after a restart.
+   * Returns the range of offsets that were already sent beyond the read position `cursor`. After a
+   * restart, a message in this range counts as acknowledged and is not resent, unless it is stored
+   * as in flight.
    */
   #acknowledgedRanges(cursor: Offset): AcknowledgedRanges | undefined {
     let end = this.#unsent;
@@ -361,7 +370,10 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
     return Math.max(cursor, this.cursor);
   }
 
-  /** Writes the pending changes in one transaction. Concurrent calls run one after another. */
+  /**
+   * Writes the changes to the session's in-flight state in one transaction. Concurrent calls run
+   * one after another.
+   */
   flush(priority: Priority = "connected"): Promise<void> {
     return this.#writes.run(() => this.#write(priority));
   }
@@ -409,8 +421,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Stores the positions of the channel readers in `origins`. Resolves to false if the session
-   * ended or began to be replaced meanwhile, because nothing may be written for it then.
+   * Stores the read positions of the channel readers in `origins`. Resolves to false if the session
+   * ended or began to be replaced meanwhile. Nothing more may be written for such a session.
    */
   async #storePositions(origins: ReadonlySet<RowOrigin>, priority: Priority): Promise<boolean> {
     const { lifetime } = this.session;
@@ -438,8 +450,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns the cursor to store for each shared group that assigned a message in the pending
-   * changes.
+   * Returns the read position to store for each shared subscription that has assigned a message to
+   * this session since the last write.
    */
   #groupCursors(): Map<HandingGroup, Offset> {
     const cursors = new Map<HandingGroup, Offset>();
@@ -464,8 +476,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns the current cursor and in-flight rows, so that they can be written back after a failed
-   * replacement of the session deleted them.
+   * Returns a snapshot of the session's read position and in-flight messages. It is written back to
+   * storage if an attempt to replace the session fails.
    */
   image(): { readonly cursor: Offset; readonly inFlight: readonly InFlight[] } {
     const inFlight = this.#channelRows?.image() ?? [];
@@ -479,16 +491,16 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   // --------------------------------------------------------------------------------- start and end
 
   /**
-   * The number of in-flight rows that the store may hold: messages in flight, plus those whose
-   * acknowledgement is not stored yet.
+   * The maximum number of the session's messages that storage may now list as in flight: those
+   * really in flight, plus those whose acknowledgement is not stored yet.
    */
   get size(): number {
     return Math.max(this.#unwritten, this.#out.size);
   }
 
   /**
-   * Registers an in-flight message that was restored at startup and is already back in the
-   * session's window.
+   * Starts tracking an unacknowledged delivery that was loaded from storage at startup. The
+   * delivery must already be in the session's in-flight window.
    */
   restore(entry: WindowEntry, group: HandingGroup | undefined): void {
     this.#out.set(entry.packetId, { entry, group });
@@ -497,8 +509,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Returns the unfinished deliveries that shared groups assigned to the session. It is used when
-   * the session ends.
+   * Returns the unacknowledged messages that shared subscriptions assigned to the session, so that
+   * they can be requeued when the session ends.
    */
   handed(): { readonly entry: WindowEntry; readonly group: HandingGroup }[] {
     const handed: { entry: WindowEntry; group: HandingGroup }[] = [];
@@ -509,9 +521,9 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Discards the group assignments that are not stored yet, after the session has ended. Storing
-   * them would have deleted the requeue rows of those messages, so the groups are told to delete
-   * these rows themselves.
+   * Called after the session has ended. Discards the assignments of shared-subscription messages to
+   * this session that are not stored yet. Storing the assignment of a requeued message would have
+   * deleted its "requeued" mark, so the shared subscription is told to delete that mark.
    */
   letGo(): void {
     for (const { group, offset, returned } of this.#changes.handOvers) {
@@ -521,8 +533,8 @@ export class LogWindow implements WindowSource, Flushable, RowWriter {
   }
 
   /**
-   * Releases the session's own in-flight log messages and stops writing. Call it when the session
-   * ends.
+   * Called when the session ends. Stops all writes, and gives up the session's in-flight messages
+   * so that storage can delete them. Messages from shared subscriptions are handled separately.
    */
   close(): void {
     if (this.#closed) return;

@@ -1,9 +1,12 @@
 import type { Offset } from "../../storage/record.ts";
 
-/** A broadcast log message that is pending for a recipient and not yet in flight. */
+/**
+ * A reference to a stored message that is queued for a session or shared subscription and not yet
+ * in flight.
+ */
 export interface Owed {
   readonly offset: Offset;
-  /** The size of the message in bytes, as `recordSize` computes it. */
+  /** The size of the stored message in bytes. */
   readonly bytes: number;
 }
 
@@ -13,23 +16,30 @@ export interface Owed {
  */
 export const OWED_BYTES = 80;
 
-/** The number of messages in one chunk of an `OwedList`. */
+/**
+ * A queue of pending messages is kept in chunks, so that growing never copies the whole queue. This
+ * is the number of messages in one chunk.
+ */
 const PIECE = 64;
 
 /**
- * A FIFO queue of pending broadcast log messages, ordered by offset.
+ * A FIFO queue of the stored messages that one recipient still has to be sent, ordered by offset.
  *
- * One message may be pending for thousands of sessions, so all of their lists grow at once. To keep
- * that cheap, a list holds only numbers (alternating offset and size), which the garbage collector
- * does not have to trace. They are kept in chunks, so that growing never copies the whole list.
+ * One message may be queued for thousands of sessions, so all their queues grow at once. To keep
+ * that cheap, a queue holds only numbers (alternating offset and size), which the garbage collector
+ * does not have to trace. The numbers are kept in chunks, so that growing never copies the whole
+ * queue.
  */
 export class OwedList {
   /**
-   * The chunks in order. Messages are appended to the last chunk and removed from the first, and
-   * `insert` may add to any chunk.
+   * The queue's contents, split into chunks. Each chunk holds an offset and a size for each of its
+   * messages.
    */
   #pieces: number[][] = [];
-  /** The index of the first message that has not been removed from the first chunk. */
+  /**
+   * The index in the first chunk at which the queue begins. Entries before that index have already
+   * been removed.
+   */
   #head = 0;
   #length = 0;
   #bytes = 0;

@@ -4,53 +4,62 @@ import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
 import type { Session } from "../session/session.ts";
 import type { Provider } from "../../storage/contract.ts";
 
-/** The ordering key that all retained publishes and all new subscriptions share, across clients. */
+/**
+ * Operations with the same key run in order. All retained publishes and all new subscriptions use
+ * this key, so they keep one order across all clients.
+ */
 const RETAINED = Symbol("retained");
 /**
- * The ordering key for the storage writes of retained messages that were delivered before being
- * written.
+ * Operations with the same key run in order. This key is for the storage writes of retained
+ * messages that were delivered before being stored.
  */
 const WRITES = Symbol("writes");
 
 /**
- * Returns true if a new subscription must get this stored value as a retained message, because it
- * does not get it as a live publish.
+ * Returns true if a stored retained message must be sent to a new subscription. Returns false if
+ * the subscriber gets that message as a normal publish instead, so that it never arrives twice.
  */
 export type WasRetained = (record: StoredRecord) => boolean;
 
-/** A session whose new subscriptions wait for retained publishes that were accepted earlier. */
+/**
+ * A session that has just subscribed, and waits until the retained messages published before its
+ * SUBSCRIBE are stored.
+ */
 interface Newcomer {
   waiting: number;
   /**
-   * The topics on which the session got a live retained publish meanwhile, through an older filter.
-   * Each maps to the value of `#sequence` at that moment.
+   * The topics on which the session received a retained publish through an older subscription,
+   * while its new subscription was waiting. The value is the sequence number of that publish.
    */
   readonly heard: Map<string, number>;
 }
 
 /**
- * Keeps broadcasts in order for subscribers, although each may have to wait for different storage
- * writes.
+ * Keeps ordinary (non-channel) messages in order for subscribers, although each message may wait
+ * for different storage writes.
  *
  * 1. The publishes of one client keep their order (MQTT-4.6.0-5).
  * 2. Retained publishes keep the order in which they were accepted, so the last value that each
  *   subscriber gets is the stored one.
  * 3. A new subscription takes a position in that order. It gets earlier publishes as retained
- *   messages and later ones live, and never gets one both ways.
- * 4. Only publishes that need an acknowledgement wait for `publish_commit_interval`. With that
- *   setting, a QoS 0 publish is delivered before it is written, and any write that it or a
- *   subscription must wait for is committed at once.
- * 5. Broadcasts are submitted to the stores in the same order. None overtakes a retained QoS 2
- *   publish that waits for one provider before it is written to the next.
+ *   messages and later ones as normal publishes, and never gets one both ways.
+ * 4. Only publishes that need an acknowledgement wait for the commit delay
+ *   `publish_commit_interval`. With that setting, a QoS 0 publish is delivered before it is stored.
+ *   A write that blocks a QoS 0 publish or a subscription is committed at once.
+ * 5. Messages are passed to storage in delivery order. No message overtakes a retained QoS 2
+ *   publish that is written to two storage providers, one after the other.
  */
 export class PublishOrder {
   readonly #order = new InOrder<string | symbol>();
   readonly #newcomers = new Map<Session, Newcomer>();
-  /** The sessions in `#newcomers` that have received a live retained publish while waiting. */
+  /**
+   * The sessions that received a retained publish while one of their new subscriptions was waiting
+   * for earlier retained messages to be stored.
+   */
   readonly #hearers = new Map<Session, Newcomer>();
   /**
-   * The number of retained publishes that have been delivered in order. `#end` is the offset after
-   * the highest one stored.
+   * The number of retained publishes that have been delivered so far. It gives each of them a
+   * sequence number.
    */
   #sequence = 0;
   #end: Offset = 0;
@@ -71,15 +80,18 @@ export class PublishOrder {
   }
 
   /**
-   * Calls `submit`, which passes a broadcast to its stores. While submissions are blocked by `bar`,
-   * the call is queued and runs in order after `liftBar`.
+   * Calls `submit`, which passes a published message to storage. While submissions are blocked to
+   * keep messages in order, the call is queued and runs later.
    */
   handOver(submit: () => void): void {
     if (this.#barred || this.#behindBar.length > 0) this.#behindBar.push(submit);
     else submit();
   }
 
-  /** Blocks the submission of broadcasts to the stores until `liftBar` is called. */
+  /**
+   * Stops passing published messages to storage until `liftBar` is called, so that they cannot
+   * overtake an earlier message.
+   */
   bar(): void {
     this.#barred = true;
     this.hurry();
@@ -92,8 +104,9 @@ export class PublishOrder {
   }
 
   /**
-   * Registers the write of a retained message that is delivered before it is stored. Returns a
-   * callback to call with its offset, or with 0 if the write failed.
+   * Registers the write of a retained message that is delivered before it is stored, so that new
+   * subscriptions wait for the write. Call the returned function with the message's offset, or with
+   * 0 if the write failed.
    */
   writing(): (offset: Offset) => void {
     const place = this.#order.enter(WRITES);
@@ -106,8 +119,9 @@ export class PublishOrder {
   }
 
   /**
-   * Reserves a position in the delivery order for `message`. Returns undefined if it may be
-   * delivered at once. `stores` is true if it must wait for a storage write.
+   * Reserves a position in the delivery order for a published message. Returns undefined if the
+   * message may be delivered at once. `stores` is true if the message must first be written to
+   * storage.
    */
   publish({ clientId, retain }: Message, stores: boolean): OrderSlot | undefined {
     if (retain) return this.#order.enter(clientId, RETAINED);
@@ -115,9 +129,9 @@ export class PublishOrder {
   }
 
   /**
-   * Records that a retained publish is now delivered to `subscribers`. Returns the other sessions
-   * that must also get it live: those that got an older value of the topic while waiting, and
-   * therefore take none from the store.
+   * Called when a retained publish is delivered to `subscribers`. Returns the additional sessions
+   * that must get it too. These sessions have just subscribed and already received an older value
+   * of the topic, so they will not read the topic from the retained store.
    */
   retained(topic: string, offset: Offset, subscribers: readonly Session[]): Session[] {
     const sequence = ++this.#sequence;
@@ -139,9 +153,8 @@ export class PublishOrder {
   }
 
   /**
-   * Registers a new subscription in the order. `next` is the retained store's next offset. Calls
-   * `stored`, possibly at once, when every retained publish that was accepted earlier has been
-   * stored.
+   * Makes a new subscription wait until every earlier retained publish has been stored, and then
+   * calls `stored`, possibly at once. `next` is the next offset of the retained message store.
    */
   subscribe(session: Session, next: Offset, stored: (wasRetained: WasRetained) => void): void {
     const newcomer = this.#newcomers.get(session) ?? { waiting: 0, heard: new Map() };

@@ -15,31 +15,37 @@ import { logReaders } from "./log_reader.ts";
 import type { PublishOrder, WasRetained } from "./publish_order.ts";
 
 /**
- * The fraction of `limits.session_queue_bytes` that one batch of retained messages may take when it
- * is copied to the broadcast log.
+ * Retained messages for a persistent session are copied to storage in batches before they are sent.
+ * One batch may take this fraction of `limits.session_queue_bytes`.
  */
 const COPIED_SHARE = 1 / 4;
 
 /**
- * The store of retained messages, and the broadcast log through which durable sessions receive
- * them.
+ * The components needed to send retained messages to a new subscription. The broadcast log is the
+ * store in which messages wait for persistent sessions.
  */
 export interface RetainedDependencies {
   readonly store: LatestStore;
   readonly order: PublishOrder;
   readonly broadcastLog: BroadcastLog;
-  /** The storage provider of the broadcast log. */
+  /**
+   * The storage provider that holds the broadcast log (the stored messages for persistent
+   * sessions).
+   */
   readonly logProvider: Provider;
 }
 
 /** One SUBSCRIBE's request for retained messages. */
 interface Request {
   readonly scan: LatestScan;
-  /** The position of the SUBSCRIBE among the session's broadcasts. */
+  /**
+   * The position of the SUBSCRIBE in the sequence of messages for the session. The retained
+   * messages are sent at that position.
+   */
   readonly mark: Mark;
   /**
-   * Selects the stored values to send. It is undefined until all earlier retained publishes are
-   * stored.
+   * Selects the stored retained messages to send. It is undefined until every retained publish that
+   * came before the SUBSCRIBE is stored.
    */
   wasRetained: WasRetained | undefined;
 }
@@ -61,28 +67,28 @@ export function serveRetained(
 }
 
 /**
- * Sends the retained messages of broadcast topics to one session, reading them page by page as its
- * window allows. They are sent after the broadcasts that preceded the SUBSCRIBE and before those
- * that followed it. For a durable session, QoS 1 and 2 messages are first copied to the broadcast
- * log for that session alone.
+ * Sends retained messages to one session after a SUBSCRIBE, reading them from storage as fast as
+ * the client takes them. They follow the messages published before the SUBSCRIBE, and precede those
+ * published after it. For a persistent session, QoS 1 and 2 messages are first copied to the
+ * session's stored queue.
  */
 class RetainedValues implements DeliverySource {
   readonly #requests = new Fifo<Request>();
   /**
-   * The messages to copy to the broadcast log. They are batched across pages and requests, because
-   * each write waits for a commit.
+   * The retained messages that wait to be copied to the broadcast log (the stored messages for
+   * persistent sessions). They are written in batches, because each write waits for a commit.
    */
   #copies: Message[] = [];
   #copiedBytes = 0;
   #writing = false;
   /**
-   * True after a write to the broadcast log has failed. The messages are then sent from memory, as
-   * for a non-durable session.
+   * True after copying retained messages to the session's stored queue has failed. From then on
+   * they are sent from memory, as for a non-persistent session.
    */
   #withoutLog = false;
   /**
-   * The copies that could not be written to the broadcast log. They are sent before any other
-   * retained message.
+   * The retained messages that could not be copied to the session's stored queue. They are sent
+   * from memory, before any other retained message.
    */
   readonly #unlogged = new Fifo<Message>();
 
@@ -158,8 +164,9 @@ class RetainedValues implements DeliverySource {
   }
 
   /**
-   * Sends a retained message, or adds it to the batch of log copies. Returns false if the in-flight
-   * window is full, and the message must be tried again.
+   * Sends a retained message. A QoS 1 or 2 message for a persistent session is instead added to a
+   * batch that is stored first. Returns false if the in-flight window is full, so that the caller
+   * must try again.
    */
   #hand(message: Message): boolean {
     const { session, context: { clock, counters } } = this;

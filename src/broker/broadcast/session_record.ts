@@ -4,8 +4,8 @@ import { LARGEST_PACKET_ID } from "../session/window.ts";
 import { logReaders } from "./log_reader.ts";
 
 /**
- * Builds the record that the session store keeps for a session. Its `window` must cover all
- * in-flight rows, or the store refuses the write.
+ * Builds the record that the session store keeps for a session. The record's `window` field must be
+ * at least the number of stored in-flight messages, or the store refuses the write.
  */
 export function sessionRecord(session: Session): SessionRecord {
   return {
@@ -21,9 +21,10 @@ export function sessionRecord(session: Session): SessionRecord {
 }
 
 /**
- * Returns how many in-flight rows the store must allow: the Receive Maximum, or the number left by
- * an earlier connection if that is larger. The rows of channel deliveries are added, because
- * withheld ones do not count towards the Receive Maximum.
+ * Returns how many in-flight messages the session store must accept for a session. The base is the
+ * Receive Maximum, or the number left in flight by an earlier connection if that is larger.
+ * Deliveries from channels are added, because those that the ACL holds back do not count towards
+ * the Receive Maximum.
  */
 export function storedWindow(session: Session, receiveMaximum: number): number {
   const window = logReaders.of(session)?.window;

@@ -8,8 +8,8 @@ import type { Broadcast } from "./broadcast.ts";
 import { liveQueues } from "./live_queue.ts";
 
 /**
- * The maximum age in ms of the cached values that a new subscriber gets. They are cached because
- * computing them visits every session.
+ * The maximum age in ms of the cached `$SYS` statistics that a new subscriber gets. They are cached
+ * because computing them visits every session.
  */
 const FRESH_MS = 1_000;
 
@@ -42,8 +42,8 @@ export class SystemTopics {
   }
 
   /**
-   * Starts publishing the changed values at every interval. It is called when a client subscribes
-   * to a filter under `$SYS`.
+   * Called when a client subscribes to a filter under `$SYS`. Starts the timer that periodically
+   * publishes the `$SYS` values that have changed.
    */
   watched(): void {
     this.#timer ??= this.context.timers.after(this.intervalMs, () => {

@@ -7,9 +7,9 @@ import type { Offset } from "../../storage/record.ts";
 export const EARLY_REPORTS = 4_096;
 
 /**
- * Tracks the offset up to which all offsets have been reported without a gap. Reports may arrive
- * out of order, because a publish that is written to several providers is reported only when the
- * last of them has committed.
+ * Tracks the offset below which every write has been reported as finished. Reports may arrive out
+ * of order, because a publish that goes to several storage providers finishes only when the last
+ * provider has committed.
  */
 export class Watermark {
   #next: Offset;
@@ -19,7 +19,7 @@ export class Watermark {
     this.#next = next;
   }
 
-  /** The lowest offset that has not been reported yet. */
+  /** The lowest offset whose write has not been reported as finished yet. */
   get next(): Offset {
     return this.#next;
   }

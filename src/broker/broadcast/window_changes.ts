@@ -21,7 +21,7 @@ interface HandOver {
  * write fails, the batch is merged with the next one.
  */
 export class Changes {
-  /** The in-flight rows to insert or update, by packet identifier. */
+  /** The in-flight deliveries to insert or update in storage, by packet identifier. */
   readonly put = new Map<number, InFlight>();
   readonly drop: { packetId: number; offset: Offset }[] = [];
   readonly handOvers: HandOver[] = [];
@@ -29,16 +29,21 @@ export class Changes {
    * The PUBRECs in order of arrival. Their PUBRELs must be sent in the same order (MQTT-4.6.0-4).
    */
   readonly receipts: Receipt[] = [];
-  /** The channel readers whose positions must be stored before their in-flight rows are deleted. */
+  /**
+   * The channel readers whose read positions must be stored before their finished deliveries are
+   * deleted from storage. In the other order, a crash could repeat a delivery.
+   */
   origins: Set<RowOrigin> | undefined;
   /** The number of deliveries that were acknowledged in this batch. */
   acknowledged = 0;
-  /** True if there is anything to write, even if only the cursor has moved. */
+  /**
+   * True if the batch has anything to write, even if only the session's read position has changed.
+   */
   any = false;
 
   /**
-   * Appends the batch `later` to this one, whose write has failed, and returns the result.
-   * `current` returns true if a packet identifier is still in flight.
+   * Merges the newer batch `later` into this batch, whose write has failed, and returns the merged
+   * batch. The callback `current` tells whether a packet identifier is still in flight.
    */
   followedBy(later: Changes, current: (packetId: number) => boolean): Changes {
     for (const packetId of this.put.keys()) if (!current(packetId)) this.put.delete(packetId);

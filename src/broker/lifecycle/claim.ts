@@ -42,7 +42,8 @@ export interface SessionClaim {
   /** Gives the session to the connection `link`. Call it after the CONNACK is written. */
   complete(link: ClientLink): void;
   /**
-   * Undoes the claim and restores the previous state. Call it if the CONNACK could not be written.
+   * Undoes the effects of the accepted CONNECT and restores the previous session state. Call it if
+   * the CONNACK could not be written.
    */
   abandon(): void;
 }

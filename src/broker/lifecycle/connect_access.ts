@@ -18,7 +18,7 @@ export const BAD_CREDENTIALS = {
 /**
  * Applies the ACL file to an authenticated CONNECT. Returns a refusal if the login is no longer
  * valid or the user may not use the client id. Otherwise returns the request with the client's
- * permissions, and with an expiry of 0 if persistent sessions are denied.
+ * permissions added. Its session expiry is set to 0 if the ACL denies persistent sessions.
  */
 export function permit(
   request: ConnectRequest,

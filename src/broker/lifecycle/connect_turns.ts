@@ -1,14 +1,17 @@
-/** A CONNECT that has been read, and has not yet been served or superseded by a newer one. */
+/**
+ * A CONNECT that waits to be processed, because the CONNECTs of one client id are processed one at
+ * a time.
+ */
 export interface WaitingConnect {
   readonly clientId: string;
   /**
-   * True if this CONNECT would resume a session, so that a newer CONNECT may supersede it. All
-   * other CONNECTs are always served in order.
+   * True if this CONNECT may be skipped when a newer CONNECT with the same client id is waiting.
+   * Only a CONNECT that would resume a persistent session may be skipped.
    */
   readonly passable: boolean;
 }
 
-/** The outcome of the CONNECT that obtained the client id: whether it found an existing session. */
+/** The result of a successful CONNECT: whether it resumed an existing session. */
 export interface Owned {
   readonly sessionPresent: boolean;
 }
@@ -16,20 +19,23 @@ export interface Owned {
 interface Queue {
   /** The CONNECTs that have not been served yet, in order of arrival. */
   waiting: WaitingConnect[];
-  /** The CONNECTs that stepped aside for a newer one and wait for its outcome. */
+  /**
+   * The CONNECTs that were skipped in favour of a newer CONNECT with the same client id. They wait
+   * to learn whether the newer CONNECT succeeds.
+   */
   passed: { readonly turn: WaitingConnect; readonly resolve: (outcome: Owned | "again") => void }[];
   /** The arrival sequence number of each CONNECT. */
   readonly order: Map<WaitingConnect, number>;
   /**
-   * The most recent CONNECT that obtained the client id while other CONNECTs were still pending.
+   * The result and the arrival number of the last successful CONNECT with this client id. An older
+   * CONNECT that is still waiting has lost the session to it.
    */
   owned: (Owned & { readonly order: number }) | undefined;
 }
 
 /**
- * Tracks the pending CONNECTs of each client id in order of arrival. A separate lock serves them
- * one at a time. This class decides which of them can be skipped because a newer one will take over
- * the session.
+ * Tracks the waiting CONNECTs of each client id in order of arrival. Decides which CONNECTs can be
+ * skipped because a newer one will take over the session anyway.
  */
 export class ConnectTurns {
   readonly #queues = new Map<string, Queue>();
@@ -46,9 +52,12 @@ export class ConnectTurns {
   }
 
   /**
-   * Decides what to do with a CONNECT that has acquired the client id's lock.
-   * @return "serve" to process it; "pass" if a newer CONNECT is waiting, and the caller must call
-   *   `pass` and release the lock; or the outcome of a newer CONNECT that already has the session
+   * Decides what to do with a CONNECT that has acquired the lock of its client id.
+   * @return one of:
+   * - "serve": process the CONNECT.
+   * - "pass": a newer CONNECT is waiting, so the caller must call the method `pass` and release the
+   *   lock.
+   * - the result of a newer CONNECT that already has the session.
    */
   begin(turn: WaitingConnect): "serve" | "pass" | Owned {
     const queue = this.#queues.get(turn.clientId)!;
@@ -63,8 +72,9 @@ export class ConnectTurns {
   }
 
   /**
-   * Waits for the outcome of a newer CONNECT. Resolves once that one has the client id, or to
-   * "again" if it failed and `turn` must be served after all.
+   * Makes the CONNECT `turn` wait for a newer CONNECT with the same client id. Resolves to the
+   * result of the newer CONNECT. If that CONNECT failed, resolves to "again", and `turn` must be
+   * processed after all.
    */
   pass(turn: WaitingConnect): Promise<Owned | "again"> {
     const queue = this.#queues.get(turn.clientId)!;
@@ -72,8 +82,8 @@ export class ConnectTurns {
   }
 
   /**
-   * Records that a CONNECT has been served, and wakes the older CONNECTs that stepped aside for it.
-   * `owned` is undefined if it did not obtain the client id.
+   * Called when a CONNECT has been processed. Wakes the older CONNECTs with the same client id that
+   * were skipped in its favour. `owned` is undefined if the CONNECT failed.
    */
   end(turn: WaitingConnect, owned: Owned | undefined): void {
     const queue = this.#queues.get(turn.clientId)!;

@@ -18,8 +18,9 @@ export type DisconnectCause =
   /** The connection was lost, or the broker closed it. */
   | { readonly kind: "lost" }
   /**
-   * The client sent DISCONNECT. `expiry` is set if the packet changed the session expiry. `will` is
-   * true unless its reason code was 0x00 (MQTT-3.1.2-10).
+   * The client sent DISCONNECT. `expiry` is set if the packet changed the Session Expiry Interval.
+   * `will` is true if the Will must be published, because the reason code was not 0x00
+   * (MQTT-3.1.2-10).
    */
   | { readonly kind: "clean"; readonly expiry: number | undefined; readonly will: boolean };
 
@@ -41,8 +42,9 @@ export class Disconnects {
   ) {}
 
   /**
-   * Called as soon as a DISCONNECT is read. Discards the Will at once, because the client may
-   * reconnect before its earlier publishes are stored.
+   * Called as soon as a DISCONNECT is read, before the client's earlier publishes are stored. A
+   * normal DISCONNECT discards the Will at once, so that a quick reconnect cannot cause the Will to
+   * be published.
    */
   announced(session: Session, link: ClientLink, how: DisconnectCause): void {
     if (session.link === link && how.kind === "clean" && !how.will) {
@@ -86,8 +88,8 @@ export class Disconnects {
   }
 
   /**
-   * Stores the disconnect now. If the Will is waiting for a retry, stores it again after the Will
-   * is published.
+   * Stores the session of a disconnected client. If publishing its Will failed and is being
+   * retried, stores the session again after the Will is published.
    */
   #storeAfterWill(session: Session): Promise<void> {
     void this.deps.wills.retries.done(session.clientId)?.then(() => this.#storeDisconnect(session));
@@ -107,8 +109,8 @@ export class Disconnects {
   }
 
   /**
-   * Detaches a session from its connection, drops its queued live broadcasts, and returns its
-   * unfinished jobs to their queues.
+   * Detaches a session from its connection. Drops the messages that were queued only in memory, and
+   * returns the client's unfinished jobs to their queues.
    */
   detach(session: Session): void {
     session.detach();
@@ -121,9 +123,7 @@ export class Disconnects {
     this.deps.wills.wait(session, delayMs, () => void this.fireWill(session, "delayed"));
   }
 
-  /**
-   * Publishes a Will whose delay has ended, and then removes it from the session's stored record.
-   */
+  /** Publishes a Will whose delay has ended, and then removes the Will from the stored session. */
   async fireWill(session: Session, cause: WillCause): Promise<void> {
     if (session.link !== undefined || session.ended) return;
     await this.deps.wills.publish(session, cause);
@@ -200,7 +200,7 @@ export class Disconnects {
     });
   }
 
-  /** Stores the session's in-flight messages, its read positions and its session record. */
+  /** Stores a session with its in-flight messages and its read positions. */
   async #write(session: Session): Promise<void> {
     const writes: Promise<void>[] = [];
     const reader = logReaders.of(session);
@@ -218,9 +218,8 @@ export class Disconnects {
   // ------------------------------------------------------------------------------------------ stop
 
   /**
-   * Disconnects every client at shutdown and stores every durable session, including those whose
-   * earlier disconnect could not be stored. Sessions that end with their connection are ended at
-   * the next start.
+   * Disconnects every client at shutdown and stores every persistent session, including those whose
+   * earlier disconnect could not be stored. Non-persistent sessions are ended at the next start.
    */
   async stop(): Promise<void> {
     this.#stopping = true;

@@ -1,5 +1,5 @@
 /**
- * Retries, every second, the writes of a session's record that failed while a CONNECT was handled.
+ * Retries, every second, the writes to the session store that failed while a CONNECT was handled.
  */
 import { retryDelay, retryLater } from "../../platform/retry.ts";
 import { type SessionStore, StorageFailure } from "../../storage/contract.ts";
@@ -36,7 +36,7 @@ export class LateWrites {
 
   /**
    * Runs `write`, which undoes the stored effects of a CONNECT whose CONNACK could not be sent.
-   * Retries every second, and resolves when it has succeeded.
+   * Retries every second, and resolves when `write` has succeeded.
    */
   async undoConnect(client: string, write: () => Promise<void>): Promise<void> {
     for (let failed = false;; failed = true) {

@@ -29,9 +29,9 @@ export function sessionLapse(session: Session, control: AccessControl): Lapse | 
 }
 
 /**
- * Returns whether `user` may resume the existing session `held`, may only replace it, or may not
- * use its client id. If the session's owner has been removed, another user may take the client id
- * but does not get the session's pending messages.
+ * Decides what `user` may do with the existing session `held`: resume it, only replace it, or not
+ * use its client id at all. Normally only the owner has any right. If the owner's account was
+ * removed, another user may replace the session but does not get its messages.
  */
 export function rightTo(
   held: Session | undefined,

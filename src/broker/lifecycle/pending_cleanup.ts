@@ -3,8 +3,8 @@ import { retryLater } from "../../platform/retry.ts";
 import type { Context } from "../context.ts";
 
 /**
- * One pending deletion for an ended session: a read position, a held QoS 2 message or the session
- * record.
+ * One pending deletion of an ended session's stored state: a read position, a QoS 2 message that
+ * waits for its PUBREL, or the session itself.
  */
 class Drop {
   #attempt: Promise<boolean> | undefined;
@@ -31,9 +31,9 @@ class Drop {
 type ErrorCallback = (error: unknown) => void;
 
 /**
- * Deletes the stored state of ended sessions, and retries every second if a store fails. A CONNECT
- * with the same client id must finish this cleanup first or is refused, so that a new session never
- * inherits old state.
+ * Deletes the stored state of ended sessions, and retries every second if storage fails. A CONNECT
+ * with the same client id is refused unless the deletion succeeds first, so that a new session
+ * never inherits old state.
  */
 export class PendingCleanup {
   readonly #left = new Map<string, Set<Drop>>();

@@ -6,15 +6,15 @@ import { logReaders } from "../broadcast/log_reader.ts";
 import { sessionRecord } from "../broadcast/session_record.ts";
 
 /**
- * The empty client id, which no session has. It is used for store writes that change only shared
- * groups.
+ * The empty client id, which no session has. It is passed to the session store for writes that
+ * change only shared subscriptions.
  */
 const NO_SESSION = "";
 
 /**
- * Manages an old session from the moment its replacement is stored until the CONNACK is sent.
- * Nothing is written for the old session meanwhile. This object keeps the state that the store
- * deletes with it, to write that state back if the CONNACK fails.
+ * The replacement of an old session by a new one with the same client id, until the CONNACK is
+ * sent. Nothing is written for the old session meanwhile. This object remembers the old session's
+ * state, to write it back to storage if the CONNACK cannot be sent.
  */
 export class Replacing {
   private constructor(
@@ -22,19 +22,19 @@ export class Replacing {
     private readonly store: SessionStore,
     private readonly deps: LifecycleDependencies,
     /**
-     * The shared-subscription deliveries that were stored as requeued before the session's record
-     * is deleted.
+     * The old session's unacknowledged messages from shared subscriptions. They were requeued in
+     * storage before the old session was deleted.
      */
     readonly rows: readonly Returning[],
-    /** Snapshots of the shared groups that end together with the old session. */
+    /** Snapshots of the shared subscriptions that are deleted together with the old session. */
     private readonly groups: readonly GroupImage[],
     private readonly unlock: () => void,
   ) {}
 
   /**
-   * Locks the old session's shared groups, stores its deliveries from them as requeued, and stops
-   * further writes for it.
-   * @throws StorageFailure, and the session is then unchanged
+   * Prepares to replace the session `old`. Locks its shared subscriptions, requeues its
+   * unacknowledged messages from them in storage, and stops further writes for the session.
+   * @throws StorageFailure, which leaves the session unchanged
    */
   static async begin(
     old: Session,
@@ -57,14 +57,17 @@ export class Replacing {
   }
 
   /**
-   * The names of the shared groups whose last durable member is the old session. They are deleted
-   * together with its record.
+   * The names of the shared subscriptions in which the old session is the last persistent member.
+   * They are deleted together with that session.
    */
   get ends(): readonly string[] {
     return this.groups.map(({ name }) => name);
   }
 
-  /** Releases the group locks once the new session has the client id. */
+  /**
+   * Called when the new session has replaced the old one. Releases the locks on the old session's
+   * shared subscriptions.
+   */
   done(): void {
     this.unlock();
   }
@@ -78,8 +81,8 @@ export class Replacing {
   }
 
   /**
-   * Writes the old session back to the store: its record, its log cursor, its in-flight messages
-   * and the cursors of its shared groups.
+   * Writes the old session back to storage after its replacement failed. This includes its read
+   * position, its in-flight messages and the read positions of its shared subscriptions.
    */
   async restore(): Promise<void> {
     const { old, store } = this;
@@ -100,9 +103,9 @@ export class Replacing {
 }
 
 /**
- * Stores the session's unacknowledged QoS 1 deliveries as requeued in the shared groups that
- * continue to exist. The groups then get them back even if the broker is killed during the
- * replacement.
+ * Requeues, in storage, the QoS 1 messages that `old` received from shared subscriptions and has
+ * not acknowledged. Other members then get these messages even if the broker crashes while `old` is
+ * being replaced.
  */
 async function storeReturns(
   old: Session,

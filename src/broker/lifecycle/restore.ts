@@ -19,8 +19,8 @@ import { restoreChannelRows, type SessionRow } from "./restore_channel_rows.ts";
 import { SessionAccess } from "../session/access.ts";
 
 /**
- * After a restart, the broker waits for a client to reconnect before it publishes the Will. The
- * default wait follows the client's Keep Alive, between this minimum and the maximum below.
+ * After a restart, the broker waits for a client to reconnect before it publishes the client's
+ * Will. By default it waits 1.5 times the client's Keep Alive, but at least this many ms.
  */
 const MIN_WILL_GRACE_MS = 5_000;
 const MAX_WILL_GRACE_MS = 60_000;
@@ -29,8 +29,8 @@ const READ_RECORDS = 512;
 const READ_BYTES = 4 * 1024 * 1024;
 
 /**
- * The empty client id, which no session has. It is used for store writes that change only shared
- * groups.
+ * The empty client id, which no session has. It is passed to the session store for writes that
+ * change only shared subscriptions.
  */
 const NO_SESSION = "";
 
@@ -47,7 +47,7 @@ interface RestoredGroup {
 }
 
 /**
- * Restores sessions, shared groups and their pending broadcast messages from storage. It runs once
+ * Restores sessions, shared subscriptions and their undelivered messages from storage. It runs once
  * at startup, before any listener opens.
  */
 export class Restoration {
@@ -55,8 +55,8 @@ export class Restoration {
   readonly #groups: RestoredGroup[] = [];
   readonly #channelRows: SessionRow[] = [];
   /**
-   * The restored in-flight deliveries that consumer groups had sent to their members. `load` sets
-   * this field.
+   * The deliveries that consumer groups had sent to their members and that were still
+   * unacknowledged when the broker stopped. They are loaded from storage at startup.
    */
   handedByGroups: readonly HandedByGroup[] = [];
 
@@ -87,8 +87,8 @@ export class Restoration {
   }
 
   /**
-   * Restores a session's user and permissions. The first release stored the user only as part of a
-   * Will, so its sessions without a Will have no owner yet.
+   * Restores a session's user and permissions from storage. An older storage format kept the user
+   * only as part of the Will, so a session in that format without a Will gets no user.
    */
   #identify(session: Session, record: SessionImage["record"]): void {
     const login = record.login ??
@@ -107,8 +107,9 @@ export class Restoration {
   }
 
   /**
-   * Restores one session. `cut` is true if it was connected when the broker was killed. Its pending
-   * messages may then have been sent without being stored as in flight.
+   * Restores one session from storage. `cut` is true if the client was connected when the broker
+   * crashed. In that case, some messages may have been sent although storage does not list them as
+   * in flight.
    */
   #restoreSession(image: SessionImage, cut: boolean): void {
     const { record } = image;
@@ -146,9 +147,10 @@ export class Restoration {
   // ------------------------------------------------------------------------------------------- log
 
   /**
-   * Scans the broadcast log and rebuilds the pending messages of every restored session and shared
-   * group. A message is pending if it is after the reader's cursor and matched its filters when it
-   * was published. Messages that were in flight are resent with their packet identifiers.
+   * Rebuilds the queue of every restored session and shared subscription from the broadcast log
+   * (the stored messages of ordinary topics). A message is queued if it follows the reader's stored
+   * position and matched the reader's filters when it was published. Messages that were in flight
+   * keep their packet identifiers.
    */
   async #readLog(): Promise<void> {
     const { broadcastLog } = this.deps;
@@ -232,8 +234,9 @@ export class Restoration {
   // --------------------------------------------------------------------------------------- settling
 
   /**
-   * Ends the sessions that expired while the broker was stopped or hold a subscription that is no
-   * longer allowed. Starts the expiry and Will timers of the others.
+   * At startup, ends each restored session that expired while the broker was stopped, or that has a
+   * subscription which is no longer allowed. Starts the expiry and Will timers of the other
+   * sessions.
    */
   async settle(): Promise<void> {
     const { disconnects } = this.sessions;
@@ -265,9 +268,9 @@ export class Restoration {
   }
 
   /**
-   * Starts the grace period in which clients that were connected when the broker stopped can
-   * reconnect. The Wills of those that do not are then published. Call it last, so that a slow
-   * startup does not use up the period.
+   * Starts the grace period for the clients that were connected when the broker stopped. If a
+   * client does not reconnect in that period, its Will is published. Call this last at startup, so
+   * that a slow startup does not use up the period.
    */
   awaitReturns(graceMs: number | undefined): void {
     const { disconnects } = this.sessions;
@@ -295,7 +298,7 @@ export class Restoration {
     return undefined;
   }
 
-  /** Deletes the shared groups that no longer have a member. */
+  /** Deletes the stored shared subscriptions that no longer have a member. */
   async #endGroups(): Promise<void> {
     const { shares } = this.deps;
     const end = shares.memberless();
@@ -306,9 +309,11 @@ export class Restoration {
 }
 
 /**
- * Returns how long a restarted broker waits for a client before it publishes its Will.
- * @param configuredMs `will_grace`, or undefined if it is not written
- * @param keepAlive the client's Keep Alive in seconds; 0 if it has none or a release did not store it
+ * Returns how many ms a restarted broker waits for a client to reconnect before publishing the
+ * client's Will.
+ * @param configuredMs the `will_grace` setting, or undefined if it is not set
+ * @param keepAlive the client's Keep Alive in seconds; 0 if the client has none or it was not
+ *   stored
  */
 function willGraceMs(configuredMs: number | undefined, keepAlive: number): number {
   const silenceMs = 1_500 * (keepAlive || Infinity);
@@ -317,8 +322,8 @@ function willGraceMs(configuredMs: number | undefined, keepAlive: number): numbe
 }
 
 /**
- * Returns true if the session still has to be sent this broadcast log record. The caller handles
- * records that are already in flight.
+ * Returns true if a session that is restored at startup still has to receive the given stored
+ * message. Messages that were already in flight are handled by the caller.
  */
 function owed({ session, image }: Restored, { offset, message }: StoredRecord): boolean {
   if (offset < rangesEnd(image.cursor, image.acknowledgedRanges) || message.groupCopy) return false;

@@ -1,5 +1,6 @@
 /**
- * At startup, puts the channel deliveries that were in flight back into their sessions' windows.
+ * At startup, restores the deliveries from channels that were unacknowledged when the broker
+ * stopped, so that each session can resend them.
  */
 import { type InFlight, sessionReader } from "../../storage/contract.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
@@ -51,9 +52,11 @@ export interface SessionRow extends InFlight {
 }
 
 /**
- * Restores the in-flight channel deliveries of all sessions, and returns those that consumer groups
- * had sent. Call it after the broadcast log is restored, because writing a window also writes the
- * session's log cursor.
+ * At startup, restores every session's unacknowledged deliveries from channels. Returns the
+ * deliveries that consumer groups had sent.
+ *
+ * Call it after the sessions' queues of ordinary (non-channel) messages are restored, because it
+ * also stores each session's position in that queue.
  */
 export async function restoreChannelRows(
   all: readonly SessionRow[],
@@ -91,7 +94,10 @@ export async function restoreChannelRows(
   return handed;
 }
 
-/** Reads the messages of the rows that await PUBACK or PUBREC. `rows` are in ascending order. */
+/**
+ * Reads from the channel the messages that must be resent after a restart: those whose stored
+ * delivery still awaits PUBACK or PUBREC. `rows` must be sorted by offset.
+ */
 async function readUnanswered(
   channel: AppendChannel | LatestChannel,
   rows: readonly SessionRow[],
@@ -124,11 +130,11 @@ async function readUnanswered(
   return found;
 }
 
-/** Restores the rows of one channel, session by session. */
+/** Restores the unacknowledged deliveries of one channel at startup, session by session. */
 class ChannelRestoration {
   /**
-   * The restored window entries that do not belong to a session's own append consumer, by in-flight
-   * row.
+   * The restored in-flight deliveries, by their stored row. Only deliveries from a consumer group
+   * or from a latest channel are listed.
    */
   readonly entries = new Map<SessionRow, WindowEntry>();
 
@@ -163,9 +169,10 @@ class ChannelRestoration {
   }
 
   /**
-   * Restores a session's append consumer from its in-flight rows. Every record before the highest
-   * row was sent earlier, and has a row too if it was unacknowledged (see `AppendConsumer`). The
-   * rows therefore give the reader's position even if the stored position is older.
+   * Restores a session's reader of an append channel from the stored in-flight deliveries (`rows`).
+   * Every record before the last of these deliveries was already sent, and was acknowledged unless
+   * it is in `rows`. The rows therefore give the true read position even if the stored position is
+   * older.
    */
   async #restoreConsumer(channel: AppendChannel, session: Session, rows: readonly SessionRow[]) {
     const position = await channel.store.position(sessionReader(session.clientId));
@@ -187,8 +194,8 @@ class ChannelRestoration {
   }
 
   /**
-   * Returns true if the row's PUBLISH would have to be resent but the channel no longer has the
-   * message.
+   * Returns true if the PUBLISH of a stored in-flight delivery would have to be resent, but the
+   * channel no longer has the message.
    */
   #isGone({ state, offset }: SessionRow): boolean {
     return state === "sent" && !this.messages.has(offset);
@@ -232,7 +239,8 @@ class ChannelRestoration {
 }
 
 /**
- * Adds a window entry for a QoS 2 exchange in which only PUBREL and PUBCOMP remain, and returns it.
+ * Restores a QoS 2 delivery in which only PUBREL and PUBCOMP remain. Adds it to the session's
+ * in-flight window and returns the new entry.
  */
 function released(row: SessionRow, source: WindowSource): WindowEntry {
   const { qos, session } = row;

@@ -43,22 +43,24 @@ const NEVER_SECONDS = 0xffff_ffff;
  *
  * 1. The CONNECTs of one client id are served one at a time, in the order in which they were read.
  * 2. A CONNECT that would resume a session stores nothing if a newer CONNECT is waiting. Once the
- *   newer one has the session, the older one gets a CONNACK and then "Session taken over". If the
- *   newer one fails, the older one is served.
+ *   newer CONNECT has the session, the older one gets a CONNACK and then "Session taken over". If
+ *   the newer CONNECT fails, the older one is served.
  * 3. The stored state of an ended session with the same client id is deleted first. If that fails,
  *   the CONNECT is refused.
- * 4. An existing session is resumed unless the CONNECT asks for a clean start, the session has
- *   expired, or retention has deleted records that it had not read. Otherwise a new session
+ * 4. An existing session is resumed, with three exceptions: the CONNECT asks for a clean start, the
+ *   session has expired, or retention has deleted its unread records. In these cases a new session
  *   replaces it.
  * 5. The new state is stored before the CONNACK is sent. Until then the old connection continues,
  *   and nothing is written for a session that is being replaced. Only on a full disk is a session
  *   resumed first and stored later, because delivering its messages frees space.
- * 6. The new connection gets the session when the CONNACK is written, and the old one is closed
- *   with 0x8E. If the CONNACK cannot be written, the previous state is written back to the store.
+ * 6. The new connection gets the session when the CONNACK is written, and the old connection is
+ *   closed with 0x8E (Session taken over). If the CONNACK cannot be written, the previous state is
+ *   written back to the store.
  * 7. The old connection's Will is published, unless it has a delay and the session is resumed.
  * 8. No packet of the new connection is processed before the replaced session is deleted.
- * 9. A session belongs to the user who authenticated for it. Other users are refused with 0x85 and
- *   change nothing, unless the ACL file shares the client id or the owner has lost the right to it.
+ * 9. A session belongs to the user who authenticated for it. Other users are refused with 0x85
+ *   (Client Identifier not valid), unless the ACL file shares the client id or no longer allows it
+ *   to the owner.
  */
 export class Sessions {
   readonly registry: SessionRegistry;
@@ -113,7 +115,8 @@ export class Sessions {
 
   /**
    * Creates or resumes the session for a CONNECT. The CONNECTs of one client id are served one at a
-   * time, and the lock is held until the returned claim is completed or abandoned.
+   * time. The next CONNECT waits until the caller calls `complete` or `abandon` on the returned
+   * `SessionClaim`.
    */
   async claim(request: ConnectRequest): Promise<SessionClaim | PassedOver | Refusal> {
     const { clientId } = request;
@@ -144,8 +147,9 @@ export class Sessions {
   }
 
   /**
-   * Handles the Will of a superseded CONNECT as in a takeover. The Will is published, unless it has
-   * a delay and the session was resumed.
+   * Handles the Will of a CONNECT that lost its session to a newer CONNECT with the same client id.
+   * As in any session takeover, the Will is published, unless it has a delay and the session was
+   * resumed.
    */
   #passedWill({ clientId, will, login }: ConnectRequest, sessionPresent: boolean): void {
     if (will === undefined || (sessionPresent && will.delay > 0)) return;
@@ -210,7 +214,10 @@ export class Sessions {
     return this.#begin(request, expiry, held, undefined, settle);
   }
 
-  /** Applies `limits.max_session_expiry` to an expiry in seconds. */
+  /**
+   * Returns the Session Expiry Interval that the broker grants, in seconds: the requested value,
+   * capped at `limits.max_session_expiry`.
+   */
   grantedExpiry(requested: number): number {
     const cap = Math.floor(this.context.limits.maxSessionExpiryMs / 1_000);
     return Math.min(requested, cap, NEVER_SECONDS);
@@ -304,9 +311,9 @@ export class Sessions {
   }
 
   /**
-   * Stores a new session, which replaces `old` if that exists. If `passed` is set, it lists the
-   * channels in which retention deleted records that `old` had not read. The new session then keeps
-   * the positions in all other channels.
+   * Creates and stores a new session for a CONNECT, replacing the session `old` if there is one.
+   * @param passed set if `old` cannot be resumed because retention deleted its unread records. It
+   *   lists the affected channels. The new session keeps the read positions in all other channels.
    */
   async #begin(
     request: ConnectRequest,
@@ -358,8 +365,8 @@ export class Sessions {
   }
 
   /**
-   * Ends the session `old`, which `session` has replaced. Resolves to false if some of its stored
-   * state could not be deleted.
+   * Ends the session `old`, which the new `session` has replaced. Resolves to false if some stored
+   * state of `old` could not be deleted.
    */
   #retire(
     session: Session,
@@ -404,9 +411,9 @@ export class Sessions {
   }
 
   /**
-   * Stores a new session and deletes the one that it replaces, in one write. `ends` names the
-   * shared groups that are deleted with the old session. It is undefined if no old session is
-   * stored.
+   * Stores a new session and deletes the client's old session, in one write. `ends` names the
+   * shared subscriptions that are deleted with the old session. `ends` is undefined if no old
+   * session is stored.
    */
   async #store(session: Session, level: 4 | 5, ends: readonly string[] | undefined): Promise<void> {
     if (session.durable) {
@@ -430,9 +437,9 @@ export class Sessions {
   }
 
   /**
-   * Stores the Will of a non-durable session, so that it survives a broker restart. Returns false
-   * if the store fails. The client is accepted anyway, because it did not ask for a persistent
-   * session.
+   * Stores the Will of a non-persistent session, so that the Will survives a broker restart.
+   * Returns false if the write fails. The client is still accepted, because it did not ask for
+   * anything to be stored.
    */
   async #storeWill(session: Session): Promise<boolean> {
     try {
@@ -451,8 +458,8 @@ export class Sessions {
   // -------------------------------------------------------------------------------- append readers
 
   /**
-   * Loads the stored read positions of a session that was restored at startup. Does nothing after
-   * the session's first connection.
+   * Loads the stored read positions of a session when its client first reconnects after a broker
+   * restart. Does nothing on later connections.
    */
   async #joinStored(session: Session): Promise<void> {
     if (session.lifetime.joined) return;
@@ -497,8 +504,8 @@ export class Sessions {
   }
 
   /**
-   * Attaches a restored session to every channel that its filters cover, including channels that
-   * were added since it was stored.
+   * Registers a session that was restored at startup as a reader of every channel that its topic
+   * filters match. This includes channels that were configured after the session was stored.
    */
   #rejoin(session: Session): void {
     if (session.lifetime.joined) return;
@@ -523,7 +530,7 @@ const NO_ROOM_FOR_CURSOR: Refusal = {
   reason: "the session store has no room for the cursor of a shared group this session is in",
 };
 
-/** Returns the session's `$share/` filters, which are also the names of its shared groups. */
+/** Returns the `$share/` topic filters of the session's shared subscriptions. */
 export function sharedFilters(session: Session): string[] {
   return [...session.subscriptions.keys()].filter((filter) => filter.startsWith("$share/"));
 }

@@ -11,7 +11,10 @@ import type { Channel } from "../channels/channel.ts";
 /** The interval in ms at which channels that exceed `retention_bytes` are trimmed. */
 const SIZE_SWEEP_MS = 1_000;
 
-/** The minimum interval in ms between two sweeps that delete records by age. */
+/**
+ * The minimum interval in ms between two runs of the background task that deletes records older
+ * than their retention period.
+ */
 const SHORTEST_AGE_SWEEP_MS = 1_000;
 
 /**
@@ -46,8 +49,9 @@ export class Sweeps {
   readonly #retainedPeriodMs: number | undefined;
   readonly #startedAt: number;
   /**
-   * The stores that contain values from earlier runs, with their retention periods. Each is scanned
-   * once for values with timestamps in the future.
+   * The stores of last values (latest channels and retained messages) that were not empty at
+   * startup, with their retention periods. Each is scanned once for timestamps in the future,
+   * because retention by age would miss those values.
    */
   readonly #inherited = new Map<
     LatestStore,
@@ -96,7 +100,10 @@ export class Sweeps {
     if (periodMs !== undefined && store.size() > 0) this.#inherited.set(store, { periodMs, of });
   }
 
-  /** Runs the size sweep and the age sweep once, and then schedules all sweeps to repeat. */
+  /**
+   * Applies the retention limits for size and age once, and then schedules all retention tasks to
+   * repeat.
+   */
   async start(): Promise<void> {
     await this.sizeSweep();
     await this.ageSweep();
@@ -202,7 +209,10 @@ export class Sweeps {
     });
   }
 
-  /** Runs one step of a sweep and logs a failure. The next sweep tries again. */
+  /**
+   * Runs one step of deleting old records, and logs a failure instead of throwing. The next
+   * periodic run tries again.
+   */
   async #guard(channel: string, work: () => Promise<unknown>): Promise<void> {
     if (this.#stopped) return;
     try {

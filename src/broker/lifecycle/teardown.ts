@@ -19,8 +19,8 @@ import { logReaders } from "../broadcast/log_reader.ts";
 const NOTHING_HANDED: HandedAtEnd = { returning: [], dropped: [], delivered: [] };
 
 /**
- * A session that has ended in memory, with the state that is needed to finish its teardown in
- * storage and in its shared groups.
+ * A session that has been removed from memory, with the data needed to delete it from storage and
+ * from its shared subscriptions.
  */
 interface Retired {
   readonly session: Session;
@@ -67,9 +67,10 @@ export class SessionTeardown {
   }
 
   /**
-   * Ends a session whose stored record a new session has already replaced.
-   * @param channels the channels in which its read position is deleted too
-   * @param rows its shared-subscription deliveries that are already stored as requeued
+   * Ends an old session that a new session has already overwritten in storage.
+   * @param channels the channels in which the old session's read position must be deleted
+   * @param rows the old session's messages from shared subscriptions that are already requeued in
+   *   storage
    */
   replaced(
     session: Session,
@@ -85,8 +86,8 @@ export class SessionTeardown {
   }
 
   /**
-   * Does the synchronous part of ending a session. Afterwards no message is delivered to it or
-   * queued for it, and its Will is being published.
+   * Does the synchronous part of ending a session: stops all delivery and queueing of messages for
+   * the session, and starts publishing its Will.
    */
   #retire(session: Session, cause: WillCause): Retired {
     session.lifetime.ended = true;
@@ -104,9 +105,9 @@ export class SessionTeardown {
   }
 
   /**
-   * Removes a session from all of its shared groups, so that they do not choose it again for the
-   * messages that it returns. Also collects its in-flight group deliveries, including those from
-   * groups that it has unsubscribed from.
+   * Removes an ending session from all its shared subscriptions, so that its requeued messages go
+   * to other members. Also collects its unacknowledged messages from shared subscriptions,
+   * including subscriptions that it had already left.
    */
   #leaveGroups(session: Session) {
     const groups: string[] = [];
@@ -149,8 +150,9 @@ export class SessionTeardown {
   // --------------------------------------------------------------------------------- shared groups
 
   /**
-   * Deletes the session's stored record, its in-flight messages and the cursors of the shared
-   * groups whose last member it was. Requeues its unacknowledged deliveries in the other groups.
+   * Deletes an ended session and its in-flight messages from storage. A shared subscription in
+   * which it was the last member is deleted too. In the other shared subscriptions, its
+   * unacknowledged messages are requeued.
    */
   async #endRecord(retired: Retired): Promise<void> {
     const { session, groups, handed } = retired;
@@ -168,8 +170,9 @@ export class SessionTeardown {
   }
 
   /**
-   * Deletes the session from the store and requeues its shared-subscription deliveries. Returns the
-   * requeued deliveries, which are none if storage is full, including its reserve.
+   * Deletes a session from storage and requeues its unacknowledged messages from shared
+   * subscriptions. Returns the requeued messages. If storage is completely full, the session is
+   * still deleted but nothing is requeued.
    */
   async #storeEnd(
     clientId: string,
@@ -189,8 +192,9 @@ export class SessionTeardown {
   }
 
   /**
-   * Updates the shared groups in memory after a session has ended: requeues or drops its deliveries
-   * and removes it as a member. `rows` are the deliveries that are stored as requeued.
+   * Updates the shared subscriptions in memory after a member's session has ended. Removes the
+   * member, and requeues or drops its unacknowledged messages. `rows` lists the messages that are
+   * already requeued in storage.
    */
   #finishGroups(
     { session, groups, handed }: Retired,

@@ -1,19 +1,25 @@
 import { retryLater } from "../../platform/retry.ts";
 import type { Timer, Timers } from "../../platform/timers.ts";
 
-/** The memory that all waiting Wills may take together. A Will that does not fit is not retried. */
+/**
+ * The limit on the total size of the Wills that wait for a retry after a storage failure. A Will
+ * that does not fit is not retried.
+ */
 const MAX_BYTES = 64 * 1024 * 1024;
 
-/** A Will that became due while its storage could not be written. */
+/**
+ * A Will that waits for a retry, because storage could not be written when the Will was to be
+ * published.
+ */
 export interface RetriedWill {
   readonly clientId: string;
   /**
-   * A key for the store that the Will is written to. Wills with the same key fail and succeed
-   * together, so each round tries only one of them until it succeeds.
+   * A key for the store that the Will is written to. Wills with the same key fail for the same
+   * reason, so only one of them is retried until the store works again.
    */
   readonly destination: string;
   readonly bytes: number;
-  /** Tries to publish it. Resolves to true when it needs no further attempt. */
+  /** Tries to publish the Will. Resolves to true if no further attempt is needed. */
   attempt(): Promise<boolean>;
 }
 
@@ -26,7 +32,8 @@ interface RetryEntry {
 }
 
 /**
- * Retries Wills every second until they are stored. It holds at most one Will for each client id.
+ * Retries, every second, the Wills that could not be published because storage failed. At most one
+ * Will waits for each client id.
  */
 export class WillRetries {
   readonly #entries = new Map<string, RetryEntry>();
@@ -49,19 +56,25 @@ export class WillRetries {
     return true;
   }
 
-  /** Resolves when the client's Will has left the queue. Returns undefined if none is waiting. */
+  /**
+   * Returns a promise that resolves when the client's Will needs no more retries. Returns undefined
+   * if no Will of the client waits for a retry.
+   */
   done(clientId: string): Promise<void> | undefined {
     return this.#entries.get(clientId)?.done.promise;
   }
 
-  /** Returns true while the client's stored record must not be deleted. */
+  /**
+   * Returns true while the client's stored session must not be deleted, because it holds a Will
+   * that has not been published yet.
+   */
   pinsRecord(clientId: string): boolean {
     return this.#entries.get(clientId)?.pinsRecord === true;
   }
 
   /**
-   * Tries the Will of a reconnecting client at once, so that it comes before anything that the
-   * client publishes. Even if this attempt fails, the Will no longer blocks a new session. Returns
+   * Retries the unpublished Will of a reconnecting client at once, so that the Will precedes the
+   * client's new messages. Even if this attempt fails, the client may start a new session. Returns
    * undefined if no Will is waiting.
    */
   reconnecting(clientId: string): Promise<unknown> | undefined {
@@ -71,7 +84,10 @@ export class WillRetries {
     return this.#try(entry);
   }
 
-  /** Ends the retries. The Wills stay in their sessions' records for the next start. */
+  /**
+   * Ends the retries at shutdown. The unpublished Wills stay in the stored sessions, and the next
+   * start of the broker publishes them.
+   */
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();

@@ -20,14 +20,13 @@ const CLIENT_IS_BACK: Refusal = {
 };
 
 /**
- * Publishes Will messages through the normal publish path, and logs those that fail. A Will has
- * these states:
+ * Publishes Will messages through the normal publish path, and logs those that fail. A Will is:
  *
- * ```
- * armed --connection ends, delay > 0--> waiting --due | session ends--> published
- *   |  '--connection ends, delay 0 | session ends--> published      '--resumed--> cancelled
- *   '--DISCONNECT 0x00 | taken over with a delay--> discarded
- * ```
+ * - published when the connection ends, if it has no Will Delay Interval;
+ * - published when its delay has passed or the session ends, whichever comes first;
+ * - cancelled if the client resumes the session during the delay;
+ * - discarded after a normal DISCONNECT (0x00);
+ * - discarded if it has a delay and another connection takes over and resumes the session.
  */
 export class Wills {
   /** The number of sessions whose Will Delay Interval is running. */
@@ -59,8 +58,8 @@ export class Wills {
   }
 
   /**
-   * Sets the session's Will. `due` is the time of publication of a restored Will whose delay was
-   * running when the broker stopped.
+   * Sets the session's Will. `due` is given only at startup, for a Will whose delay was running
+   * when the broker stopped. It is the time at which the Will must be published.
    */
   arm(session: Session, will: StoredWill | undefined, due: Nanoseconds = 0n): void {
     session.will.armed = will;
@@ -75,8 +74,8 @@ export class Wills {
   }
 
   /**
-   * Called when a client reconnects with a new session. Discards the Will of the `old` session if
-   * only a broker restart had ended its connection.
+   * Called when a client reconnects and replaces its `old` session. Discards the old Will if the
+   * old connection ended only because the broker restarted.
    */
   returned(old: Session): void {
     if (old.will.cutByRestart) this.resumed(old, false);
@@ -97,9 +96,9 @@ export class Wills {
   }
 
   /**
-   * Publishes the session's Will, if it has one, and disarms it. Resolves after the first attempt;
-   * `session.will.firing` is the same promise meanwhile. A Will that has to be retried stays in the
-   * session's record as `session.will.unpublished`.
+   * Publishes the session's Will, if it has one, and clears the Will so that it is not published
+   * twice. Resolves after the first attempt. If storage failed, the Will stays in the stored
+   * session while it is retried.
    */
   publish(session: Session, cause: WillCause): Promise<void> {
     const { clientId, will: state } = session;
@@ -184,9 +183,9 @@ export class Wills {
   }
 
   /**
-   * Handles the previous Will of a resumed session. `takenOver` is true if another connection still
-   * had the session. That connection's Will is published if its delay is 0. In all other cases the
-   * Will is discarded, including one that is delayed or was restored at startup.
+   * Handles the previous Will when a client resumes its session. `takenOver` is true if the old
+   * connection was still open. The Will is published only after such a takeover, and only if it has
+   * no delay. In all other cases the Will is discarded.
    */
   resumed(session: Session, takenOver: boolean): void {
     if (session.will.armed === undefined) return;

@@ -9,8 +9,9 @@ import type { LifecycleDependencies } from "./dependencies.ts";
 import { type Sessions, sharedFilters } from "./sessions.ts";
 
 /**
- * Counts the connections, sessions, shared subscriptions and Wills that one permission review has
- * ended, and collects its pending storage writes.
+ * The result of re-checking sessions against the current permissions. It counts the connections,
+ * sessions, shared subscriptions and Wills that were ended, and collects the resulting storage
+ * writes.
  */
 class WithdrawalCounts {
   readonly counts = { connections: 0, sessions: 0, shared_subscriptions: 0, wills: 0 };
@@ -18,9 +19,9 @@ class WithdrawalCounts {
 }
 
 /**
- * Ends the connections, sessions, shared subscriptions and Wills that depend on a revoked
- * permission. Read and write permissions are not handled here, because they are checked at every
- * delivery and publish.
+ * Ends the connections, sessions, shared subscriptions and Wills that are no longer allowed after
+ * the users or the ACL have changed. Permissions to read and write topics need no such step,
+ * because every delivery and publish checks them.
  */
 export class Withdrawals {
   constructor(
@@ -40,8 +41,8 @@ export class Withdrawals {
   }
 
   /**
-   * Checks the permissions of a session that has just connected. A reload may have happened while
-   * its CONNECT was being stored, and a resumed session may be older than the last reload.
+   * Checks a session that has just connected against the current permissions. The ACL file may have
+   * been reloaded while the CONNECT was processed, or since a resumed session was created.
    */
   connected(session: Session): void {
     const ended = new WithdrawalCounts();

@@ -53,9 +53,15 @@ export interface Refusal {
   readonly cause?: string;
   /** The configuration key of the limit that was exceeded. `reason` contains the limit's value. */
   readonly limit?: string;
-  /** The storage has failed or its disk is full, so the same publish may succeed later. */
+  /**
+   * True if the publish was refused because storage has failed or its disk is full. The same
+   * publish may succeed later.
+   */
   readonly storageAway?: true;
-  /** The QoS 0 broadcast was not stored, but connected subscribers have received it. */
+  /**
+   * True if a QoS 0 message could not be stored, but was still delivered to the connected
+   * subscribers.
+   */
   readonly passedOn?: true;
 }
 

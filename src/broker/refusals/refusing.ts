@@ -10,8 +10,8 @@ import type { RefusalTrace } from "./recent_refusals.ts";
 import { cutToBytes } from "./refused_clients.ts";
 
 /**
- * The maximum length in bytes of each recorded text. Clients choose these texts, so their length
- * must be limited.
+ * The maximum length in bytes of each text that is kept about a refusal, such as the client id or
+ * topic. Clients choose these texts, so their length must be limited.
  */
 const LONGEST_TEXT_BYTES = 512;
 
@@ -96,8 +96,8 @@ export function keepRefusal(
 }
 
 /**
- * Builds the refusal for a publish whose client is too far over its rate limit to be slowed down
- * instead.
+ * Builds the refusal for a publish that exceeds the client's rate limit. Normally the broker only
+ * reads more slowly from such a client, but it refuses the publish if the wait would be too long.
  */
 export function rateRefusal({ limit, perSecond }: OverRate): Refusal {
   return {

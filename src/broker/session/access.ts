@@ -12,8 +12,8 @@ export class SessionAccess {
   #wasListed: boolean;
   #version = -1;
   /**
-   * Caches the consume permission for each queue name, because computing it takes more than one
-   * table lookup.
+   * Caches, by queue name, whether the ACL lets the client consume from the queue, because the
+   * check takes several lookups.
    */
   #consumes: Map<string, boolean> | undefined;
 
@@ -36,8 +36,8 @@ export class SessionAccess {
   }
 
   /**
-   * True if the ACL file listed the user at connect time or at an earlier check, and no longer
-   * lists that user.
+   * True if the user has been removed from the ACL file: the file listed the user earlier in this
+   * session, and no longer does.
    */
   get removed(): boolean {
     this.#wasListed ||= this.rules.listed;

@@ -6,37 +6,47 @@ import type { Outbox } from "./outbox.ts";
 import type { WindowEntry, WindowSource } from "./window.ts";
 
 /**
- * The offset of an in-flight row that refers to no record. After a restart, the broker ends the QoS
- * 2 exchange of such a row with PUBREL.
+ * A special offset for a stored in-flight QoS 2 delivery that no longer refers to a message. After
+ * a restart, the broker only sends PUBREL for such a delivery.
  */
 export const NO_RECORD: Offset = 0;
 
 /**
- * Identifies the channel reader (a session or a consumer group) that an in-flight row belongs to.
+ * Identifies the channel and the reader (a session or a consumer group) that a stored in-flight
+ * delivery belongs to.
  */
 export interface RowOrigin {
   readonly channel: string;
   /** The name of the consumer group, or empty if the session reads the channel on its own. */
   readonly group: string;
   /**
-   * Stores the reader's position. An in-flight row is removed only after that, or a restart would
-   * deliver its record again.
+   * Stores the reader's position in the channel. The position must be stored before a finished
+   * in-flight delivery is deleted from storage, or a restart would deliver the message again.
    */
   flush?(priority: Priority): Promise<void>;
-  /** Called when the in-flight row has been stored, just before the PUBLISH is sent. */
+  /**
+   * Called when the state of an in-flight delivery has been stored, just before its PUBLISH is
+   * sent.
+   */
   stored?(entry: WindowEntry): void;
 }
 
 /**
- * Writes a session's in-flight rows to storage. Each session has one writer, because deliveries
- * from channels and from the broadcast log share the same packet identifiers.
+ * Writes the state of a session's in-flight deliveries to storage, one row for each delivery. A
+ * session has only one writer, because all its deliveries share one range of packet identifiers.
  */
 export interface RowWriter {
   put(row: InFlight): void;
   drop(packetId: number, offset: Offset, origin: RowOrigin): void;
-  /** Stores `row` now, and then calls `proceed`. */
+  /**
+   * Stores at once that the PUBREC of a QoS 2 delivery has arrived, and then calls `proceed`, which
+   * sends the PUBREL.
+   */
   putReceipt(row: InFlight, entry: WindowEntry, proceed: () => void): void;
-  /** Sends `entry` once all earlier changes are stored. */
+  /**
+   * Sends the PUBLISH of `entry` once all earlier changes to the session's in-flight state are
+   * stored.
+   */
   sendWhenStored(entry: WindowEntry): void;
 }
 
@@ -47,14 +57,15 @@ interface InFlightRow {
 }
 
 /**
- * The stored in-flight rows of the QoS 2 messages that channels deliver to a durable session.
+ * Stores one row for each QoS 2 message that a channel is delivering to a persistent session, so
+ * that the exchange survives a restart. The steps of one delivery are:
  *
- * ```
- * store "sent" -> PUBLISH -> PUBREC -> store "received" -> PUBREL -> PUBCOMP -> store position -> remove row
- * ```
+ * 1. Store the row as "sent", and send PUBLISH.
+ * 2. On PUBREC, store the row as "received", and send PUBREL.
+ * 3. On PUBCOMP, store the reader's position in the channel, and then remove the row.
  *
- * The reader's position and the rows may be in different storage providers. A crash between the
- * last two steps therefore leaves a row behind, which only causes one extra PUBREL.
+ * The position and the row may be in different storage providers, so a crash in step 3 can leave
+ * the row behind. That only causes one extra PUBREL.
  */
 export class ChannelRows {
   readonly #rows = new TurnoverMap<number, InFlightRow>();
@@ -65,15 +76,15 @@ export class ChannelRows {
     return this.#rows.size;
   }
 
-  /** True if the delivery with this packet identifier has a row. */
+  /** True if the state of the in-flight delivery with this packet identifier is kept in storage. */
   has(packetId: number): boolean {
     return this.#rows.has(packetId);
   }
 
   /**
-   * Works like `Outbox.send`, but sends the PUBLISH only after all pending in-flight rows are
-   * stored. A QoS 2 delivery gets a row. A QoS 1 delivery gets none and waits only to keep the
-   * order.
+   * Adds a delivery to the in-flight window, and sends its PUBLISH after the session's in-flight
+   * state has been stored. Only a QoS 2 delivery is itself stored. A QoS 1 delivery waits only to
+   * keep the order.
    * @return undefined if the message exceeds the client's Maximum Packet Size
    */
   send(
@@ -91,7 +102,7 @@ export class ChannelRows {
     return entry;
   }
 
-  /** Stores an in-flight row for a delivery that is already in the session's window. */
+  /** Stores the state of a delivery that is already in the session's in-flight window. */
   add(entry: WindowEntry, origin: RowOrigin): void {
     // In a latest channel, deleting a topic that had no value gives a fractional offset, which
     // cannot be stored.
@@ -104,12 +115,14 @@ export class ChannelRows {
     this.writer.put(inFlight(row));
   }
 
-  /** Registers an in-flight row that was loaded from storage at startup. Writes nothing. */
+  /** Registers an in-flight delivery that was loaded from storage at startup. Writes nothing. */
   restore(entry: WindowEntry, origin: RowOrigin): void {
     this.#rows.set(entry.packetId, { entry, origin, offset: entry.offset });
   }
 
-  /** Called by the writer just before it sends `entry`. */
+  /**
+   * Called when the in-flight state of `entry` has been stored, just before its PUBLISH is sent.
+   */
   stored(entry: WindowEntry): void {
     this.#rowOf(entry)?.origin.stored?.(entry);
   }
@@ -121,7 +134,7 @@ export class ChannelRows {
     else this.writer.putReceipt(inFlight(row), entry, proceed);
   }
 
-  /** Removes the row of `entry`, if it has one. */
+  /** Deletes the stored state of the in-flight delivery `entry`, if there is any. */
   remove(entry: WindowEntry): void {
     const row = this.#rowOf(entry);
     if (row === undefined) return;
@@ -130,9 +143,9 @@ export class ChannelRows {
   }
 
   /**
-   * Detaches a delivery from its record, so that its row no longer affects the reader's position.
-   * An unfinished QoS 2 exchange keeps a row that reserves its packet identifier, because the
-   * client would treat another message with that identifier as a duplicate.
+   * Makes a stored in-flight delivery forget its offset, so that it no longer affects the reader's
+   * position in the channel. An unfinished QoS 2 exchange stays stored to keep its packet
+   * identifier in use. The client would treat a new message with that identifier as a duplicate.
    */
   disown(entry: WindowEntry): void {
     const row = this.#rowOf(entry);
@@ -144,7 +157,10 @@ export class ChannelRows {
     this.writer.put(inFlight(row));
   }
 
-  /** Returns all in-flight rows in their stored form. */
+  /**
+   * Returns the state of all in-flight QoS 2 deliveries from channels, as rows for the session
+   * store.
+   */
   image(): InFlight[] {
     return [...this.#rows.values()].map(inFlight);
   }

@@ -42,7 +42,7 @@ export function channelExpiry(message: Message, clock: Clock): number | undefine
 
 /**
  * Builds the `saguin-*` User Properties of a channel delivery: message id, offset, time of receipt,
- * expiry time and attempt number. The caller passes `channel` if the subscriber's filter covers
+ * expiry time and attempt number. The channel's name is added if the subscriber's filter spans
  * several channels.
  */
 export function channelLabels(

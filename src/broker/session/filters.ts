@@ -14,15 +14,16 @@ export interface SubscriptionGrant {
   readonly retainAsPublished: boolean;
   readonly identifiers: readonly number[];
   /**
-   * True if a matching filter covers more than one channel. Deliveries must then carry the
-   * channel's name beside the offset.
+   * True if a matching topic filter spans more than one channel. Each channel has its own offsets,
+   * so a delivery must then name its channel.
    */
   readonly several: boolean;
 }
 
 /**
- * The combined subscription options for one topic, by publisher. Both fields hold the same object
- * unless a matching subscription has No Local set.
+ * The delivery options for one topic, merged from a session's subscriptions: one set for the
+ * client's own messages, and one for other clients' messages. The two differ only if a subscription
+ * has No Local set.
  */
 export interface TopicGrants {
   /**
@@ -48,8 +49,9 @@ const NO_SUBSCRIPTIONS: ReadonlyMap<string, StoredSubscription> = new Map();
 const CACHED_TOPICS = 1_024;
 
 /**
- * The maximum number of topics whose match result an offline session caches. It is small because
- * every broadcast fills this cache, and there may be very many offline sessions.
+ * The maximum number of topics whose match result an offline session caches. The limit is small
+ * because there may be very many offline sessions, and messages that are published for them fill
+ * their caches.
  */
 const CACHED_WHILE_OFFLINE = 16;
 
@@ -61,25 +63,32 @@ const SCANNED_FILTERS = 32;
 
 /** Holds one session's subscriptions, and computes their combined options for a topic. */
 export class SessionFilters {
-  /** The number of subscriptions that declare partition slices. */
+  /**
+   * The number of partitioned subscriptions. Such a subscription receives only the topics whose
+   * hash falls in the partitions that the client chose.
+   */
   partitioned = 0;
-  /** The total number of partition slices that the subscriptions declare. */
+  /**
+   * The total number of partitions that the session's subscriptions have chosen. A partition is a
+   * subset of a filter's topics, selected by a hash of the topic.
+   */
   slices = 0;
   /**
-   * Increases whenever the subscriptions or permissions change. A reader repeats a storage read
-   * that began under an older version.
+   * A counter that increases whenever the session's subscriptions or permissions change. If it
+   * changes during a storage read, the read must be repeated.
    */
   version = 0;
   /**
-   * The subscriptions by filter. These collections are created on first use, because many sessions
-   * only publish.
+   * The subscriptions by topic filter. The map is created on first use, because many sessions only
+   * publish.
    */
   #subscriptions: Map<string, StoredSubscription> | undefined;
   #several: Set<string> | undefined;
   #grants: Map<string, TopicGrants> | undefined;
   /**
-   * An index of the filters, built once there are more than `SCANNED_FILTERS`. It also contains
-   * shared filters and queue names, which match no topic.
+   * An index for matching a topic against the session's filters. It is built only when there are
+   * too many filters to compare one by one. Shared subscriptions and queue names are in the index
+   * too, but match no topic.
    */
   #tree: SubscriptionTree<string, string> | undefined;
 
@@ -90,7 +99,8 @@ export class SessionFilters {
   }
 
   /**
-   * Adds or replaces a subscription. `several` is true if its filter covers more than one channel.
+   * Adds or replaces a subscription. `several` is true if its topic filter matches topics of more
+   * than one channel.
    */
   add(subscription: StoredSubscription, several: boolean): void {
     const { filter } = subscription;
@@ -134,14 +144,14 @@ export class SessionFilters {
     this.#grants?.clear();
   }
 
-  /** Frees the cache of match results. */
+  /** Frees the cache that records which subscriptions match each topic. */
   forget(): void {
     this.#grants = undefined;
   }
 
   /**
-   * Returns the combined options of the subscriptions that match `topic`. `offline` is true if the
-   * session is offline, which makes the cache smaller.
+   * Returns the delivery options for `topic`, such as the QoS, merged from all matching
+   * subscriptions. The result is cached. The cache is kept smaller while the client is `offline`.
    */
   grants(topic: string, offline: boolean): TopicGrants {
     const known = this.#grants ??= new Map();
@@ -158,15 +168,19 @@ export class SessionFilters {
   }
 
   /**
-   * Returns true if the ACL file narrows the client's subscriptions to readable topics, and the
-   * client may not read `topic`. No filter then counts as matching.
+   * Returns true if `topic` must not match any subscription because the client may not read it.
+   * This applies only if the ACL file accepts broad subscriptions from the client and filters out
+   * the forbidden topics.
    */
   #narrowedAway(topic: string): boolean {
     const { access } = this.session;
     return access?.rules.narrows === true && !access.mayReceive(topic);
   }
 
-  /** Returns the subscriptions whose filter and partition slices match `topic`. */
+  /**
+   * Returns the subscriptions whose filter matches `topic`. A partitioned subscription is included
+   * only if the topic's hash falls in one of its partitions.
+   */
   #matching(topic: string): StoredSubscription[] {
     const matching: StoredSubscription[] = [];
     const take = (subscription: StoredSubscription) => {

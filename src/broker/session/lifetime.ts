@@ -10,7 +10,7 @@ const NOTHING_LEFT = Promise.resolve(true);
  * operators.
  */
 export interface LastConnection {
-  /** The listener's name. */
+  /** The name of the listener that accepted the connection. */
   readonly listener: string;
   readonly address: string;
   /** The effective Keep Alive, in seconds. */
@@ -18,7 +18,10 @@ export interface LastConnection {
   readonly cleanStart: boolean;
 }
 
-/** The placeholder for a session that was restored from storage and has not connected since. */
+/**
+ * Empty connection details, for a session that was restored from storage and whose client has not
+ * connected since.
+ */
 const NO_CONNECTION: LastConnection = {
   listener: "",
   address: "",
@@ -47,33 +50,34 @@ export class Lifetime {
   expiresAt: number | undefined;
   login: Login | undefined;
   /**
-   * True if the session store holds a record only to keep the session's Will. That record has no
-   * subscriptions or deliveries.
+   * True if the session is stored only so that its Will survives a broker crash. No subscriptions
+   * or deliveries are stored for such a session.
    */
   willStored = false;
   /** True if the session store holds a record of this session. */
   stored = false;
   /**
-   * True while a CONNECT that replaces this session awaits its CONNACK. Nothing is written for the
-   * session meanwhile, because the store may already hold the new session.
+   * True while a new session with the same client id is stored to replace this session, until the
+   * new client's CONNACK. Nothing is written for this session meanwhile, because a write could
+   * overwrite the new session.
    */
   frozen = false;
-  /** True once the session has ended. Only `SessionTeardown` sets it. */
+  /** True once the session has ended. */
   ended = false;
   /**
-   * True if the session is attached to the channels that its filters cover. False from a broker
-   * restart until the session's first connection.
+   * True if the session is registered as a reader of the channels that its topic filters match.
+   * False from a broker restart until the client first reconnects.
    */
   joined = true;
   /**
-   * Resolves when the stored state of the session that this one replaced has been deleted. No
-   * packet from the client is processed before that. Resolves to false if a store failed, and the
-   * connection is then closed.
+   * Resolves to true when the stored state of the client's previous session has been deleted. Until
+   * then, no packet from the client is processed. Resolves to false if the deletion failed, which
+   * closes the connection.
    */
   ready: Promise<boolean> = NOTHING_LEFT;
   /**
-   * The read positions taken over from the session that this one replaced, by channel name. It
-   * holds only positions whose records retention has not deleted.
+   * The read positions that the session took over from the client's previous session, by channel
+   * name. A position is left out if retention has deleted the record at that position.
    */
   inherited: ReadonlyMap<string, Offset> | undefined;
 }

@@ -11,7 +11,10 @@ export interface Delivery {
   readonly retain: boolean;
   /** Subscription Identifiers of every matching subscription that has one. */
   readonly identifiers: readonly number[];
-  /** The broker's own `saguin-*` User Properties, sent ahead of the publisher's. */
+  /**
+   * The `saguin-*` User Properties that the broker adds to the message. They are sent before the
+   * publisher's User Properties.
+   */
   readonly labels: Headers;
   /**
    * The values that replace the publisher's Response Topic and Correlation Data when a queue job is
@@ -25,8 +28,8 @@ export interface Delivery {
 }
 
 /**
- * The reason why the broker closes a connection. MQTT 5 sends both fields in a DISCONNECT, and MQTT
- * 3.1.1 only closes the socket.
+ * The reason why the broker closes a connection. An MQTT 5 client gets the code and the text in a
+ * DISCONNECT. For MQTT 3.1.1, the socket is only closed.
  */
 export interface CloseReason {
   readonly code: ReasonCode;
@@ -34,10 +37,9 @@ export interface CloseReason {
 }
 
 /**
- * The interface through which the broker core sends to one client connection, without handling
- * sockets or bytes. No method blocks: the listener buffers the packets and writes them once per
- * event-loop turn. Every method does nothing after `end`, or after the listener has reported the
- * connection lost.
+ * The interface through which the broker core sends packets to one client connection. No method
+ * blocks: the listener buffers the packets and writes them once per event-loop turn. After the
+ * connection is closed or lost, every method does nothing.
  */
 export interface ClientLink {
   /** The protocol level: 4 is MQTT 3.1.1, and 5 is MQTT 5. */

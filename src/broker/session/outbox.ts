@@ -6,37 +6,40 @@ import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./wind
 import type { Taker } from "../bursts.ts";
 
 /**
- * A source of messages for a session, such as an append channel consumer, a latest channel view or
- * the broadcast log reader.
+ * An object that supplies a session with messages to send, such as the session's reader of one
+ * channel.
  */
 export interface DeliverySource extends WindowSource {
   /**
-   * Sends pending messages while the outbox has capacity, at most about `QUANTUM` of them. Calls
-   * `outbox.wait(this)` if messages remain. Runs synchronously.
+   * Sends one batch of pending messages, synchronously, while the client can take more. If messages
+   * remain, it must call `outbox.wait(this)` to be run again.
    */
   pump(): void;
-  /**
-   * Called when the connection closes and the session remains. If the client reconnects,
-   * `Outbox.resume` is called next.
-   */
+  /** Called when the client's connection closes but the session continues to exist. */
   detached?(): void;
-  /** Called when the client's permissions have changed. A call of `pump` follows. */
+  /**
+   * Called when the client's ACL permissions have changed, before this object is next asked to send
+   * messages.
+   */
   permissionsChanged?(): void;
 }
 
-/** The number of messages that one source may send before the session's next source runs. */
+/**
+ * A session's message sources, such as its channel readers, take turns to send. This is the number
+ * of messages that one source may send in one turn.
+ */
 export const QUANTUM = 64;
 
 /**
- * When this many bytes are buffered for a socket, only control packets are added to the buffer.
- * Half of `limits.session_queue_bytes` is used if that is smaller.
+ * When this many bytes wait to be written to a socket, no more PUBLISH packets are added, only
+ * other packets. Half of `limits.session_queue_bytes` is used instead if that is smaller.
  */
 const CONGESTED_BYTES = 256 * 1024;
 
 /**
- * The sending side of a session. It holds the connection, the window of in-flight messages, and the
- * message sources, which it serves round-robin. It does not know the client's identity,
- * subscriptions or session expiry.
+ * The sending side of a session. It holds the connection and the in-flight messages, and lets the
+ * session's message sources (such as channel readers) send in turn. It does not know the client's
+ * identity, subscriptions or session expiry.
  */
 export class Outbox implements Taker {
   readonly window: Window;
@@ -47,26 +50,29 @@ export class Outbox implements Taker {
   #answers = 0;
   readonly #sources = new Set<DeliverySource>();
   /**
-   * The sources that have messages to send. Like `#askedPump`, it is created on first use, because
-   * most sessions are idle.
+   * The message sources (such as channel readers) that have messages to send. The set is created on
+   * first use, because most sessions are idle.
    */
   #waiting: Set<DeliverySource> | undefined;
   #pumpScheduled = false;
   #askedPump: (() => void) | undefined;
   readonly #congestedBytes: number;
   /**
-   * Unacknowledged deliveries from an earlier connection that wait for capacity on this one. They
-   * are in reverse order, so `pop` returns the oldest.
+   * Unacknowledged deliveries from an earlier connection that wait to be resent on the current
+   * connection. They are in reverse order, so `pop` returns the oldest.
    */
   #resends: WindowEntry[] = [];
   #pumping: DeliverySource | undefined;
   /**
-   * True if the source in `#pumping` found the window or the socket buffer full. That source runs
-   * again only when capacity is freed.
+   * True if the message source that is now sending found the in-flight window or the socket buffer
+   * full. That source runs again only when space is freed.
    */
   #roomRefused = false;
 
-  /** `queueBytes` is `limits.session_queue_bytes`. At most half of that may be in flight. */
+  /**
+   * `queueBytes` limits the total size of the session's queued and in-flight messages
+   * (`limits.session_queue_bytes`). At most half of that size may be in flight.
+   */
   constructor(readonly queueBytes: number) {
     this.window = new Window(queueBytes / 2);
     this.#congestedBytes = Math.min(CONGESTED_BYTES, queueBytes / 2);
@@ -78,23 +84,24 @@ export class Outbox implements Taker {
   }
 
   /**
-   * The MQTT protocol level of the last connection. Sources use it to avoid sending messages that
-   * an MQTT 3.1.1 client cannot read.
+   * The protocol level of the client's last connection: 4 is MQTT 3.1.1, and 5 is MQTT 5. It is
+   * used to avoid sending messages that an MQTT 3.1.1 client cannot read.
    */
   get level(): 4 | 5 {
     return this.#level;
   }
 
   /**
-   * The total size in bytes of the deliveries that are queued in all sources and not yet in flight.
+   * The total size in bytes of the deliveries that are queued for the session and not yet in
+   * flight.
    */
   get waitingBytes(): number {
     return this.#waitingBytes;
   }
 
   /**
-   * Adds `bytes` to the size of the queued deliveries. A source passes a negative number when its
-   * queue shrinks.
+   * Adds `bytes` to the total size of the session's queued deliveries. `bytes` is negative when
+   * deliveries leave a queue.
    */
   charge(bytes: number): void {
     this.#waitingBytes += bytes;
@@ -129,8 +136,8 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Wakes all sources after a reload of the ACL file, so that a source that stopped at a forbidden
-   * record checks the permission again.
+   * Called after a reload of the ACL file. Runs every message source of the session again, because
+   * a source that stopped at a forbidden record may now be allowed to send it.
    */
   permissionsChanged(): void {
     if (this.#link === undefined) return;
@@ -153,8 +160,8 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Registers `source` to run again, because it still has messages after running out of capacity or
-   * sending `QUANTUM` messages.
+   * Registers `source` for another turn to send, because it could not send all its messages in the
+   * last turn.
    */
   wait(source: DeliverySource): void {
     (this.#waiting ??= new Set()).add(source);
@@ -204,7 +211,8 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Called when the buffered bytes have been written to the socket. Schedules the waiting sources.
+   * Called when the buffered bytes have been written to the socket. Schedules sending of the
+   * messages that are waiting.
    */
   drained(): void {
     if (this.#waiting?.size) this.#schedulePump();
@@ -221,7 +229,7 @@ export class Outbox implements Taker {
 
   /**
    * Returns true if the in-flight window has space for one more delivery. `bytes` is the size of
-   * the message plus the source's overhead.
+   * the message plus the caller's own memory overhead for it.
    */
   fits(bytes: number): boolean {
     const fits = this.window.fits(bytes + ENTRY_BYTES);
@@ -231,8 +239,8 @@ export class Outbox implements Taker {
 
   /**
    * Returns true once all unacknowledged deliveries of an earlier connection have been resent.
-   * Channels hold back even QoS 0 deliveries until then, although those need no window space, so
-   * that a reader never gets a later record before an earlier one.
+   * Channels send no new message before that, even at QoS 0, so that the client gets records in
+   * order.
    */
   resent(): boolean {
     const resent = this.#resends.length === 0;
@@ -247,8 +255,8 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Sends a delivery at QoS 1 or 2 and keeps it in the window until it is acknowledged. Call it
-   * only after `fits` returned true.
+   * Sends a delivery at QoS 1 or 2 and keeps it in the in-flight window until it is acknowledged.
+   * The caller must first check that the window has space.
    * @return undefined, with nothing sent or kept, if the delivery exceeds the client's Maximum
    *   Packet Size
    */
@@ -283,8 +291,8 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Adds a delivery to the window like `send`, but does not send it. The caller stores its packet
-   * identifier first and then calls `sendStored`.
+   * Adds a QoS 1 or 2 delivery to the in-flight window without sending it. The caller first writes
+   * the packet identifier to storage, and then sends the delivery with `sendStored`.
    */
   prepare(
     source: WindowSource,
@@ -313,10 +321,10 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Sends an entry that `prepare` created. If the client is offline, its next connection gets the
-   * entry without the DUP flag.
-   * @return false if the entry exceeds the client's Maximum Packet Size; it then stays in the
-   *   window, and its source must drop it
+   * Sends an in-flight entry that was waiting for its packet identifier to be stored. If the client
+   * is offline, the entry is sent on the next connection, without the DUP flag.
+   * @return false if the entry exceeds the client's Maximum Packet Size; the caller must then
+   *   remove the entry from the in-flight window
    */
   sendStored(entry: WindowEntry): boolean {
     if (this.#link !== undefined) {
@@ -334,7 +342,10 @@ export class Outbox implements Taker {
     return true;
   }
 
-  /** Sends a withheld entry again, as soon as the Receive Maximum allows. */
+  /**
+   * Resends an unacknowledged delivery that was held back while the ACL forbade the client to read
+   * it. The delivery is sent as soon as the Receive Maximum allows.
+   */
   sendWithheld(entry: WindowEntry): void {
     this.window.readmit(entry);
     this.#resends.unshift(entry);
@@ -392,7 +403,10 @@ export class Outbox implements Taker {
     this.roomMade();
   }
 
-  /** Schedules the waiting sources after a slot in the in-flight window became free. */
+  /**
+   * Called when a slot in the in-flight window became free. Schedules sending of the messages that
+   * are waiting.
+   */
   roomMade(): void {
     if (this.#waiting?.size) this.#schedulePump();
   }
@@ -406,9 +420,9 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Attaches a new connection to a resumed session. Resends the in-flight messages with their
-   * original packet identifiers (MQTT-4.4.0-1), within the client's Receive Maximum (MQTT-3.3.4-9),
-   * and then wakes every source.
+   * Attaches a new connection to a resumed session. First resends the in-flight messages with their
+   * original packet identifiers (MQTT-4.4.0-1), within the client's Receive Maximum (MQTT-3.3.4-9).
+   * Then schedules sending of new messages.
    */
   resume(link: ClientLink): void {
     this.attach(link);
@@ -448,9 +462,9 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Drops the entries of `source` that still wait to be resent on this connection, because the
-   * reader has moved to another position. The client may remember the packet identifier of a QoS 2
-   * entry, so that exchange is ended with PUBREL.
+   * Drops the unacknowledged deliveries from `source` that have not been resent yet, because the
+   * client has moved to another read position. A QoS 2 delivery is ended with PUBREL instead,
+   * because the client may remember its packet identifier.
    */
   dropUnsent(source: WindowSource): void {
     for (const entry of this.window.entries()) {
@@ -470,8 +484,8 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Closes the connection because `entry` exceeds its Maximum Packet Size. The entry stays in
-   * flight for a later connection that accepts it.
+   * Closes the connection because `entry` exceeds the client's Maximum Packet Size. The entry stays
+   * in flight, so that a later connection with a larger limit can receive it.
    */
   #tooLarge(entry: WindowEntry): void {
     this.hangUp({
@@ -482,8 +496,8 @@ export class Outbox implements Taker {
   }
 
   /**
-   * Detaches the closed connection. In-flight messages stay in the window for the next connection,
-   * unless their source takes them back.
+   * Called when the connection has closed. In-flight messages are kept for the next connection,
+   * except those that will go to another client instead.
    */
   detach(): void {
     this.#link = undefined;

@@ -6,8 +6,8 @@
 const BUDGET_MS = 10;
 
 /**
- * A FIFO queue of the sessions that have messages to send. The queue runs in a microtask. Work that
- * does not fit in `BUDGET_MS` continues in later event-loop turns.
+ * A FIFO queue of the sessions that have messages to send. The queue runs in a microtask, for a
+ * limited time. Remaining work continues in later event-loop turns.
  */
 class PumpTurns {
   #waiting: (() => void)[] = [];
@@ -42,5 +42,5 @@ class PumpTurns {
   }
 }
 
-/** The single queue that all sessions share, because they share one event loop. */
+/** The single queue in which all sessions wait for their turn to send messages. */
 export const pumpTurns = new PumpTurns();

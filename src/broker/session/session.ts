@@ -14,15 +14,19 @@ export interface SessionOptions {
   readonly clientId: string;
   /** The authenticated user name, or empty for an anonymous client. */
   readonly user: string;
-  /** The value of `limits.session_queue_bytes`. At most half of that may be in flight. */
+  /**
+   * The limit on the total size of the session's queued and in-flight messages
+   * (`limits.session_queue_bytes`). At most half of that size may be in flight.
+   */
   readonly queueBytes: number;
 }
 
 /**
- * An MQTT client's session: its identity, its subscriptions and its delivery state. Each part is
- * changed by one folder only: `lifetime` and `will` by `lifecycle/`, and `outbox` by this folder.
- * `broadcast/` and `publishing/` keep their own state for a session (queued broadcasts, QoS 2
- * exchanges) in slots that only they can read.
+ * An MQTT client's session: its identity, its subscriptions and its delivery state.
+ *
+ * Only code in `lifecycle/` changes the fields `lifetime` and `will`, and only code in `session/`
+ * changes `outbox`. Other modules keep their private state for a session, such as queued messages,
+ * in the field `slots`.
  */
 export class Session {
   readonly clientId: string;
@@ -72,26 +76,33 @@ export class Session {
     return this.#filters.subscriptions;
   }
 
-  /** The number of subscriptions that declare partition slices. */
+  /**
+   * The number of partitioned subscriptions. Such a subscription receives only the topics whose
+   * hash falls in the partitions that the client chose.
+   */
   get partitioned(): number {
     return this.#filters.partitioned;
   }
 
-  /** The total number of partition slices that the subscriptions declare. */
+  /**
+   * The total number of partitions that the session's subscriptions have chosen. A partition is a
+   * subset of a filter's topics, selected by a hash of the topic.
+   */
   get slices(): number {
     return this.#filters.slices;
   }
 
   /**
-   * Increases whenever the subscriptions or permissions change. A reader repeats a storage read
-   * that began under an older version.
+   * A counter that increases whenever the session's subscriptions or permissions change. If it
+   * changes during a storage read, the read must be repeated.
    */
   get filterVersion(): number {
     return this.#filters.version;
   }
 
   /**
-   * Adds or replaces a subscription. `several` is true if its filter covers more than one channel.
+   * Adds or replaces a subscription. `several` is true if its topic filter matches topics of more
+   * than one channel.
    */
   subscribe(subscription: StoredSubscription, several: boolean): void {
     this.#filters.add(subscription, several);
@@ -103,8 +114,8 @@ export class Session {
   }
 
   /**
-   * Returns the combined options of the subscriptions that match `message`, taking No Local into
-   * account. Returns undefined if none matches.
+   * Returns the delivery options for `message`, such as the QoS, merged from all matching
+   * subscriptions. Respects No Local. Returns undefined if no subscription matches.
    */
   grant(message: Message): SubscriptionGrant | undefined {
     const own = message.clientId === this.clientId && this.clientId !== "";
@@ -113,8 +124,9 @@ export class Session {
   }
 
   /**
-   * Returns the combined options of the subscriptions that match `topic`, both for the session's
-   * own messages and for those of other clients.
+   * Returns the delivery options for `topic`, such as the QoS, merged from all matching
+   * subscriptions. Because of No Local, there is one result for the client's own messages and one
+   * for other clients' messages.
    */
   grants(topic: string): TopicGrants {
     return this.#filters.grants(topic, this.link === undefined);

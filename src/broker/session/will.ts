@@ -8,7 +8,10 @@ import type { StoredWill } from "../../storage/contract.ts";
  */
 export class SessionWill {
   armed: StoredWill | undefined;
-  /** The time at which the Will is to be published while its delay is running, and 0 otherwise. */
+  /**
+   * The time at which the Will Delay Interval ends and the Will is published. It is 0 while no
+   * delay is running.
+   */
   due: Nanoseconds = 0n;
   /**
    * True if the connection was lost because the broker stopped. If the client reconnects in time,
@@ -16,11 +19,13 @@ export class SessionWill {
    */
   cutByRestart = false;
   /**
-   * A Will that became due at `due` but could not be stored yet. The session's stored record keeps
-   * it until it is published.
+   * A Will whose publication failed because storage could not be written, and the time when it was
+   * due. The Will stays in the stored session until it is published.
    */
   unpublished: { readonly will: StoredWill; readonly due: Nanoseconds } | undefined;
   timer: Timer | undefined;
-  /** The promise of the Will's publication while that is in progress. */
+  /**
+   * While the Will is being published, a promise that resolves when the publication has finished.
+   */
   firing: Promise<void> | undefined;
 }

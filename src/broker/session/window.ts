@@ -3,8 +3,8 @@ import type { Offset } from "../../storage/record.ts";
 import type { Delivery } from "./link.ts";
 
 /**
- * The source of a QoS 1 or 2 delivery. The outbox calls these methods as the delivery progresses.
- * All of them are synchronous.
+ * The object that supplied a QoS 1 or 2 delivery, such as a channel reader. Its methods are
+ * synchronous callbacks for the events of that delivery, such as an acknowledgement.
  */
 export interface WindowSource {
   /**
@@ -28,8 +28,8 @@ export interface WindowSource {
    */
   resend(entry: WindowEntry): boolean;
   /**
-   * Called when the connection closes. Returns true to remove the entry from this window, because
-   * another client will get the message.
+   * Called when the connection closes. Returns true if the unacknowledged message will go to
+   * another client, so that this session must not resend it.
    */
   takesBack?(entry: WindowEntry): boolean;
   /** Called if the session ends before the delivery is acknowledged. */
@@ -46,7 +46,8 @@ export interface WindowEntry {
    * - `sent`: waits for PUBACK or PUBREC.
    * - `received`: the PUBREC has arrived.
    * - `released`: the PUBREL was sent.
-   * - `withheld`: sent on an earlier connection, and not resent until the client may read it again.
+   * - `withheld`: sent on an earlier connection, and not resent while the ACL forbids the client to
+   *   read it.
    */
   state: "storing" | "sent" | "received" | "released" | "withheld";
   /**
@@ -60,24 +61,25 @@ export interface WindowEntry {
    */
   dup: boolean;
   /**
-   * The source of the delivery. It changes only at startup, when a consumer group takes over a
-   * restored entry.
+   * The object that supplied the delivery, such as a channel reader. It changes only at startup,
+   * when a consumer group takes over a restored delivery.
    */
   source: WindowSource;
   readonly offset: Offset;
   /**
-   * The source's epoch when the entry was sent. An acknowledgement from an earlier epoch does not
-   * advance the reader's position.
+   * The generation number of the channel reader when the delivery was sent. The number changes when
+   * the reader jumps to another position. Acknowledging a delivery of an older generation does not
+   * advance the position.
    */
   epoch: number;
   delivery: Delivery;
   /** The size that this entry counts towards `limits.session_queue_bytes`. */
   readonly bytes: number;
-  /** A sequence number that gives the order of sending. Only `Window` assigns it. */
+  /** A sequence number that gives the order in which the session's deliveries were sent. */
   order: number;
   /**
-   * `older` and `newer` link the in-flight entries of one source into a list, which that source
-   * maintains.
+   * The previous entry in a doubly linked list of in-flight deliveries. The object that supplied
+   * the deliveries, such as a channel reader, maintains the list.
    */
   older: WindowEntry | undefined;
   newer: WindowEntry | undefined;
@@ -92,8 +94,8 @@ export const ENTRY_BYTES = 600;
 export const LARGEST_PACKET_ID = 65_535;
 
 /**
- * Builds the window entry for an in-flight row that was loaded from storage. `ENTRY_BYTES` is added
- * to `bytes`.
+ * Rebuilds an entry of the in-flight window from a delivery that was loaded from storage at
+ * startup.
  */
 export function restoredEntry(
   { packetId, offset, qos, state }: InFlight,
@@ -119,11 +121,14 @@ export function restoredEntry(
 }
 
 /**
- * The initial number of slots in a window's table. The table grows as needed, up to one slot for
- * each packet identifier.
+ * The initial length of the array that holds a session's in-flight deliveries. The array grows as
+ * needed, up to one slot for each packet identifier.
  */
 const FEWEST_PLACES = 8;
-/** When a window becomes empty, its table is freed if it has more slots than this. */
+/**
+ * When a session has no more in-flight deliveries, the array that held them is freed if it is
+ * longer than this.
+ */
 const KEPT_PLACES = 256;
 
 type Places = (WindowEntry | undefined)[];
@@ -143,8 +148,9 @@ export class Window {
   #size = 0;
   #bytes = 0;
   /**
-   * The number of withheld entries. They keep their packet identifiers but do not count towards the
-   * window's limits, so other deliveries can continue.
+   * The number of unacknowledged deliveries that are not resent because the ACL now forbids the
+   * client to read them. They keep their packet identifiers but do not count towards the window's
+   * limits, so other deliveries can continue.
    */
   #withheld = 0;
   #withheldBytes = 0;
@@ -173,8 +179,8 @@ export class Window {
   }
 
   /**
-   * Returns true if there is space for one more entry of `bytes`. An entry of any size fits an
-   * empty window.
+   * Returns true if the in-flight window has space for one more delivery of `bytes`. A delivery of
+   * any size fits an empty window.
    */
   fits(bytes: number): boolean {
     if (this.#size === 0) return true;
@@ -183,7 +189,7 @@ export class Window {
         this.#size === this.#withheld);
   }
 
-  /** False if the Receive Maximum is reached, so that no entry of any size fits. */
+  /** True if the client's Receive Maximum allows one more message to be in flight. */
   get open(): boolean {
     return this.#size - this.#withheld < this.#receiveMaximum && this.#size < LARGEST_PACKET_ID;
   }
@@ -197,7 +203,8 @@ export class Window {
   }
 
   /**
-   * Returns a free packet identifier between 1 and 65535. Call it only after `fits` returned true.
+   * Returns a free packet identifier between 1 and 65535. The caller must first check that the
+   * in-flight window is not full.
    */
   nextId(): number {
     if (2 * this.#size >= this.#places.length && this.#places.length <= LARGEST_PACKET_ID) {
@@ -213,16 +220,16 @@ export class Window {
   }
 
   /**
-   * Derives a packet identifier from a broadcast log offset. A broker that was killed before it
-   * stored the identifier then uses the same one after the restart (MQTT-4.4.0-1). Returns
-   * undefined if another entry is using that identifier.
+   * Derives a packet identifier from the offset of a stored message. A resend after a crash thus
+   * has the original identifier (MQTT-4.4.0-1), even if the identifier was never stored. Returns
+   * undefined if another delivery is using that identifier.
    */
   idOf(offset: Offset): number | undefined {
     const id = 1 + offset % LARGEST_PACKET_ID;
     return this.get(id) === undefined ? id : undefined;
   }
 
-  /** Adds an entry. Its packet identifier must not be in use. */
+  /** Adds a delivery to the in-flight window. Its packet identifier must not be in use. */
   add(entry: WindowEntry): void {
     while (this.#places === NOWHERE || this.#at(entry.packetId) !== undefined) this.#grow();
     this.#places[entry.packetId & (this.#places.length - 1)] = entry;
@@ -233,8 +240,8 @@ export class Window {
   }
 
   /**
-   * Doubles the table, so that no two entries share a slot. The table never has more than one slot
-   * for each packet identifier.
+   * Doubles the array of in-flight deliveries, which is indexed by the low bits of the packet
+   * identifier, to avoid collisions. The array never has more than one slot for each identifier.
    */
   #grow(): void {
     const old = this.#places;
@@ -268,8 +275,9 @@ export class Window {
   }
 
   /**
-   * Marks an entry as withheld, so that it no longer counts towards the window's limits. The entry
-   * must be in the state `sent`, and must not have been sent on the current connection.
+   * Holds back an unacknowledged delivery that the ACL now forbids the client to read. The delivery
+   * stops counting towards the in-flight limits. It must be in the state `sent`, and not yet resent
+   * on the current connection.
    */
   withhold(entry: WindowEntry): void {
     entry.state = "withheld";
@@ -277,7 +285,10 @@ export class Window {
     this.#withheldBytes += entry.bytes;
   }
 
-  /** Undoes `withhold`, if the entry is withheld. */
+  /**
+   * Makes a delivery that was held back because of the ACL count towards the in-flight limits
+   * again. Does nothing for any other delivery.
+   */
   readmit(entry: WindowEntry): void {
     if (entry.state !== "withheld") return;
     entry.state = "sent";
