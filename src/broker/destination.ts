@@ -24,8 +24,8 @@ interface AppendDestination extends AnyDestination {
    */
   passOn(message: Message): void;
   /**
-   * Estimates how many subscribers a record on `topic` will be delivered to after its publisher is
-   * acknowledged.
+   * Estimates the work of delivering a record on `topic` after its publisher is acknowledged. The
+   * estimate grows with the number of subscribers, and is 0 if the channel has few readers.
    */
   reach(topic: string): number;
 }

@@ -31,13 +31,13 @@ const GOODBYE_MS = 5_000;
 
 export class AmqpService {
   readonly #listeners: readonly AmqpListener[];
-  /** The login handler of each listener, in the same order as `#listeners`. */
+  /** The login handler of each AMQP listener, in the order of the listeners. */
   readonly #logins: readonly ListenerLogins[];
   #amqp: Amqp | undefined;
 
   /**
-   * Reads the certificate files of every listener.
-   * @throws Error with one sentence naming the listener, the key and the file
+   * Reads the TLS certificate files of every listener.
+   * @throws Error that names the listener, the configuration key and the file
    */
   constructor(
     private readonly all: Configuration,
@@ -54,9 +54,10 @@ export class AmqpService {
   }
 
   /**
-   * Reads the certificates again for a reload. `Identities` reloads the password files, and its
-   * change must be applied before this one.
-   * @throws Error with one sentence naming the listener and the file
+   * Reads the AMQP listeners' TLS certificates again for a configuration reload. Apply the result
+   * only after the reloaded password files have been applied, because the listeners then switch to
+   * the new passwords.
+   * @throws Error that names the listener and the file
    */
   reread(): PreparedReload {
     const renewals = this.#listeners.map((listener) => listener.renew());
@@ -94,8 +95,8 @@ export class AmqpService {
   }
 
   /**
-   * Restores the stored AMQP state. Call it after the providers are open and before the broker
-   * restores sessions, because restoring can publish a Will.
+   * Restores the stored AMQP state. Call it after the storage providers are open and before the
+   * broker restores MQTT sessions, because restoring a session can publish a Will.
    * @throws StorageFailure
    */
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
@@ -103,17 +104,23 @@ export class AmqpService {
     this.#amqp = await Amqp.open(this.configuration, broker.context, provider, broker);
   }
 
-  /** The metrics of AMQP. Available after `join`. */
+  /** The Prometheus metrics of AMQP. Available only after `join` has been called at startup. */
   get families(): readonly Family<Scrape>[] {
     return amqpFamilies(this.#amqp!);
   }
 
-  /** The state of AMQP as the page shows it. Available after `join`. */
+  /**
+   * The state of AMQP for the web dashboard. Available only after `join` has been called at
+   * startup.
+   */
   get view(): AmqpView {
     return amqpView(this.#amqp!);
   }
 
-  /** The routes below `/api`. Available after `join`. */
+  /**
+   * The HTTP routes of the AMQP management API, under `/api`. Available only after `join` has been
+   * called at startup.
+   */
   get api(): readonly ApiRoute[] {
     return managementRoutes(this.#amqp!, this.all.brokerId);
   }
@@ -131,8 +138,8 @@ export class AmqpService {
   }
 
   /**
-   * The `acknowledge` setting of AMQP's provider, which says how durable a confirmed message is.
-   * Empty for a memory provider.
+   * The `acknowledge` setting of the storage provider that AMQP uses, which says how durable a
+   * confirmed message is. Empty if that provider keeps its data in memory.
    */
   get #acknowledge(): string {
     const provider = this.all.storage.providers.get(this.configuration.storage);
@@ -144,8 +151,8 @@ export class AmqpService {
   }
 
   /**
-   * Closes every connection and stores the pending acknowledgements. The providers must still be
-   * open.
+   * Closes every AMQP connection and stores the pending acknowledgements. The storage providers
+   * must still be open.
    */
   async stop(context: Context): Promise<void> {
     await Promise.all(this.#listeners.map((listener) => listener.drain(GOODBYE_MS)));

@@ -1,4 +1,4 @@
-/** Adapts the state of AMQP to the interface that the page and its routes use. */
+/** Adapts the state of AMQP to the interface that the web dashboard and its HTTP routes use. */
 import type { Amqp } from "../amqp/amqp.ts";
 import { AMQP_COUNTERS } from "../amqp/counters.ts";
 import { type Binding, Exchange } from "../amqp/exchanges/exchange.ts";

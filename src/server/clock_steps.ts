@@ -4,12 +4,15 @@ import type { Timers } from "../platform/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 
 /**
- * How often the clock is read. A clock step is detected only on a read, and an idle broker would
- * otherwise not read the clock.
+ * The interval in ms at which the system clock is read, to notice that someone has set it. An idle
+ * broker would otherwise never read the clock.
  */
 const LOOK_EVERY_MS = 1_000;
 
-/** Makes the open providers correct their stored timestamps whenever the system clock is set. */
+/**
+ * Makes the storage providers correct their stored timestamps whenever the system clock is set to a
+ * different time.
+ */
 export function followClockSteps(providers: readonly Provider[], timers: Timers, log: Log): void {
   systemClock.follow(async (step) => {
     const fields = { by_ms: toMilliseconds(step.by) };

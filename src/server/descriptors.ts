@@ -7,17 +7,17 @@ import { errorText, type Log } from "../platform/log.ts";
 const SPARE = 160;
 
 /**
- * The check opens at most this many descriptors, roughly the limit in the systemd unit. An
- * operator with a higher limit has set it deliberately.
+ * The maximum number of files that the startup check of the file descriptor limit opens. It is
+ * roughly the limit in the systemd unit. A higher limit was set deliberately and needs no check.
  */
 const MOST_TRIED = 66_000;
 
 const TRIED_A_TURN = 256;
 
 /**
- * Warns if the process cannot open a file descriptor for each allowed connection. The runtime
- * raises its limit but does not report the result, so this function opens that many descriptors and
- * closes them again. That takes 0.1 s or more, and runs while the first clients are served.
+ * Warns if the process cannot open a file descriptor for each allowed connection. Deno does not
+ * report the descriptor limit, so this function opens that many files and closes them again. The
+ * check takes 0.1 s or more, and runs while the first clients are served.
  */
 export async function warnOfFewDescriptors(
   maxConnections: number,

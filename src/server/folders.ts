@@ -10,8 +10,8 @@ import { syncDirectory } from "../platform/files.ts";
 import type { Log } from "../platform/log.ts";
 
 /**
- * The mode of a folder that other users must be able to enter. The mode of the socket or pid file
- * inside controls access to it.
+ * The permissions of a folder that other users must be able to enter, to reach a Unix socket or pid
+ * file. That file's own permissions control access to it.
  */
 const REACHABLE = 0o755;
 const PRIVATE = 0o700;
@@ -27,8 +27,8 @@ interface Needed {
 }
 
 /**
- * Yields the folders that the configuration needs. Folders that others must enter come first,
- * because a socket and a database may share a folder.
+ * Yields the folders that the configuration needs. Folders that other users must enter come first,
+ * so that a folder with both a socket and a database is not created as private.
  */
 function* neededBy(configuration: Configuration): Generator<Needed> {
   const { pidFile, mqtt, operations, storage } = configuration;

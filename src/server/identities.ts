@@ -73,7 +73,10 @@ export class Identities {
     return this.#credentials;
   }
 
-  /** Logs the AMQP rights that users have because a rule is missing, at the start and after a reload. */
+  /**
+   * Logs warnings about AMQP rights that users get by default because the ACL file has no AMQP rule
+   * for them. It runs at startup and after a reload.
+   */
   #warnOfSilence(log: Log): void {
     const roles = rolesWithEveryAmqpName(this.configuration, this.access.acl);
     for (const { role, everyTopic, write } of roles) {

@@ -1,4 +1,7 @@
-/** Starts and stops ingest in a running broker, and provides its metrics. */
+/**
+ * Starts and stops ingest, the feature that writes published messages into SQL tables, and provides
+ * its metrics.
+ */
 import type { Broker } from "../broker/broker.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import { Ingest } from "../ingest/ingest.ts";
@@ -12,8 +15,9 @@ export class IngestService {
   constructor(private readonly configuration: IngestConfiguration) {}
 
   /**
-   * Attaches ingest to the broker. Call it after the providers are open and before the broker
-   * restores sessions, because restoring can publish a Will.
+   * Starts writing published messages into the configured SQL tables. Call it after the storage
+   * providers are open and before the broker restores sessions, because restoring can publish a
+   * Will.
    */
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const { storage, routes } = this.configuration;
@@ -24,7 +28,10 @@ export class IngestService {
     }
   }
 
-  /** Starts retention, which deletes expired rows now and then periodically. */
+  /**
+   * Starts deleting the table rows that are older than their retention period: once immediately,
+   * and then periodically.
+   */
   start(): void {
     this.#ingest!.start();
   }
@@ -33,12 +40,18 @@ export class IngestService {
     this.#ingest?.stop();
   }
 
-  /** The ingest tables. Available after `join`. */
+  /**
+   * The SQL tables into which published messages are written. Available only after `join` has been
+   * called at startup.
+   */
   get tables(): Ingest {
     return this.#ingest!;
   }
 
-  /** The metrics of ingest. Available after `join`. */
+  /**
+   * The Prometheus metrics about writing published messages into SQL tables. Available only after
+   * `join` has been called at startup.
+   */
   get families(): readonly Family<Scrape>[] {
     const { tables } = this.#ingest!;
     return [{

@@ -1,6 +1,6 @@
 /**
- * Starts, reloads and stops the operations listeners of a broker, and connects them to their
- * routes.
+ * Starts, reloads and stops the operations listeners: the HTTP servers for metrics, the dashboard
+ * and the management API.
  */
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { OperationsConfiguration } from "../config/configuration.ts";
@@ -23,8 +23,8 @@ export class OperationsService {
   #dashboard: Dashboard | undefined;
 
   /**
-   * Reads the certificate files of every listener.
-   * @throws Error with one sentence naming the listener, the key and the file
+   * Reads the TLS certificate files of every listener.
+   * @throws Error that names the listener, the configuration key and the file
    */
   constructor(
     private readonly configuration: OperationsConfiguration,
@@ -44,7 +44,7 @@ export class OperationsService {
     for (const listener of this.#listeners) listener.bind();
   }
 
-  /** Starts serving all routes. The broker must be running. */
+  /** Starts serving all HTTP routes. The broker must be running. */
   serve(deps: Omit<RouteDependencies, "credentials">): void {
     const { identities } = this;
     const credentials = () => identities.credentials;
@@ -58,7 +58,10 @@ export class OperationsService {
     this.#answerWith(routes);
   }
 
-  /** Starts serving the few routes of a standby broker that waits for its storage. */
+  /**
+   * Starts serving the few HTTP routes that are available while a standby broker waits for another
+   * broker to release the storage.
+   */
   standBy(): void {
     this.#answerWith(STANDBY_ROUTES);
   }
@@ -80,8 +83,9 @@ export class OperationsService {
   }
 
   /**
-   * Reads the certificates again for a reload. `Identities` reloads the password files.
-   * @throws Error with one sentence naming the listener, the key and the file
+   * Reads the listeners' TLS certificates again for a configuration reload, without applying them
+   * yet.
+   * @throws Error that names the listener, the configuration key and the file
    */
   reread(): PreparedReload {
     const renewals = this.#listeners.map((listener) => ({
@@ -104,7 +108,10 @@ export class OperationsService {
     };
   }
 
-  /** Stops the history and writes its last samples. Call it before the providers close. */
+  /**
+   * Stops recording the dashboard's history of metrics, and stores the last samples. Call it before
+   * the storage providers close.
+   */
   async keepHistory(): Promise<void> {
     await this.#dashboard?.history.stop();
   }

@@ -1,4 +1,7 @@
-/** Writes and removes `broker.pid_file` and `--ready-file`, which exist while the broker runs. */
+/**
+ * Writes and removes the two files that contain the process id while the broker runs. The setting
+ * `broker.pid_file` and the option `--ready-file` give their paths.
+ */
 import { reason } from "../config/walk.ts";
 import { readNamedFile, replaceFile } from "../platform/files.ts";
 import type { Log } from "../platform/log.ts";
@@ -18,8 +21,9 @@ export function writePidFile(path: string): void {
 }
 
 /**
- * Writes the file of `--ready-file`, which shows a service manager that SIGHUP no longer kills the
- * process. The broker works without this file, so a failure is only a warning.
+ * Writes the file named by the option `--ready-file`. It tells a service manager that the signal
+ * handlers are installed, so SIGHUP is safe to send. The broker works without this file, so a
+ * failure is only a warning.
  */
 export function writeReadyFile(path: string, log: Log): void {
   try {
@@ -33,7 +37,7 @@ function writePid(path: string): void {
   replaceFile(path, new TextEncoder().encode(`${Deno.pid}\n`));
 }
 
-/** Removes the file at a clean stop, unless it now contains the id of another process. */
+/** Removes the pid file at a clean stop, unless the file now contains the id of another process. */
 export function removePidFile(path: string): void {
   let holds: string;
   try {

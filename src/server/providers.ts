@@ -18,13 +18,19 @@ export interface ProviderOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
-  /** Build revision, for the `meta` row of a new database and for snapshot files. */
+  /**
+   * The source revision of this broker build. It is recorded in new databases and in snapshot
+   * files.
+   */
   readonly revision: string;
   /** Starts a storage worker thread with the given name. */
   readonly spawn: (name: string) => Worker;
-  /** The provider class that `loadPostgresql` returned. */
+  /**
+   * The class of the PostgreSQL storage provider. It is loaded only if the configuration uses
+   * PostgreSQL.
+   */
   readonly postgresql?: typeof PostgresqlProvider;
-  /** Called when a provider fails permanently. The broker then stops with an error. */
+  /** Called when a storage provider fails permanently. The broker then stops with an error. */
   readonly onFatal: (error: Error) => void;
 }
 
@@ -42,7 +48,8 @@ export async function loadPostgresql(
 }
 
 /**
- * Creates the providers that are in use, without opening them. An unused provider is only logged.
+ * Creates the storage providers that the configuration uses, without opening them. A provider that
+ * is configured but unused is only mentioned in the log.
  */
 export function makeProviders(
   configuration: Configuration,
@@ -69,7 +76,10 @@ export function makeProviders(
   return providers;
 }
 
-/** Logs which data a stop will lose because it is in a memory provider without a snapshot. */
+/**
+ * Logs which data will be lost when the broker stops, because it is kept in memory and no snapshot
+ * file is configured.
+ */
 function sayWhatIsLost(
   inUse: readonly ProviderConfiguration[],
   channels: readonly ChannelConfiguration[],
@@ -107,8 +117,8 @@ export function stopProgress(providers: ReadonlyMap<string, Provider>): LogField
 }
 
 /**
- * Logs the sum of `max_bytes` over the memory providers, so that an operator can compare it with
- * the machine's memory.
+ * Logs the sum of the `max_bytes` limits of all in-memory storage providers, so that an operator
+ * can compare it with the machine's memory.
  */
 function saySumOfMemory(inUse: readonly ProviderConfiguration[], log: Log): void {
   const memory = inUse.filter(({ type }) => type === "memory");

@@ -8,8 +8,8 @@ import { errorText, type Log, type LogfmtLog } from "../platform/log.ts";
 import { EMPTY_FILE_PAGES, PAGE_SIZE } from "../storage/sqlite/workers/schema.ts";
 
 /**
- * The maximum number of changed keys that the log line names. The line also gives their total
- * number.
+ * After a reload, a warning lists the changed configuration keys that need a restart. It names at
+ * most this many keys, and gives their total number.
  */
 const MOST_KEYS = 5;
 
@@ -29,16 +29,17 @@ export interface PreparedReload {
 }
 
 /**
- * Reads the new settings of one component, from the file paths that were configured at start. `now`
- * is the current content of the configuration file.
+ * Reads the new settings of one component for a reload, without applying them. Files are read from
+ * the paths that were configured at startup. `now` is the current content of the configuration
+ * file.
  *
  * @throws Error with one sentence naming the file or the listener; the component is then unchanged
  */
 export type Prepare = (now: Configuration) => PreparedReload | Promise<PreparedReload>;
 
 /**
- * Reloads the configuration atomically: it reads everything first, and applies the changes only if
- * all of them are valid. It logs the keys that differ from `started` and need a restart. Never
+ * Reloads the configuration atomically: reads everything first, and applies the changes only if all
+ * of them are valid. Logs the settings that have changed since startup but need a restart. Never
  * throws.
  */
 export async function reload(
@@ -106,8 +107,8 @@ export function oneAtATime(run: () => Promise<void>, log: Log): () => void {
 const LEVELS = ["debug", "info", "warn", "error"] as const;
 
 /**
- * Reloads `broker.log_level`. It must be the last component, so that the others report at the more
- * verbose of the old and new levels.
+ * Returns the reload step for `broker.log_level`. It must be the last step, so that the other steps
+ * log at the more verbose of the old and new levels.
  */
 export function reloadLogLevel(log: LogfmtLog, from: Configuration): Prepare {
   let level = from.logLevel;

@@ -1,13 +1,14 @@
 /**
- * Implements `broker.standby`: the broker waits until no other broker holds any of its providers.
+ * Implements the setting `broker.standby`: at startup, the broker waits until no other broker is
+ * using any of its storage providers.
  */
 import type { Log } from "../platform/log.ts";
 import type { Provider } from "../storage/contract.ts";
 import { removePidFile, writePidFile } from "./pid_file.ts";
 
 /**
- * Acquires the providers one by one. All brokers use the same order, so two of them cannot
- * deadlock. Returns false if a stop was requested while waiting.
+ * Waits until this broker has locked all its storage providers. Every broker locks them in the same
+ * order, so two brokers cannot deadlock. Returns false if a stop was requested while waiting.
  */
 export async function standBy(
   providers: ReadonlyMap<string, Provider>,

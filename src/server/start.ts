@@ -30,9 +30,9 @@ import { oneAtATime, reload, reloadListener, reloadLogLevel } from "./reload.ts"
 const GOODBYE_MS = 2_000;
 
 /**
- * Runs a broker until a signal stops it, and returns the exit code. Listeners are bound before
- * storage is opened, so a port that is in use causes no change to stored data. They accept clients
- * only once storage is open.
+ * Runs a broker until a signal stops it, and returns the exit code. Ports are bound before storage
+ * is opened, so a start that fails on a busy port changes no stored data. Clients are accepted only
+ * once storage is open.
  * @throws Error with one sentence that names the problem, if startup fails
  */
 export async function startBroker(

@@ -7,8 +7,8 @@ export const DEAD_LETTER_LEVEL = "__dlq";
 export const DEAD_LETTER_SUFFIX = "__dlq";
 
 /**
- * Returns the filter of a queue's dead-letter channel. The `__dlq` level is inserted before a final
- * `#`, or else appended. `queueFilter` is the queue's filter after defaults are applied.
+ * Returns the topic filter of a queue's dead-letter channel, given the queue's own filter. For
+ * example, `jobs/#` gives `jobs/__dlq/#`, and `jobs/+` gives `jobs/+/__dlq`.
  */
 export function deadLetterFilter(queueFilter: string): string {
   return queueFilter.endsWith("#")
@@ -17,8 +17,9 @@ export function deadLetterFilter(queueFilter: string): string {
 }
 
 /**
- * Returns the dead-letter topic for a job's `topic`, which must match `queueFilter`. The result may
- * exceed `limits.max_topic_levels` by one level and is stored anyway.
+ * Returns the topic under which a failed job is stored as a dead letter: the job's `topic` with a
+ * `__dlq` level added. `topic` must match `queueFilter`. The added level may exceed
+ * `limits.max_topic_levels`, which is allowed.
  */
 export function deadLetterTopic(queueFilter: string, topic: string): string {
   if (!queueFilter.endsWith("#")) return `${topic}/${DEAD_LETTER_LEVEL}`;
@@ -33,7 +34,8 @@ export function deadLetterTopic(queueFilter: string, topic: string): string {
 }
 
 /**
- * Returns the original topic of a dead letter's job, even if the queue's filter has changed since.
+ * Returns the original topic of a dead-lettered job, by removing the `__dlq` level from
+ * `movedTopic`. It works even if the queue's filter has changed since the job failed.
  */
 export function jobTopic(queueFilter: string, movedTopic: string): string {
   const levels = movedTopic.split("/");

@@ -1,9 +1,9 @@
 /**
  * Validates, matches and compares Topic Names and Topic Filters (MQTT 5, section 4.7).
  *
- * All functions except `topicFault` and `filterFault` assume valid arguments. None of them splits a
- * string or recurses per level, because a topic may have thousands of levels and `matches` runs for
- * every message.
+ * All functions except the two validators (`topicFault` and `filterFault`) assume valid arguments.
+ * No function splits a string or recurses per level, because a topic may have thousands of levels
+ * and every message is matched.
  */
 
 const SLASH = 0x2f;
@@ -201,10 +201,9 @@ function rank(filter: string, at: number, end: number): number {
 }
 
 /**
- * Compares two filters and returns a negative number if `a` is more specific. The first level that
- * differs decides: a literal beats `+`, `+` beats `#`, and the end of a filter beats `#`. The
- * result is zero only for equal filters, so sorting is deterministic. For filters that share no
- * topic, the order has no further meaning.
+ * Orders two topic filters by how specific they are. Returns a negative number if `a` is more
+ * specific, and zero only for equal filters. The first level that differs decides. From most to
+ * least specific, a level is: a literal, `+`, the end of the filter, `#`.
  */
 export function compareExactness(a: string, b: string): number {
   let aAt = 0;
@@ -240,8 +239,8 @@ function beginsShare(filter: string): boolean {
 
 /**
  * Splits a shared subscription into its share name and filter (MQTT 5, section 4.8.2). Returns
- * undefined for an ordinary filter, and an error if the subscription is malformed, nested, or has
- * `$share` in another case. The caller must validate the inner filter.
+ * undefined for an ordinary filter. Returns an error if the subscription is malformed or nested, or
+ * if `$share` is not in lower case. The caller must validate the inner filter.
  */
 export function splitShared(filter: string): SharedFilter | FilterFault | undefined {
   if (!beginsShare(filter)) return undefined;

@@ -2,26 +2,32 @@ import { compareExactness, covers, intersects, levelEnd, levels } from "./filter
 import { intersection } from "./intersection.ts";
 
 /**
- * A topic filter with its braces expanded, and the value (such as a channel) that owns the topics
- * it matches.
+ * A topic filter, and the owner (such as a channel) of the topics that it matches. Any `{a,b}`
+ * alternatives in the filter are already expanded.
  */
 export interface FilterClaim<T> {
   readonly filter: string;
   readonly value: T;
 }
 
-/** The number of topics in each of the two generations of the lookup cache. */
+/**
+ * The maximum number of topics in each of the two maps that cache a topic's owner. When the newer
+ * map is full, it replaces the older map.
+ */
 const CACHED_TOPICS = 4096;
-/** Longer topics are not cached, which limits the cache to about 4 MiB. */
+/** The maximum length of a topic whose owner is cached. It limits the cache to about 4 MiB. */
 const CACHED_TOPIC_LENGTH = 256;
 
 /**
- * A marker on the search stack in place of an offset. It means that this node's `#` filter is the
- * next candidate.
+ * A special value on the stack of the tree search, which normally holds positions in the topic
+ * string. It means that the node's `#` filter is the next candidate.
  */
 const TAKE_HASH = -1;
 
-/** One level of the filter tree, with the claims that end at it and its child levels. */
+/**
+ * A node of the tree of topic filters, for one topic level. It holds its child nodes and the
+ * filters that end at this level.
+ */
 class HolderNode<T> {
   literal: Map<string, HolderNode<T>> | undefined;
   plus: HolderNode<T> | undefined;
@@ -30,12 +36,15 @@ class HolderNode<T> {
 }
 
 /**
- * Finds the channel that owns a topic. A topic belongs to the most specific filter that matches it,
- * and is a broadcast if none matches. The table is built once, and the order of the filters does
- * not matter.
+ * Finds the channel that owns a topic: the channel with the most specific filter that matches the
+ * topic. A topic that matches no filter is an ordinary MQTT topic. The table is built once, and the
+ * order of the filters does not matter.
  */
 export class TopicHolders<T> {
-  /** All claims, sorted with the most specific filter first. */
+  /**
+   * All topic filters with their owners (such as channels), sorted with the most specific filter
+   * first.
+   */
   readonly claims: readonly FilterClaim<T>[];
   readonly #root = new HolderNode<T>();
   readonly #branches: HolderNode<T>[] = [];
@@ -44,10 +53,10 @@ export class TopicHolders<T> {
   #older = new Map<string, FilterClaim<T> | null>();
 
   /**
-   * @param pairs valid filters without braces, each with its value; a value may have several
-   *   filters
-   * @throws Error if a filter appears twice, which validation of the configuration has already
-   *   excluded
+   * Builds the table that finds the owner of a topic.
+   * @param pairs valid topic filters without `{a,b}` alternatives, each with its owner; an owner
+   *   may have several filters
+   * @throws Error if a filter appears twice, which a validated configuration never contains
    */
   constructor(pairs: Iterable<readonly [filter: string, value: T]>) {
     const claims: FilterClaim<T>[] = [];
@@ -85,14 +94,17 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Returns the value that owns `topic`, or undefined if the topic is a broadcast. `topic` must be
-   * a valid Topic Name.
+   * Returns the owner (such as a channel) of `topic`, or undefined if no filter matches. `topic`
+   * must be a valid Topic Name.
    */
   holder(topic: string): T | undefined {
     return this.claim(topic)?.value;
   }
 
-  /** Returns the most specific claim that matches `topic`, or undefined if none does. */
+  /**
+   * Returns the most specific filter that matches `topic`, together with its owner (such as a
+   * channel). Returns undefined if no filter matches.
+   */
   claim(topic: string): FilterClaim<T> | undefined {
     let found = this.#recent.get(topic);
     if (found !== undefined) return found ?? undefined;
@@ -109,8 +121,9 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Searches depth first, most specific branch first, so the first match is the owner. It uses a
-   * stack and not recursion. No node is visited twice, so the size of the tree limits the work.
+   * Finds the most specific filter that matches `topic`, by a depth-first search that tries the
+   * most specific branch first. The search uses a stack instead of recursion, and visits no node
+   * twice.
    */
   #find(topic: string): FilterClaim<T> | undefined {
     const branches = this.#branches;
@@ -148,8 +161,9 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Returns each value that has a filter overlapping `filter`, most specific first and without
-   * duplicates. It scans all claims, so use it for a SUBSCRIBE and not for each message.
+   * Returns the owners (such as channels) whose topic filters overlap `filter`, most specific first
+   * and without duplicates. It compares `filter` with every configured filter, so use it for a
+   * SUBSCRIBE and not for each message.
    */
   touched(filter: string): T[] {
     const values = new Set<T>();
@@ -160,8 +174,9 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Returns the claims that own at least one topic matching `filter`, each narrowed to its overlap
-   * with `filter`. A claim is omitted if more specific claims own that whole overlap.
+   * Returns the owners (such as channels) of the topics that `filter` matches. Each comes with a
+   * filter for the overlap between its own filter and `filter`. An owner is left out if more
+   * specific filters take all topics of that overlap.
    */
   holding(filter: string): FilterClaim<T>[] {
     const held: FilterClaim<T>[] = [];
@@ -176,9 +191,9 @@ export class TopicHolders<T> {
   }
 
   /**
-   * Returns the most specific claim whose filter matches every topic that `filter` matches. If its
-   * value is a queue, a subscription to `filter` is refused. If it is another channel, that channel
-   * or a more specific one owns all the topics.
+   * Returns the most specific configured filter that matches every topic that `filter` matches,
+   * together with its owner (such as a channel). It is used to refuse a subscription that lies
+   * completely inside a queue.
    */
   inside(filter: string): FilterClaim<T> | undefined {
     return this.claims.find((claim) => covers(claim.filter, filter));
@@ -186,8 +201,8 @@ export class TopicHolders<T> {
 }
 
 /**
- * Returns true if `filters` together match every topic that `part` matches. For example, `a` and
- * `a/+/#` together cover `a/#`.
+ * Returns true if `filters` together match every topic that the filter `part` matches. For example,
+ * `a` and `a/+/#` together match all topics of `a/#`.
  */
 function coverTogether(filters: readonly string[], part: string): boolean {
   const deepest = filters.reduce((most, filter) => Math.max(most, levels(filter)), 0);

@@ -1,9 +1,8 @@
 import { intersects, levelEnd } from "./filter.ts";
 
 /**
- * Returns the filter that matches exactly the topics that both filters match, or undefined if there
- * are none. At each level it takes the narrower of the two; after a `#` it takes the rest of the
- * other filter.
+ * Returns the filter that matches exactly the topics that both `a` and `b` match, or undefined if
+ * there are none. For example, `a/+/#` and `+/b/c` give `a/b/c`.
  */
 export function intersection(a: string, b: string): string | undefined {
   if (!intersects(a, b)) return undefined;

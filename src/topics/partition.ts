@@ -6,8 +6,8 @@
 import type { FilterFault } from "./filter.ts";
 
 /**
- * The partitions that a subscription selects out of `count`. `indices` is sorted and has no
- * duplicates.
+ * The part of a filter's topics that a subscription receives. Topics are divided by hash into
+ * `count` partitions, and `indices` lists the selected ones, sorted and without duplicates.
  */
 export interface Partitions {
   readonly count: number;
@@ -17,10 +17,11 @@ export interface Partitions {
 /** The maximum number of partitions that a subscription may declare. */
 export const MAX_PARTITIONS = 2147483647;
 
-// The last hashed topic and its 64-bit hash, cached because a publish needs the hash once per
-// subscription. The hash is kept as two 32-bit words, because BigInt would allocate for each byte
-// of the topic. The words are in a typed array, because V8 boxes values above 2^30 in module
-// variables.
+// The topic that was hashed last. Its 64-bit hash is cached, because a publish needs the hash once
+// for each subscription.
+//
+// The hash is kept as two 32-bit words, because BigInt would allocate for each byte of the topic.
+// The words are in a typed array, because V8 allocates for numbers above 2^30 in module variables.
 let hashed: string | undefined;
 const words = new Int32Array(2);
 const HIGH = 0;
@@ -28,7 +29,7 @@ const LOW = 1;
 
 const FNV_OFFSET_HIGH = 0xcbf29ce4 | 0;
 const FNV_OFFSET_LOW = 0x84222325 | 0;
-/** The FNV prime is 2^40 + 435. */
+/** The low 32 bits of the prime of the 64-bit FNV hash, which is 2^40 + 435. */
 const FNV_PRIME_LOW = 435;
 
 /**
@@ -136,7 +137,10 @@ export function inSlices(partitions: Partitions | undefined, topic: string): boo
 const FORM = "saguin-filter takes topic_hash(<partitions>, <index>)";
 const FUNCTION = "topic_hash";
 
-/** The error messages for an invalid `saguin-filter` value. */
+/**
+ * The error messages for an invalid `saguin-filter` User Property, with which a SUBSCRIBE selects
+ * partitions of its topics.
+ */
 const Refused = {
   empty: `${FORM}: the value is empty`,
   notACall: `${FORM}: the value is not one call of it`,
@@ -150,8 +154,9 @@ const Refused = {
 } as const;
 
 /**
- * Parses the `saguin-filter` values of one SUBSCRIBE, and returns undefined if there are none. An
- * error becomes the Reason String of a SUBACK that refuses every filter with 0x83.
+ * Parses the `saguin-filter` User Properties of one SUBSCRIBE, which select partitions of its
+ * topics. Returns undefined if there are none. On an error, the SUBACK refuses every filter with
+ * 0x83 and carries the error as its Reason String.
  */
 export function parseDeclaration(values: readonly string[]): Partitions | FilterFault | undefined {
   if (values.length === 0) return undefined;

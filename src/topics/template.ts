@@ -1,6 +1,6 @@
 /**
- * Rewrites topics by a template, in which `$1` stands for the level that a filter's first `+`
- * matched and `$#` for the levels that its `#` matched.
+ * Rewrites topics by a template. In a template, `$1` stands for the topic level that the filter's
+ * first `+` matched. `$#` stands for the levels that the filter's `#` matched.
  */
 import { levelEnd, matches } from "./filter.ts";
 
@@ -8,8 +8,9 @@ const TAIL = "$#";
 const CAPTURE = /\$(\d+)/;
 
 /**
- * Validates a template against a filter that has no braces. Returns the problem and how to fix it,
- * or undefined if the template is valid.
+ * Checks a topic-rewriting template, such as `out/$1/$#`, against the filter whose wildcards it
+ * refers to. Any `{a,b}` in the filter must already be expanded. Returns the problem and how to fix
+ * it, or undefined if the template is valid.
  */
 export function templateFault(filter: string, template: string): string | undefined {
   const pieces = headOf(template).split(CAPTURE);
@@ -40,7 +41,10 @@ export class TopicMapping {
   /** The number of levels in the filter, not counting a final `#`. */
   readonly #depth: number;
 
-  /** `template` must have passed `templateFault`. If it is undefined, topics are not changed. */
+  /**
+   * `template` says how to rewrite the topics that match `filter`, and must already be validated.
+   * If `template` is undefined, topics are not changed.
+   */
   constructor(readonly filter: string, readonly template: string | undefined) {
     const captures = captureLevels(filter);
     this.#pieces = headOf(template ?? "").split(CAPTURE)
@@ -67,8 +71,8 @@ export class TopicMapping {
   }
 
   /**
-   * The `$n` placeholders that the template does not use. If there are any, several topics map to
-   * the same one.
+   * The placeholders (`$1`, `$2`, ...) for the filter's `+` wildcards that the template does not
+   * use. If there are any, different topics can be rewritten to the same topic.
    */
   get unused(): string[] {
     if (this.template === undefined) return [];

@@ -1,11 +1,14 @@
 import { levelEnd } from "./filter.ts";
 
 /**
- * Up to this many subscriptions of one filter, a key is found by linear search. Above it, a Map is
- * used.
+ * While a topic filter has at most this many subscribers, a subscriber is found by linear search.
+ * With more subscribers, a Map is used.
  */
 const SCANNED_KEYS = 16;
-/** A scratch array that has grown past this length is discarded after use, to free its memory. */
+/**
+ * The maximum length of a temporary array that is kept for reuse by the next topic match. A longer
+ * array is discarded to free its memory.
+ */
 const KEPT_SCRATCH = 4096;
 /**
  * From this length on, V8 makes a substring a view that keeps the whole original string in memory.
@@ -49,8 +52,8 @@ class Subscribers<V, K> {
 }
 
 /**
- * One level of the subscription tree. Most nodes have a single literal child, which is kept in
- * `only`; the Map is created for a second one.
+ * A node of the subscription tree, for one topic level. Most nodes have only one child that is not
+ * a wildcard, so a Map of children is created only for a second one.
  */
 class TreeNode<V, K> {
   only: TreeNode<V, K> | undefined;
@@ -216,8 +219,8 @@ export class SubscriptionTree<V, K = string> {
 
   /**
    * Calls `visit` once for each subscription whose filter matches `topic`, in no particular order,
-   * without allocating per subscription. `visit` may change the tree: subscriptions that it adds or
-   * removes may or may not be visited, and all others are.
+   * without allocating per subscription. `visit` may add or remove subscriptions. Only for those
+   * subscriptions is it undefined whether they are visited.
    */
   match(topic: string, visit: (value: V, filter: string) => void): void {
     // `visit` may call `match` again, so take the scratch array for the duration of this call.
@@ -241,8 +244,8 @@ export class SubscriptionTree<V, K = string> {
   }
 
   /**
-   * Stores the subscriber lists of all matching filters in `hits` and returns their number. It
-   * walks level by level and runs no callback.
+   * Fills `hits` with the subscriber lists of all filters that match `topic`, and returns the
+   * number of lists. It walks the tree level by level and runs no callback.
    */
   #collect(topic: string, hits: Subscribers<V, K>[]): number {
     let now = this.#now;
@@ -289,7 +292,10 @@ function endsWithHash(filter: string): boolean {
   return filter.charCodeAt(filter.length - 1) === 0x23;
 }
 
-/** Copies a level, so that it does not keep the whole filter string in memory. */
+/**
+ * Copies the text of one topic level. In V8, a substring can otherwise keep the whole filter string
+ * in memory.
+ */
 function own(level: string): string {
   return level.length < VIEW_LENGTH ? level : (" " + level).slice(1);
 }

@@ -4,7 +4,10 @@ export const MOST_RECENT = 100;
 
 /** The details of one refused operation, kept for operators to inspect. */
 export interface RefusalTrace {
-  /** The type of the refused operation. "request" stands for any other AMQP method. */
+  /**
+   * The type of the refused operation. "request" is an AMQP method that is not a connection
+   * attempt, a publish or a subscription.
+   */
   readonly what: "connection" | "publish" | "subscription" | "request";
   readonly clientId: string;
   readonly user: string;
@@ -20,8 +23,8 @@ export interface RefusalTrace {
 type CountedRefusal = RefusalTrace & { readonly count: number };
 
 /**
- * Keeps the last hundred distinct refusals. A repeated refusal only increases the count of its row,
- * so that it does not push out the others.
+ * Keeps the last hundred distinct refusals. A repeated refusal only increases the count of its
+ * existing entry, so that repeats do not push out other entries.
  */
 export class RecentRefusals {
   readonly #rows = new Map<string, CountedRefusal>();

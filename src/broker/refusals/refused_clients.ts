@@ -8,7 +8,7 @@ export interface RefusedClient {
   /** The client id, or empty if the client was refused before its id was known. */
   readonly clientId: string;
   count: number;
-  /** This field and the next two describe the client's most recent refusal. */
+  /** The user name at the client's most recent refusal. */
   user: string;
   reason: string;
   lastSeen: Nanoseconds;
@@ -16,15 +16,16 @@ export interface RefusedClient {
 
 /**
  * Counts refusals for each client, in a table of limited size. When the table is full, a new client
- * replaces one that was refused exactly once. If there is no such client, the new one is not added.
+ * replaces a client that was refused exactly once. If there is no such client, the new client is
+ * not added.
  */
 export class RefusedClients {
   readonly #clients = new Map<string, RefusedClient>();
   /** The ids of the clients that were refused exactly once. */
   readonly #once = new Set<string>();
   /**
-   * The number of refusals that were not added to the full table or that evicted another client
-   * from it.
+   * How many times a new client found the table full, so that either this client or an older entry
+   * is missing from the table.
    */
   untracked = 0;
 

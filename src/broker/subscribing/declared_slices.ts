@@ -1,20 +1,25 @@
 interface SliceDeclarations {
-  /** The partition count that each client declared, by client id. */
+  /** The number of partitions into which each client divides the filter's topics, by client id. */
   readonly counts: Map<string, number>;
-  /** True if the current disagreement between the counts has been reported. */
+  /**
+   * True if a warning has been logged that the clients use different partition counts for this
+   * filter.
+   */
   reported: boolean;
 }
 
 /**
- * Records the partition count that each client declared for each filter. Clients that partition a
- * stream do not know of each other, so only this class can detect that their counts differ.
+ * Detects clients that divide the topics of one filter into different numbers of hash partitions.
+ * Clients that share a stream in this way must use the same number, but they cannot see each
+ * other's choice.
  */
 export class DeclaredSlices {
   readonly #filters = new Map<string, SliceDeclarations>();
 
   /**
-   * Records that a client declares `count` partitions for `filter`. Returns the id of another
-   * client with a different count, once for each disagreement. Otherwise returns undefined.
+   * Records that a client divides the topics of `filter` into `count` partitions. If another client
+   * uses a different count, returns that client's id so that the caller can warn. Each disagreement
+   * is returned only once.
    */
   declare(filter: string, clientId: string, count: number): string | undefined {
     let declared = this.#filters.get(filter);
@@ -33,8 +38,8 @@ export class DeclaredSlices {
   }
 
   /**
-   * Removes a client's declaration, after it has unsubscribed from `filter` or subscribed again
-   * without partitions.
+   * Forgets a client's partition count for `filter`, after the client has unsubscribed or has
+   * subscribed again without partitions.
    */
   withdraw(filter: string, clientId: string): void {
     const declared = this.#filters.get(filter);

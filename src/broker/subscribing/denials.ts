@@ -1,6 +1,6 @@
 /**
- * The MQTT refusals for features that a client's roles deny. A feature is denied for the whole
- * broker, never for single topics.
+ * Builds the refusals for MQTT features (Wills, retained messages, QoS 2) that the ACL file denies
+ * to a client. A feature is denied on all topics, never on single topics.
  */
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { StoredWill } from "../../storage/contract.ts";
@@ -22,8 +22,9 @@ const QOS2: Refusal = {
 };
 
 /**
- * Returns the refusal for a CONNECT whose Will uses a denied feature, or undefined. `route` is the
- * route of the Will's topic.
+ * Returns a refusal if a CONNECT's Will uses a feature that the ACL denies to the client: Wills,
+ * retained messages or QoS 2. `route` says where the Will's topic leads, because the retain flag is
+ * denied only outside channels.
  */
 export function deniedWill(
   rules: ClientRules,
@@ -37,8 +38,8 @@ export function deniedWill(
 }
 
 /**
- * Returns the refusal for a publish that uses a denied feature, or undefined. Such a refusal closes
- * the connection.
+ * Returns a refusal if a publish uses a feature that the ACL denies to the client: retained
+ * messages or QoS 2. Such a refusal closes the connection.
  */
 export function deniedPublish(
   rules: ClientRules,

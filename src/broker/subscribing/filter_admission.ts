@@ -43,8 +43,9 @@ export class FilterAdmission {
   ) {}
 
   /**
-   * Validates the User Properties of a SUBSCRIBE. Returns the partitions that they declare for all
-   * of its filters, or a refusal.
+   * Validates the User Properties of a SUBSCRIBE. Returns a refusal, or the partitions that the
+   * `saguin-filter` property selects. With partitions, the client receives only the topics whose
+   * hash falls in one of them.
    */
   packet(
     userProperties: Headers | undefined,
@@ -83,8 +84,9 @@ export class FilterAdmission {
   }
 
   /**
-   * Validates a filter that has no `$share/` prefix. `inside` is true for the inner filter of a
-   * shared subscription, to which the rules for queues do not apply.
+   * Validates an ordinary topic filter, or the part of a shared subscription that follows
+   * `$share/<name>/`. `inside` is true in the second case, which skips the checks for queue
+   * subscriptions.
    */
   #plain(
     session: Session,
@@ -186,9 +188,9 @@ export class FilterAdmission {
   }
 
   /**
-   * Checks a stored subscription against the current configuration at startup. Returns a refusal,
-   * which ends its session, or undefined if it is still allowed. The limits on topic levels and on
-   * the number of filters are not checked again.
+   * Checks a stored subscription against the current configuration at startup. Returns undefined if
+   * the subscription is still allowed, or a refusal, which ends the session. The limits on topic
+   * levels and on the number of filters are not checked again.
    */
   refusalNow(session: Session, { filter, qos, noLocal }: StoredSubscription): Refusal | undefined {
     const inner = sharedInner(filter);

@@ -25,8 +25,9 @@ export interface Grantable {
 }
 
 /**
- * Attaches a session to the channels, queues, shared groups and broadcasts that its filters cover,
- * and detaches it again. This class checks no permissions and stores nothing.
+ * Registers a session with everything that its topic filters match: channels, queues, shared
+ * subscriptions and ordinary topics. It also removes these registrations. This class checks no
+ * permissions and stores nothing.
  */
 export class Joins {
   readonly #slices = new DeclaredSlices();
@@ -120,8 +121,8 @@ export class Joins {
   }
 
   /**
-   * Removes a subscription, and detaches the session from the channels that it no longer covers.
-   * Returns false if the session did not have it.
+   * Removes a subscription, and stops the session reading the channels that none of its remaining
+   * filters match. Returns false if the session did not have the subscription.
    */
   forget(session: Session, filter: string): boolean {
     if (!session.unsubscribe(filter)) return false;
@@ -166,8 +167,8 @@ export class Joins {
   }
 
   /**
-   * Attaches a restored session to all channels that its filters cover. It is called on the
-   * session's first connection after a broker restart.
+   * Registers a session as a reader of every channel that its topic filters match. It is called on
+   * the client's first connection after a broker restart.
    */
   joinAll(session: Session): void {
     for (const { filter } of session.subscriptions.values()) {
@@ -182,7 +183,10 @@ export class Joins {
     }
   }
 
-  /** Removes an ended session from routing, from its queues and from its latest channels. */
+  /**
+   * Unregisters an ended session from topic routing, and from the queue channels and latest
+   * (last-value) channels that it reads.
+   */
   leaveAll(session: Session): void {
     for (const filter of session.subscriptions.keys()) {
       // `SessionTeardown` removes the session from its shared groups, and requeues their messages.

@@ -46,9 +46,9 @@ const NO_GRANT: Refusal = {
 };
 
 /**
- * The maximum number of partition slices that all filters of one session may declare, which is ten
- * times the default limit on filters. Slices are stored with every filter, so without a limit one
- * packet could declare millions.
+ * The maximum total number of topic-hash partitions that one session's subscriptions may select. It
+ * is ten times the default limit on filters. The selection is stored with every filter, so without
+ * a limit one SUBSCRIBE could store millions of partitions.
  */
 const MOST_SLICES = 100_000;
 const TOO_MANY_SLICES: Refusal = {
@@ -58,8 +58,8 @@ const TOO_MANY_SLICES: Refusal = {
 
 /**
  * The maximum number of filters accepted from one SUBSCRIBE, unless `limits.max_subscriptions` is
- * higher. Repeats of one filter do not count towards that limit but each costs the same work, and a
- * megabyte can hold 150,000 of them.
+ * higher. That setting alone does not limit the work, because it counts a repeated filter only
+ * once. A 1 MB packet can hold 150,000 repeats.
  */
 const MOST_AT_ONCE = 10_000;
 
@@ -71,8 +71,8 @@ export class Subscriptions {
   readonly #admission: FilterAdmission;
   readonly #tooMany: Refusal;
   /**
-   * The sessions that were last refused for having too many filters and have added no filter since.
-   * That refusal is not logged for them again.
+   * The sessions for which a "too many subscriptions" refusal has already been logged. The refusal
+   * is not logged again until the session has added a subscription.
    */
   readonly #full = new WeakSet<Session>();
 
@@ -95,8 +95,8 @@ export class Subscriptions {
   // ------------------------------------------------------------------------------------ subscribe
 
   /**
-   * Checks and stores the filters of a SUBSCRIBE. Then, in one event-loop turn, it calls `answer`
-   * to send the SUBACK and activates the granted subscriptions.
+   * Checks and stores the filters of a SUBSCRIBE. Then sends the SUBACK through `answer` and
+   * activates the granted subscriptions, both in one event-loop turn.
    * @throws SubscribeProtocolError if the connection must be closed
    */
   async subscribe(
@@ -139,7 +139,7 @@ export class Subscriptions {
 
   /**
    * Logs the first refused filter of a SUBSCRIBE, so that a packet causes at most one log line. A
-   * repeated refusal for too many filters is skipped.
+   * refusal for too many subscriptions is not logged twice in a row for one session.
    */
   #warn(
     session: Session,
@@ -170,9 +170,9 @@ export class Subscriptions {
   }
 
   /**
-   * Logs a warning, at most once for each packet, if a shared subscription covers only topics of a
-   * queue. Such a subscription is granted but gets no jobs, so only the log can explain why its
-   * worker is idle.
+   * Logs a warning, at most once for each SUBSCRIBE, if a shared subscription matches only topics
+   * of a queue channel. Such a subscription is granted but receives no jobs, so only the log can
+   * explain why the client is idle.
    */
   #warnOfQueue(session: Session, shared: readonly string[]): void {
     for (const filter of shared) {
@@ -246,9 +246,9 @@ export class Subscriptions {
   }
 
   /**
-   * Returns the broadcast log offset from which a subscription receives messages. If it replaces a
-   * QoS 1 or 2 subscription with the same filter, it keeps that one's offset, or a restart would
-   * lose the pending messages.
+   * Returns the offset of the first stored message that a new subscription may receive, normally
+   * the next message to be published. If it replaces a QoS 1 or 2 subscription, the old offset is
+   * kept, so that a restart does not lose undelivered messages.
    */
   #owedFrom(replaced: StoredSubscription | undefined): Offset {
     return replaced !== undefined && replaced.qos > 0
@@ -286,9 +286,9 @@ export class Subscriptions {
   }
 
   /**
-   * Stores a durable session's start position in each new channel before the SUBACK is sent.
-   * Otherwise a restart would apply the channel's `start` setting again, and could skip records
-   * that the session was promised.
+   * Stores where a persistent session starts to read each newly subscribed channel, before the
+   * SUBACK is sent. Without a stored position, a restart would choose the start position again and
+   * could skip records.
    */
   async #storeStarts(
     session: Session,
@@ -333,8 +333,8 @@ export class Subscriptions {
   }
 
   /**
-   * Stores the granted subscriptions and the cursors of new shared groups in one write. Returns a
-   * refusal if that fails.
+   * Stores the granted subscriptions, and the start positions of newly created shared
+   * subscriptions, in one write. Returns a refusal if the write fails.
    */
   async #save(
     session: Session,
@@ -382,8 +382,8 @@ export class Subscriptions {
   }
 
   /**
-   * Deletes the filters in `gone` from the stored session, and the shared groups in `end`. Resolves
-   * to false if the write fails.
+   * Stores an UNSUBSCRIBE: deletes the filters in `gone` from the stored session, and deletes the
+   * shared subscriptions named in `end`. Resolves to false if the write fails.
    */
   async #saveWithout(
     session: Session,
