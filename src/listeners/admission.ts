@@ -1,18 +1,18 @@
 import type { Clock } from "../platform/clock.ts";
 
-/** The maximum number of sockets that may be open without a connection slot. */
+/**
+ * The maximum number of sockets that may be open beyond `limits.max_connections`, while they wait
+ * for room or are being refused.
+ */
 const OVERFLOW_PLACES = 32;
 
 /**
- * Enforces `limits.max_connections` across all MQTT and AMQP listeners:
+ * Enforces `limits.max_connections` across all MQTT and AMQP listeners. Each connection within the
+ * limit has a slot.
  *
- * ```
- * enter() -> slot ------------------------------> left
- *        \-> waiting -> slot (first come) -------> left
- *                   \-> refusing (wait is over) -> left
- * ```
- * A socket that is waiting or being refused uses one of a few overflow places. This class has no
- * timers; each listener decides how long a socket may wait.
+ * When all slots are taken, a few more sockets may stay open and wait. A freed slot goes to the
+ * socket that has waited longest, and a socket whose wait ends without a slot is refused. This
+ * class has no timers; each listener decides how long a socket may wait.
  */
 export class Admission {
   #slots = 0;
@@ -25,19 +25,22 @@ export class Admission {
     this.#overflowPlaces = Math.min(maximum, OVERFLOW_PLACES);
   }
 
-  /** The number of connections that hold a slot. */
+  /** The number of connections that count towards `limits.max_connections`. */
   get open(): number {
     return this.#slots;
   }
 
-  /** The number of open sockets that have no slot. */
+  /**
+   * The number of sockets that are open beyond `limits.max_connections`, because they wait for room
+   * or are being refused.
+   */
   get overflow(): number {
     return this.#overflow;
   }
 
   /**
-   * Gives a new socket a slot or an overflow place. Returns undefined if the socket must be closed
-   * at once.
+   * Registers a new socket. If `limits.max_connections` is reached, the socket joins a short
+   * waiting list. Returns undefined if the socket must be closed at once.
    */
   enter(): AdmissionSlot | undefined {
     if (this.#stopped) return undefined;
@@ -52,7 +55,10 @@ export class Admission {
     return place;
   }
 
-  /** Stops admitting connections and refuses all sockets that are waiting for a slot. */
+  /**
+   * Stops admitting connections, and refuses all sockets that wait for room under the connection
+   * limit.
+   */
   stop(): void {
     this.#stopped = true;
     const waiting = this.#waiting;
@@ -60,7 +66,10 @@ export class Admission {
     for (const place of waiting) place.settle("refusing");
   }
 
-  /** @internal */
+  /**
+   * Removes a closing socket from the connection count or from the waiting list.
+   * @internal
+   */
   leave(state: PlaceState, place: AdmissionSlot): void {
     if (state === "slot") {
       // Pass the slot to the socket that has waited longest, so that a new socket cannot overtake
@@ -77,7 +86,10 @@ export class Admission {
     if (state === "waiting") this.giveUp(place);
   }
 
-  /** @internal */
+  /**
+   * Removes a socket from the list of those that wait for room under the connection limit.
+   * @internal
+   */
   giveUp(place: AdmissionSlot): void {
     const at = this.#waiting.indexOf(place);
     if (at >= 0) this.#waiting.splice(at, 1);
@@ -86,11 +98,17 @@ export class Admission {
 
 type PlaceState = "slot" | "waiting" | "refusing" | "left";
 
-/** One socket's share of the connection limit: a slot, or an overflow place. */
+/**
+ * The state of one socket under `limits.max_connections`: admitted (it has a slot), waiting for a
+ * slot, being refused, or closed.
+ */
 export class AdmissionSlot {
   #onSettled: (() => void) | undefined;
 
-  /** @internal */
+  /**
+   * Creates the entry that tracks one socket under the connection limit.
+   * @internal
+   */
   constructor(private readonly admission: Admission, private state: PlaceState) {}
 
   get hasSlot(): boolean {
@@ -98,8 +116,8 @@ export class AdmissionSlot {
   }
 
   /**
-   * Calls `settled` when the socket gets a slot or stops waiting. The call is immediate if the
-   * socket is not waiting.
+   * Calls `settled` when the socket's wait for room under the connection limit ends, with or
+   * without success. The call is immediate if the socket is not waiting.
    */
   onSettled(settled: () => void): void {
     if (this.state === "waiting") this.#onSettled = settled;
@@ -107,8 +125,8 @@ export class AdmissionSlot {
   }
 
   /**
-   * Ends the wait for a slot. A socket that has none keeps its overflow place while its client is
-   * refused.
+   * Ends the socket's wait for room under the connection limit, so that its client is refused.
+   * Until the socket closes, it still counts as one of the few allowed beyond the limit.
    */
   stopWaiting(): void {
     if (this.state !== "waiting") return;
@@ -116,7 +134,10 @@ export class AdmissionSlot {
     this.settle("refusing");
   }
 
-  /** Frees the slot or overflow place. It is safe to call more than once. */
+  /**
+   * Stops counting the socket towards the connection limit, so that another socket can be admitted.
+   * It is safe to call more than once.
+   */
   leave(): void {
     const { state } = this;
     if (state === "left") return;
@@ -125,7 +146,11 @@ export class AdmissionSlot {
     this.#settled();
   }
 
-  /** @internal */
+  /**
+   * Ends the socket's wait under the connection limit. `state` says whether the socket is admitted
+   * or refused.
+   * @internal
+   */
   settle(state: PlaceState): void {
     this.state = state;
     this.#settled();
@@ -146,15 +171,17 @@ export class ConnectRate {
   #tokens: number;
   #filledAt: number;
 
-  /** If `perSecond` is undefined, there is no limit. */
+  /**
+   * @param perSecond the number of new connections to accept per second, or undefined for no limit
+   */
   constructor(private readonly perSecond: number | undefined, private readonly clock: Clock) {
     this.#tokens = (perSecond ?? 0) * 2;
     this.#filledAt = clock.monotonic();
   }
 
   /**
-   * Returns the milliseconds to wait before accepting the next connection. If it returns 0, a token
-   * was used and the connection may be accepted now.
+   * Returns the milliseconds to wait before accepting the next connection. A result of 0 allows one
+   * connection now, and counts it against the rate limit.
    */
   next(): number {
     if (this.perSecond === undefined) return 0;

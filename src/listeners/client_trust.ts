@@ -1,6 +1,6 @@
 /**
- * Decides which client certificates a listener trusts. The check runs during the TLS handshake and
- * again after a reload.
+ * Decides which client certificates a listener trusts. The check runs during the TLS handshake, and
+ * again after a configuration reload.
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
@@ -12,11 +12,14 @@ const INTEGER = 0x02;
 const REVOCATION_LIST = /-----BEGIN X509 CRL-----([^-]+)-----END X509 CRL-----/g;
 
 /**
- * The data needed to recheck a verified certificate after a reload. It is small enough to be stored
- * with a session.
+ * The data needed to check, after a configuration reload, that a client certificate is still
+ * trusted. It is small enough to be stored with a session.
  */
 export interface CertificateProof {
-  /** The digests of the public keys in `client_ca_file` that the certificate depends on. */
+  /**
+   * The digests of the CA public keys, from `client_ca_file`, against which the client certificate
+   * was verified.
+   */
   readonly authorities: readonly string[];
   /** The issuer and serial number of the certificate and of each intermediate certificate. */
   readonly serials: readonly string[];
@@ -34,8 +37,8 @@ export interface VerifiedCertificate {
 
 export class ClientTrust {
   /**
-   * The digests of the authorities' public keys. Keys are compared so that a renewed CA certificate
-   * still counts as the same authority.
+   * The digests of the public keys of the trusted CAs. Keys are compared, and not certificates, so
+   * that a CA with a renewed certificate is still recognised.
    */
   readonly #keys: ReadonlySet<string>;
 
@@ -47,8 +50,9 @@ export class ClientTrust {
   }
 
   /**
-   * Verifies a client's chain, which begins with its own certificate.
-   * @return the result, or for a refused chain a phrase that completes "the certificate ..."
+   * Verifies the certificate chain that a client sent, with the client's own certificate first.
+   * @return the verified certificate, or the reason for refusing it, such as "is not of X.509
+   *   version 3"
    */
   verify(chain: readonly Uint8Array[], nowMs: number): VerifiedCertificate | string {
     const { authorities } = this;
@@ -84,9 +88,9 @@ export class ClientTrust {
 }
 
 /**
- * Returns the issuer and serial number of every certificate in the revocation lists of a PEM text.
- * Returns undefined if the text has no list or a damaged one. The operator provides the file, so
- * signatures and dates are not checked.
+ * Returns the issuer and serial number of every revoked certificate in a PEM text of revocation
+ * lists (CRLs). Returns undefined if the text has no list, or has a damaged list. The operator
+ * provides the file, so the signatures and dates of the lists are not checked.
  */
 export function revokedBy(pem: string): Set<string> | undefined {
   const lists = [...pem.matchAll(REVOCATION_LIST)].map(([, text]) => Buffer.from(text, "base64"));

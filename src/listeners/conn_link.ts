@@ -1,15 +1,16 @@
 import type { ByteLink } from "./byte_link.ts";
 
 /**
- * The link yields to the event loop after reading this many bytes. A read resolves without yielding
- * if bytes are already waiting, so a fast sender could otherwise starve all other connections.
+ * A connection yields to the event loop after reading this many bytes. A socket read does not yield
+ * if bytes are already waiting, so without this limit a fast sender could starve all other
+ * connections.
  */
 const TURN_BYTES = 16 * 1024;
 
-/** A `ByteLink` over a plain TCP or Unix socket. */
+/** The broker's byte stream interface, implemented over a plain TCP or Unix socket. */
 export class ConnLink implements ByteLink {
   #closed = false;
-  /** The number of bytes read since the link last yielded to the event loop. */
+  /** The number of bytes read since this connection last yielded to the event loop. */
   #sinceTurn = 0;
   readonly #count = (count: number | null) => {
     this.#sinceTurn += count ?? 0;

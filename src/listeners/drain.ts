@@ -1,4 +1,7 @@
-/** A connection that was asked to close and may not do so in time. */
+/**
+ * A connection that was asked to close at shutdown, and that is closed by force if it takes too
+ * long.
+ */
 export interface ClosingConnection {
   /** Resolves when the connection has closed. */
   readonly closed: Promise<void>;

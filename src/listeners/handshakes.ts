@@ -26,8 +26,8 @@ export class Handshakes {
   }
 
   /**
-   * Runs the handshakes of a new connection. Returns undefined and closes the socket if one fails
-   * or times out. The promise never rejects.
+   * Runs the TLS or PROXY handshake of a new connection. If the handshake fails or times out,
+   * closes the socket and returns undefined. The promise never rejects.
    */
   async carry(accepted: AcceptedSocket): Promise<LayeredConnection | undefined> {
     const { link } = accepted;

@@ -23,34 +23,39 @@ export interface LayeredConnection extends AcceptedSocket {
   /** The user name that a client certificate or a proxy authenticated, if any. */
   readonly proved: string | undefined;
   /**
-   * The data for rechecking the client certificate. It is set only if the broker itself verified
-   * the certificate.
+   * The data for checking, after a configuration reload, that the client certificate is still
+   * trusted. It is set only if the broker, and not a proxy, verified the certificate.
    */
   readonly certificate?: CertificateProof;
 }
 
-/** The listener's dependencies and callbacks that a layer uses. */
+/**
+ * The dependencies and callbacks that a listener provides to each handshake (PROXY header, TLS or
+ * WebSocket).
+ */
 export interface LayerContext {
   readonly log: Log;
   readonly timers: Timers;
   /** The listener's name, for logs. */
   readonly listener: string;
   /**
-   * Called when the connection will be refused, so that its slot is freed before the last reply is
-   * sent.
+   * Called when the connection is about to be refused, so that it stops counting towards
+   * `limits.max_connections` before the refusal is sent.
    */
   readonly closing?: () => void;
   /**
-   * Called when a layer refuses the connection. It is not called when the client disconnects or the
-   * listener's timeout closes the socket.
+   * Called when a handshake (PROXY header, TLS or WebSocket) refuses the connection. It is not
+   * called when the client disconnects or the listener's timeout closes the socket.
    */
   readonly onRefused?: (code: ReasonCode) => void;
 }
 
 /**
- * Sets up one layer of a connection, such as TLS, before the application protocol starts. On
- * failure it logs the reason and returns undefined, and the link below must not be used again.
- * Closing that link ends the setup. The promise never rejects.
+ * A function that runs one handshake (PROXY header, TLS or WebSocket) on a new connection, and
+ * returns the connection to use afterwards.
+ *
+ * On failure, the function logs the reason and returns undefined, and the caller must stop using
+ * the connection. Closing the connection cancels the handshake. The promise never rejects.
  */
 export type Layer = (
   below: LayeredConnection,
@@ -58,8 +63,8 @@ export type Layer = (
 ) => Promise<LayeredConnection | undefined>;
 
 /**
- * Sets up all layers of a listener in order. Returns undefined if one of them fails. The promise
- * never rejects.
+ * Runs a listener's handshakes (PROXY header, TLS, WebSocket) on a new socket, in order. Returns
+ * undefined if a handshake fails. The promise never rejects.
  */
 export async function carry(
   { link, address }: AcceptedSocket,

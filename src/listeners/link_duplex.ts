@@ -5,18 +5,18 @@ import { askedFragmentBytes, HandshakeCutter, missingOfRecord } from "./tls_frag
 import { handshakeTurns } from "./turns.ts";
 
 /**
- * The initial read size, which is all that an idle link holds. It grows after a read fills the
- * buffer.
+ * The initial size of the read buffer, which is all that an idle TLS connection holds. The size
+ * grows after a read fills the buffer.
  */
 const SMALLEST_BYTES = 512;
 const LARGEST_BYTES = 16 * 1024;
 
 /**
- * Adapts a `ByteLink` to the Duplex stream that node:tls needs.
+ * Adapts the broker's byte stream to the Duplex stream that node:tls needs.
  *
- * It reads only while `demand` is set. Deno's TLS layer keeps reading even when nobody consumes the
- * decrypted bytes (70 MB were measured for one client), so backpressure has to come from the reader
- * above it.
+ * The adapter reads from the socket only while the broker wants decrypted bytes. Deno's TLS applies
+ * no backpressure itself: it keeps reading even when nobody consumes the result (70 MB were
+ * measured for one client).
  *
  * During the handshake, each read is passed to TLS in its own event-loop turn.
  */
@@ -33,7 +33,10 @@ export class LinkDuplex extends Duplex {
    * for none.
    */
   fragmentBytes: number | undefined;
-  /** The number of encrypted bytes received since the reader above TLS last reset this to 0. */
+  /**
+   * The number of encrypted bytes received since the broker last read decrypted bytes. It shows
+   * that a slow client is still sending an incomplete TLS record.
+   */
   arriving = 0;
 
   constructor(private readonly link: ByteLink) {
@@ -41,8 +44,8 @@ export class LinkDuplex extends Duplex {
   }
 
   /**
-   * Turns reading on or off. Reading is on during the handshake, and the first assignment marks the
-   * handshake as finished.
+   * Turns reading from the socket on or off, for backpressure. Reading is always on during the TLS
+   * handshake, so the first assignment also marks the handshake as finished.
    */
   set demand(wanted: boolean) {
     this.#shakingHands = false;
@@ -51,8 +54,8 @@ export class LinkDuplex extends Duplex {
   }
 
   /**
-   * Waits for the ClientHello and keeps it for the first read. Returns false if the client
-   * disconnects before that.
+   * Waits for the TLS ClientHello, and keeps its bytes for the TLS server to read. Returns false if
+   * the client disconnects first.
    */
   async opened(): Promise<boolean> {
     let bytes = Buffer.alloc(this.#size);
@@ -83,8 +86,8 @@ export class LinkDuplex extends Duplex {
   }
 
   /**
-   * Delays the destruction during a handshake, because Deno destroys the stream of a failed
-   * handshake before it writes the TLS alert.
+   * Destroys the stream. During a TLS handshake this is delayed by one event-loop turn, because
+   * Deno destroys a failed stream before it writes the TLS alert.
    */
   override destroy(error?: Error): this {
     if (!this.#shakingHands) return super.destroy(error);

@@ -15,8 +15,9 @@ import type { ClientTrust } from "./client_trust.ts";
 const BACKLOG = 16_384;
 
 /**
- * The minimum pause when the connect rate is exceeded. Connections are then accepted in batches
- * that share commits and reads; the average rate is unchanged.
+ * The minimum pause in accepting connections when `limits.max_connect_rate` is exceeded. The pause
+ * groups new connections into batches that share storage commits and reads; the average rate is
+ * unchanged.
  */
 const SHORTEST_WAIT_MS = 100;
 
@@ -54,7 +55,10 @@ interface SocketConfiguration extends Named {
   readonly proxyProtocol: boolean;
 }
 
-/** The settings that a reload has read for one listener but not applied yet. */
+/**
+ * The new settings of one listener, such as its certificate, that a configuration reload has read
+ * but not applied yet.
+ */
 export interface Renewal {
   /** The expiry date of the listener's certificate, or undefined for a listener without TLS. */
   readonly expires: Date | undefined;
@@ -66,18 +70,17 @@ export interface Renewal {
 }
 
 /**
- * Accepts connections on one address, for any protocol:
+ * Accepts connections on one address, for any protocol. The caller owns the accepted connections.
  *
- * ```
- * made (files read) -> bound -> accepting -> closed -> released
- *                          \-> abandoned (never accepted: as if it had not been bound)
- * ```
- * The constructor reads the TLS files and `bind` opens the address. Both run before storage is
- * opened, so that a bad certificate or a port in use changes nothing. The listener does not own its
- * connections.
+ * The order of use is: construct (reads the TLS files), `bind`, `accept`, `close`, `release`. The
+ * first two steps run before storage is opened, so that a bad certificate or a port in use changes
+ * nothing. Closing a listener that never accepted undoes `bind` completely.
  */
 export class Listener {
-  /** The layers between the socket and the protocol: TLS or the PROXY header. */
+  /**
+   * The handshakes that each new connection runs before MQTT, AMQP or HTTP starts: TLS, the PROXY
+   * header, or none.
+   */
   readonly layers: readonly Layer[];
   readonly #terminator: TlsTerminator | undefined;
   #listener: Deno.Listener | undefined;
@@ -86,8 +89,9 @@ export class Listener {
   #accepting: Promise<void> | undefined;
 
   /**
-   * @throws Error if a TLS file cannot be used; the message names the listener, the key and the
-   *   file
+   * Creates the listener and reads its TLS files.
+   * @throws Error if a TLS file cannot be used; the message names the listener, the configuration
+   *   key and the file
    */
   constructor(private readonly configuration: ListenerConfiguration) {
     const layers: Layer[] = [];
@@ -132,7 +136,10 @@ export class Listener {
     return hostPort(this.#listener!.addr as Deno.NetAddr);
   }
 
-  /** The client-certificate trust from the most recently loaded files, or undefined without TLS. */
+  /**
+   * The trusted CAs and revocation lists for client certificates, as last loaded. Undefined for a
+   * listener without TLS.
+   */
   get trust(): ClientTrust | undefined {
     return this.#terminator?.trust;
   }
@@ -201,7 +208,7 @@ export class Listener {
   }
 
   /**
-   * Wraps an accepted socket in a link.
+   * Wraps an accepted socket in the broker's byte stream interface.
    * @throws Error if the kernel reports that the client has already disconnected; the socket is
    *   then closed
    */
@@ -218,9 +225,10 @@ export class Listener {
   }
 
   /**
-   * Rereads the certificate files.
-   * @throws Error if a file cannot be used; the message names the listener, the key and the file,
-   *   and nothing has changed
+   * Rereads the listener's TLS files for a configuration reload, and returns the new settings
+   * without applying them.
+   * @throws Error if a file cannot be used; the message names the listener, the configuration key
+   *   and the file, and nothing has changed
    */
   renew(): Renewal {
     const { configuration } = this;
@@ -244,7 +252,8 @@ export class Listener {
   }
 
   /**
-   * Resolves after `close`, when the accept loop has finished and `take` will not be called again.
+   * Resolves when the accept loop of a closed listener has finished, so that no further connection
+   * will be handed out.
    */
   async ended(): Promise<void> {
     await this.#accepting;

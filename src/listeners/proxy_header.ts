@@ -1,7 +1,6 @@
 /**
- * Parses version 2 of the PROXY protocol, the header in which a proxy describes the client before
- * forwarding its bytes. This module does no I/O. `believedName` decides whether the name in a
- * header is trusted.
+ * Parses version 2 of the PROXY protocol: the header in which a proxy describes the client before
+ * forwarding the client's bytes. This module does no I/O.
  */
 
 /** The maximum accepted size of a PROXY header. Proxies normally send a few hundred bytes. */
@@ -24,7 +23,10 @@ const COMMAND_PROXY = 0x1;
 const FAMILY_INET = 0x1;
 const FAMILY_INET6 = 0x2;
 const FAMILY_UNIX = 0x3;
-/** The size of both addresses and both ports, indexed by address family. */
+/**
+ * The number of bytes that the source and destination addresses and ports take in a PROXY header,
+ * by address family: unspecified, IPv4, IPv6, Unix.
+ */
 const ADDRESS_BYTES = [0, 12, 36, 216];
 /** The highest valid transport code: 0 is unspecified, 1 is stream and 2 is datagram. */
 const LAST_TRANSPORT = 0x2;
@@ -61,7 +63,8 @@ export interface ProxyHeader {
 
 export type ProxyReading =
   /**
-   * `needed` is the total number of bytes required to continue. It never extends past the header.
+   * More of the PROXY header must be read. `needed` is the total number of bytes required to
+   * continue, and never extends past the header.
    */
   | { readonly state: "incomplete"; readonly needed: number }
   | { readonly state: "complete"; readonly size: number; readonly header: ProxyHeader }
@@ -139,7 +142,10 @@ function notVersion2(bytes: Uint8Array): ProxyReading {
 
 const MALFORMED: unique symbol = Symbol("malformed");
 
-/** Finds and parses the SSL entry among the TLVs in `[from, end)`. */
+/**
+ * Finds and parses the entry about TLS among the type-length-value entries of a PROXY header,
+ * between the indexes `from` and `end`.
+ */
 function readTls(
   bytes: Uint8Array,
   from: number,
@@ -220,8 +226,8 @@ function sourceAddress(bytes: Uint8Array, family: number): string | undefined {
 }
 
 /**
- * Joins IPv6 groups, writing the longest run of zeros as `::`. Of equal runs the first is chosen
- * (RFC 5952).
+ * Formats the groups of an IPv6 address, with the longest run of zero groups written as `::`. If
+ * two runs are equally long, the first is shortened (RFC 5952).
  */
 function compressed(groups: readonly string[]): string {
   let start = -1;

@@ -1,9 +1,15 @@
 import type { OutputBuffer } from "../platform/output_buffer.ts";
 import type { ByteLink } from "./byte_link.ts";
 
-/** The callbacks through which a protocol follows the writes to its socket. */
+/**
+ * The callbacks that tell an MQTT or AMQP connection about the progress of the writes to its
+ * socket.
+ */
 export interface WriteEvents {
-  /** The maximum number of bytes in one write. Without it, each piece of output is written whole. */
+  /**
+   * The maximum number of bytes in one socket write. If this is unset, blocks from the output
+   * buffer are not split.
+   */
   readonly maxWriteBytes?: number;
   /** Called before output is taken from the buffer. This is the last chance to add to the next write. */
   beforeTake?(): void;
@@ -11,14 +17,17 @@ export interface WriteEvents {
   beforeWrite(): void;
   /** Called after the socket has accepted a write of `bytes` bytes, even if `stop` was called meanwhile. */
   afterWrite?(bytes: number): void;
-  /** Called at most once, when a write or one of these callbacks has failed. Nothing more is written. */
+  /**
+   * Called at most once, when a socket write fails or another callback of this interface throws.
+   * Nothing more is written afterwards.
+   */
   writeFailed(error: unknown): void;
 }
 
 /**
- * Writes the output buffer of one connection to its socket, one write at a time. Output that is added
- * before the scheduled microtask runs, or during a write, is batched into the next write. This class has
- * no timeout and no buffer limit; each protocol applies its own.
+ * Writes the output buffer of one connection to its socket, one write at a time. Writing starts in
+ * a microtask, and all output that is added until then, or during a write, is sent together. This
+ * class has no timeout and no buffer limit; each protocol applies its own.
  */
 export class SocketWriter {
   #written = 0;
@@ -39,7 +48,10 @@ export class SocketWriter {
     return this.#written;
   }
 
-  /** The number of bytes of the current piece of output that the socket has not accepted yet. */
+  /**
+   * The number of bytes that were taken from the output buffer but that the socket has not accepted
+   * yet.
+   */
   get pending(): number {
     return this.#pending;
   }
@@ -54,7 +66,7 @@ export class SocketWriter {
     return this.#stopped;
   }
 
-  /** True while a caller of `flushed` is waiting. */
+  /** True while a caller waits for all buffered output to be written. */
   get flushing(): boolean {
     return this.#flushed !== undefined;
   }
@@ -110,7 +122,10 @@ export class SocketWriter {
     return (this.#flushed ??= Promise.withResolvers()).promise;
   }
 
-  /** Resolves when the current piece of output has been written, or when the writer has stopped. */
+  /**
+   * Resolves when the socket has accepted the block of bytes that is being written, or when the
+   * writer has stopped. More output may still be buffered.
+   */
   taken(): Promise<void> {
     this.schedule();
     if (this.#stopped || this.buffered === 0) return Promise.resolve();
@@ -129,7 +144,10 @@ export class SocketWriter {
     this.#flushed = undefined;
   }
 
-  /** Stops the writer. The piece that is being written is finished, and later output is never sent. */
+  /**
+   * Stops the writer. Bytes that were already taken from the output buffer are still written, and
+   * the rest is never sent.
+   */
   stop(): void {
     this.#stopped = true;
     if (this.#state !== "writing") this.#resolveWaiters();

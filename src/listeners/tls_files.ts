@@ -17,7 +17,9 @@ export interface TlsMaterial {
   readonly trust: ClientTrust;
 }
 
-/** A problem with one file of a `tls` block. */
+/**
+ * A problem with one of a listener's TLS files: the certificate, key, client CA or revocation list.
+ */
 interface TlsFault {
   readonly key: "cert_file" | "key_file" | "client_ca_file" | "crl_file";
   readonly file: string;
@@ -71,7 +73,7 @@ export function checkTlsFiles(
   }
 }
 
-/** Reads and validates the files of one `tls` block, and collects their problems. */
+/** Reads and validates the TLS files of one listener, and collects their problems. */
 export class TlsFiles {
   readonly faults: TlsFault[] = [];
   /** The validated certificates and key, or undefined if any file has a problem. */
@@ -134,8 +136,8 @@ export class TlsFiles {
   }
 
   /**
-   * Parses the certificates of a PEM file. Records a problem and returns undefined if there is none
-   * or one is damaged.
+   * Parses the certificates of a PEM file. If the file has no certificate or a damaged one, records
+   * the problem and returns undefined.
    */
   #certificates(key: TlsFault["key"], file: string, text: string): X509Certificate[] | undefined {
     const certificates: X509Certificate[] = [];

@@ -1,7 +1,8 @@
 /**
- * Supports the TLS maximum fragment length that small devices request (RFC 6066). Deno ignores the
- * extension, so this module keeps records short from outside the TLS layer. It cannot confirm the
- * extension to the client, because the ServerHello is signed.
+ * Supports the TLS extension with which small devices ask for short records (maximum fragment
+ * length, RFC 6066). Deno ignores the extension, so this module keeps the records short itself. The
+ * extension is not confirmed to the client, because changing the ServerHello would break the
+ * handshake.
  */
 import { Buffer } from "node:buffer";
 
@@ -47,8 +48,8 @@ export function askedFragmentBytes(hello: Buffer): number | undefined {
 }
 
 /**
- * Splits the server's unencrypted handshake records into shorter ones. In TLS 1.2 these include the
- * server's certificate.
+ * Splits the server's unencrypted TLS handshake records, for a client that asked for short records.
+ * In TLS 1.2 those records include the server's certificate.
  */
 export class HandshakeCutter {
   #rest: Uint8Array = new Uint8Array(0);
@@ -57,8 +58,8 @@ export class HandshakeCutter {
   constructor(private readonly longest: number) {}
 
   /**
-   * Returns the bytes to send in place of `written`. An incomplete record is held until the next
-   * call.
+   * Returns the TLS output `written` with its handshake records split into shorter ones. An
+   * incomplete record is kept until the next call.
    */
   cut(written: Uint8Array): Uint8Array {
     if (this.#encrypted) return written;

@@ -5,7 +5,7 @@ import type { LinkDuplex } from "./link_duplex.ts";
 /** The time allowed for sending close_notify before the socket is closed anyway. */
 const GOODBYE_MS = 1_000;
 
-/** A `ByteLink` for the plaintext of a TLS connection whose handshake has completed. */
+/** A byte stream for the decrypted data of a TLS connection whose handshake has completed. */
 export class TlsLink implements ByteLink {
   /** Decrypted bytes that did not fit into the caller's buffer at the last read. */
   #rest: Uint8Array | undefined;

@@ -42,26 +42,25 @@ export interface Secured {
 export interface NotSecured {
   readonly refused: string;
   /**
-   * The reason code under which the refusal is counted, or undefined if the connection was simply
-   * lost.
+   * The MQTT reason code for the metric of refused connections. Undefined if the connection was
+   * lost and not refused.
    */
   readonly code: ReasonCode | undefined;
 }
 
 /**
  * Terminates TLS for one listener. A client's certificate must pass both Deno's check and the
- * broker's own verifier, against `client_ca_file` only.
+ * broker's own check, against `client_ca_file` only.
  *
- * Every TLS server in a Deno process resumes the session tickets of all the others, without
- * verifying the certificate again. So if client certificates are used, a resumed session is
- * accepted only when this listener has verified that same certificate against its current
- * authorities.
+ * All TLS servers in a Deno process accept each other's session tickets, without verifying the
+ * client certificate again. A resumed session is therefore accepted only if this listener has
+ * verified the session's client certificate against its current CAs.
  */
 export class TlsTerminator {
   readonly #server: Server;
   /**
-   * The certificates verified against the current authorities, by fingerprint, with the least
-   * recently used first.
+   * A cache of the client certificates that were verified against the current CAs, by fingerprint.
+   * The least recently used entry comes first.
    */
   #verified = new Map<string, VerifiedCertificate>();
   trust: ClientTrust;
@@ -87,8 +86,8 @@ export class TlsTerminator {
   }
 
   /**
-   * Runs the TLS handshake over `link` and closes the link if it fails. Closing the link ends the
-   * handshake. The promise never rejects.
+   * Runs the server side of the TLS handshake over `link`, and closes `link` if the handshake
+   * fails. The caller can cancel the handshake by closing `link`. The promise never rejects.
    */
   secure(link: ByteLink): Promise<Secured | NotSecured> {
     const below = new LinkDuplex(link);
@@ -128,8 +127,9 @@ export class TlsTerminator {
   }
 
   /**
-   * Checks the client's certificate after the handshake. `trust` is the one from the start of the
-   * handshake; a reload may have replaced it since.
+   * Checks the client's certificate after the TLS handshake.
+   * @param trust the trusted CAs from when the handshake began. A configuration reload may have
+   *   replaced them since, so the current CAs are checked too
    */
   #admit(
     socket: TLSSocket,
@@ -207,9 +207,9 @@ function failure(error: unknown, socket: unknown): string {
 }
 
 /**
- * Builds the message for a client certificate that Deno rejected. Deno gives the same error for
- * every cause, so the message lists the likely ones. `openssl x509 -req` creates a version 1
- * certificate from a request without extensions.
+ * Builds the log message for a client certificate that Deno rejected. Deno gives the same error for
+ * every cause, so the message lists the likely causes. One is an X.509 version 1 certificate, which
+ * `openssl x509 -req` creates from a request without extensions.
  */
 function unverified(why: unknown): string {
   return `the client's certificate was not verified: ${why}; it has to be of X.509 version 3, not expired, ` +

@@ -1,7 +1,7 @@
 /**
- * Runs CPU-heavy steps one at a time, using at most half of the event loop's time: after each step
- * it pauses for as long as the step took. New handshakes may be delayed, but established
- * connections stay responsive.
+ * Runs CPU-heavy steps, such as TLS handshakes, one at a time. Each step is followed by a pause of
+ * equal length, so the steps use at most half of the event loop's time. New handshakes may be
+ * delayed, but established connections stay responsive.
  */
 export class Turns {
   #waiting: (() => void)[] = [];

@@ -6,9 +6,9 @@ import { errorText } from "../platform/log.ts";
 const PRIVATE_MASK = 0o177;
 
 /**
- * A listening Unix socket with its lock file. `<path>.lock` is locked while the socket is served,
- * which distinguishes a socket in use from one that a killed broker left behind. A name that begins
- * with `@` is an abstract socket, which has no file and no lock.
+ * A listening Unix socket with its lock file, `<path>.lock`. The lock shows whether the socket is
+ * in use or was left behind by a killed broker. A name that begins with `@` is an abstract socket,
+ * which has no file and no lock.
  */
 export class UnixSocket {
   private constructor(
@@ -44,7 +44,10 @@ export class UnixSocket {
     }
   }
 
-  /** Stops listening and removes the socket file. The lock is held until `release`. */
+  /**
+   * Stops listening and removes the socket file. The socket's lock file stays locked until
+   * `release` is called.
+   */
   close(): void {
     this.listener.close();
     if (this.lock === undefined) return;
@@ -56,7 +59,10 @@ export class UnixSocket {
     }
   }
 
-  /** Releases the lock after `close`. The lock file stays for the next start. */
+  /**
+   * Unlocks the lock file of a socket that has been closed. The file itself stays for the next
+   * start.
+   */
   release(): void {
     this.lock?.release();
   }
@@ -73,7 +79,10 @@ function listen(path: string): Deno.UnixListener {
   return Deno.listen({ transport: "unix", path });
 }
 
-/** Removes a stale socket file at `path`. The caller must hold the lock. */
+/**
+ * Removes the socket file that a killed broker left at `path`. The caller must have locked
+ * `<path>.lock`, which proves that no broker uses the socket.
+ */
 function removeStale(path: string): void {
   let found: Deno.FileInfo;
   try {

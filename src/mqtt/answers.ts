@@ -11,7 +11,10 @@ const NO_IDS = new Uint16Array(0);
 const NO_SIZES = new Float64Array(0);
 const NO_OUTCOMES: never[] = [];
 
-/** The initial size of the ring buffer. It doubles as needed; backpressure limits its growth. */
+/**
+ * The initial size of the ring buffer of unacknowledged publishes. The buffer doubles when it is
+ * full; backpressure on the connection limits that growth.
+ */
 const FIRST_SLOTS = 8;
 
 /**
@@ -25,8 +28,8 @@ export class OrderedAnswers implements PublishCallback {
   #sizes = NO_SIZES;
   #outcomes: (Refusal | undefined | typeof PENDING)[] = NO_OUTCOMES;
   /**
-   * `#head` is the token of the oldest unacknowledged publish, and `#next` is the token for the
-   * next publish.
+   * Publishes are numbered in order of arrival. `#head` is the number of the oldest unacknowledged
+   * publish, and `#next` is the number for the next publish.
    */
   #head = 0;
   #next = 0;
@@ -34,8 +37,8 @@ export class OrderedAnswers implements PublishCallback {
   user = "";
 
   /**
-   * `write` encodes one reply. It is called in order of arrival, synchronously when the oldest
-   * outstanding publish gets its result.
+   * @param write encodes the reply to one publish. It is called synchronously, as soon as that
+   *   publish and all earlier ones have a result from storage
    */
   constructor(
     private readonly write: (
@@ -53,7 +56,10 @@ export class OrderedAnswers implements PublishCallback {
     return this.#bytes;
   }
 
-  /** Adds a publish to the end of the queue and returns the token to pass to `answered`. */
+  /**
+   * Adds a publish to the queue of unacknowledged publishes. Returns a sequence number, which the
+   * caller later passes to `answered` with the result of the publish.
+   */
   push(kind: AnswerKind, packetId: number, bytes: number): number {
     if (this.outstanding === this.#kinds.length) this.#grow();
     const token = this.#next++;

@@ -13,8 +13,9 @@ export interface Granted {
 }
 
 /**
- * Builds the CONNACK for an accepted CONNECT. Below MQTT 5 the encoder omits its properties.
- * `rules` holds the client's permissions if there is an ACL file.
+ * Builds the CONNACK for an accepted CONNECT. The encoder omits the CONNACK's properties for
+ * clients older than MQTT 5.
+ * @param rules the client's permissions, if the broker has an ACL file
  */
 export function acceptance(
   packet: ConnectPacket,

@@ -7,8 +7,8 @@ import type { ConnectPacket, WillPacket } from "./packet.ts";
 import type { ConnectRequest } from "../broker/lifecycle/claim.ts";
 
 /**
- * The Session Expiry Interval that means "never expires" (section 3.1.2.11.2). The broker applies
- * its own maximum.
+ * The Session Expiry Interval that means "never expires" (MQTT 5, section 3.1.2.11.2). The broker
+ * still limits such a session to its configured maximum expiry.
  */
 const NEVER_SECONDS = 0xffff_ffff;
 
@@ -18,7 +18,10 @@ const LARGEST_RECEIVE_MAXIMUM = 65_535;
 const ASSIGNED_ID_BYTES = 12;
 
 export interface ConnectRules {
-  /** The value of `broker.mqtt.min_protocol_version`. */
+  /**
+   * The lowest accepted protocol level, from `broker.mqtt.min_protocol_version`: 3 is MQTT 3.1, 4
+   * is MQTT 3.1.1 and 5 is MQTT 5.
+   */
   readonly minProtocolVersion: 3 | 4 | 5;
   readonly maxClientIdLength: number;
   token(bytes: number): string;
@@ -37,8 +40,8 @@ export interface AdmittedConnect {
 const CONTROL_CHARACTER = /[\x00-\x1f\x7f-\x9f]/;
 
 /**
- * Runs the checks on a CONNECT that come before authentication. The returned request has no user
- * until it is passed to `identified`.
+ * Validates a CONNECT before authentication: its MQTT version, properties and client id. Returns a
+ * refusal, or a connect request whose user name is still empty.
  */
 export function admitConnect(
   packet: ConnectPacket,

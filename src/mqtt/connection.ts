@@ -57,16 +57,19 @@ const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5" } as const;
  */
 const LAST_WRITE_MS = 5_000;
 
-/** A size that is larger than the topic and properties of any delivery. */
+/**
+ * An upper bound for the size of a message's topic and properties. If a client's Maximum Packet
+ * Size exceeds the payload by this much, the packet need not be measured.
+ */
 const AMPLE_BYTES = 255 * 1024 * 1024;
 
 type MqttConnectionState = "opening" | "connected" | "closing" | "closed";
 
 /**
  * One MQTT connection. It decodes packets, passes them to the broker core and encodes the replies.
- * Reading continues while publishes are being stored. Packets that must not overtake them
- * (SUBSCRIBE, UNSUBSCRIBE, DISCONNECT and publishes to control topics) wait until they are
- * acknowledged.
+ *
+ * Reading continues while publishes are being stored. SUBSCRIBE, UNSUBSCRIBE, DISCONNECT and
+ * publishes that are commands to the broker wait until all earlier publishes are acknowledged.
  */
 export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   readonly listener: string;
@@ -81,11 +84,17 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   readonly #answers: OrderedAnswers;
   readonly keepAlive: KeepAlive;
   readonly pacing: Pacing;
-  /** The request handler. It is created when the CONNECT has been accepted. */
+  /**
+   * Handles the client's PUBLISH, PUBREL, SUBSCRIBE and UNSUBSCRIBE packets. It is undefined until
+   * the CONNECT has been accepted.
+   */
   #requests: Requests | undefined;
   #disconnectCause: DisconnectCause = LOST;
   #departed: Promise<void> | undefined;
-  /** Set while the last packet is being written. It resolves when that write has finished. */
+  /**
+   * Resolves when the final packet of a closing connection (a DISCONNECT, or a CONNACK with an
+   * error) has been written. Undefined until that packet is queued.
+   */
   #goodbye: Promise<void> | undefined;
   #closed: PromiseWithResolvers<void> | undefined;
   #served: Set<MqttConnection> | undefined;
@@ -250,8 +259,8 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   }
 
   /**
-   * Writes the CONNACK. Returns false if even the shortened one exceeds the client's Maximum Packet
-   * Size.
+   * Writes the CONNACK that accepts the client. Optional properties are left out if the CONNACK
+   * exceeds the client's Maximum Packet Size. Returns false if it is still too large.
    */
   #accept(
     packet: ConnectPacket,
@@ -428,8 +437,9 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   // ------------------------------------------------------------------------- what the core sees
 
   /**
-   * The number of unsent bytes. It is Infinity on a closing connection so that nothing more is
-   * delivered, because a QoS 0 message would be counted as delivered but never sent.
+   * The number of unsent bytes, which the broker checks before it delivers more messages. A closing
+   * connection reports Infinity to stop deliveries: a QoS 0 message would be counted as delivered
+   * but never sent.
    */
   get buffered(): number {
     return this.#state === "connected" ? this.output.buffered : Infinity;
@@ -458,8 +468,8 @@ export class MqttConnection implements Requester, PacketTaker, OutputOwner {
   }
 
   /**
-   * Counts a close in the metric of refused connections, under the name of its reason code. A
-   * refused publish that caused the close is counted separately, under its own name.
+   * Counts a connection that the broker closes in the metric of refused connections, labelled with
+   * the reason code. If a refused publish caused the close, that publish is counted separately.
    */
   #countClose({ code, reason }: CloseReason, topic?: string): void {
     const { clientId = "", user = "" } = this.#session ?? {};

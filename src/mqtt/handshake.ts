@@ -1,6 +1,6 @@
 /**
- * Validates a CONNECT, authenticates the client and claims its session. This module sends no
- * packets.
+ * Validates a CONNECT, authenticates the client, and opens or resumes its session. This module
+ * sends no packets.
  */
 import type { Claimed, Identification } from "../auth/identity.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -21,8 +21,9 @@ export interface MqttConnectionContext {
 }
 
 /**
- * Authenticates a client of a listener. It calls `gone` to avoid costly work for a client that has
- * already disconnected.
+ * Authenticates a client by the credentials that it presented.
+ * @param gone returns true if the client has already disconnected, so that a costly password check
+ *   can be skipped
  */
 export type Identify = (claimed: Claimed, gone: () => boolean) => Promise<Identification>;
 
@@ -41,8 +42,9 @@ export interface NewConnection {
   /** Called when the CONNECT has been read. It stops the timer of `limits.connect_timeout`. */
   opened(): void;
   /**
-   * Called when the broker or the client ends the connection. It frees the connection slot before
-   * the last packet is written. It may be called more than once.
+   * Called when the broker or the client ends the connection. The connection stops counting towards
+   * `limits.max_connections` at once, before its last packet is written. Repeated calls are
+   * allowed.
    */
   closing(): void;
 }
@@ -64,7 +66,7 @@ export interface Rejection {
 
 /**
  * Decides whether to accept or refuse a CONNECT. Returns undefined if the client disconnected
- * before a session was claimed for it.
+ * during authentication, before it got a session.
  */
 export async function decideConnect(
   packet: ConnectPacket,

@@ -6,8 +6,8 @@ const SMALLEST_BYTES = 128;
 const LARGEST_BYTES = 64 * 1024;
 
 /**
- * If less space than this remains, a new buffer is allocated, because such a small read is not
- * worth the system call.
+ * The minimum free space for a socket read. With less, a new buffer is allocated, because such a
+ * small read is not worth the system call.
  */
 const LEAST_SPACE_BYTES = 2 * 1024;
 
@@ -15,8 +15,9 @@ const LEAST_SPACE_BYTES = 2 * 1024;
 const SMALL_READS = 64;
 
 /**
- * The read buffer of one connection. Payloads are views into it until they are stored, so those
- * bytes are never overwritten. Reading continues in the rest of the buffer, and then in a new one.
+ * The socket read buffer of one connection. Decoded payloads point into the buffer until they are
+ * stored, so their bytes are never overwritten. Later reads use the rest of the buffer, and then a
+ * new buffer.
  */
 export class InputBuffer {
   #bytes = new Uint8Array(SMALLEST_BYTES);
@@ -28,14 +29,14 @@ export class InputBuffer {
     return this.#at === 0 ? this.#bytes : this.#bytes.subarray(this.#at);
   }
 
-  /** Returns the `count` bytes that were just read into `space()`. */
+  /** Returns the `count` bytes that the last socket read put into the buffer. */
   filled(count: number): Uint8Array {
     return this.#bytes.subarray(this.#at, this.#at + count);
   }
 
   /**
-   * Records a read of `count` bytes and resizes the buffer if needed. `held` is true if views of
-   * those bytes are still in use.
+   * Records a read of `count` bytes and resizes the buffer if needed. `held` is true if decoded
+   * packets still use those bytes, which must then not be overwritten.
    */
   used(count: number, held: boolean): void {
     const size = this.#bytes.length;

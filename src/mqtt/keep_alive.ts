@@ -9,9 +9,15 @@ import type { Timer, Timers } from "../platform/timers.ts";
 export class KeepAlive {
   #heardAt: number;
   #timer: Timer | undefined;
-  /** True while the broker has paused reading. The client cannot time out then. */
+  /**
+   * True while the broker has paused reading from the connection. The Keep Alive cannot expire
+   * during such a pause.
+   */
   #suspended = false;
-  /** The number of bytes of an incomplete TLS record at the last check. */
+  /**
+   * How many bytes of an incomplete TLS record had arrived at the last Keep Alive check. A higher
+   * number at the next check shows that the client is still sending.
+   */
   #arriving = 0;
 
   constructor(

@@ -8,12 +8,18 @@ import { readingMs } from "../broker/bursts.ts";
 /** How many times a stalled write is checked within `limits.write_timeout`. */
 const STALL_CHECKS = 8;
 
-/** The maximum size of one socket write, so that progress within a large message can be seen. */
+/**
+ * The maximum size of one socket write. A large message is written in parts, so that the write
+ * timeout can see that a slow client makes progress.
+ */
 const WRITE_BYTES = 32 * 1024;
 
 interface WriteLimits {
   readonly writeTimeoutMs: number | undefined;
-  /** The lowest read rate that a client may have, in bytes per second. */
+  /**
+   * The lowest rate at which a client may read without reaching the write timeout, in bytes per
+   * second.
+   */
   readonly slowestReader: number | undefined;
 }
 
@@ -27,7 +33,10 @@ interface OutputContext {
 
 /** The part of an MQTT connection that its output queue uses. */
 export interface OutputOwner {
-  /** The number of deliveries acknowledged so far. It shows that a slow client is still reading. */
+  /**
+   * The number of messages that the client has acknowledged so far. A rising number shows that a
+   * slow client is still reading.
+   */
   readonly deliveriesAnswered: number;
   /** Called when a write has finished and no more output is buffered. */
   drained(): void;
@@ -38,15 +47,17 @@ export interface OutputOwner {
 /**
  * The output of one MQTT connection: a packet encoder, a socket writer and the write timeout.
  *
- * The timeout expires when the client neither accepts bytes nor acknowledges a delivery for
- * `limits.write_timeout`. It is extended by the time that the slowest allowed reader needs to empty the
- * kernel's buffers, because the broker cannot see that reading. Time during which the broker itself was
- * stalled does not count, since nothing could have been written then.
+ * The timeout expires when the client neither accepts bytes nor acknowledges a message for
+ * `limits.write_timeout`. The broker cannot see a client read from the kernel's buffers. The
+ * timeout is therefore extended by the time that the slowest allowed client needs to empty them.
+ * Time during which the broker itself was blocked does not count.
  */
 export class OutputQueue implements WriteEvents {
   readonly packets = new PacketWriter();
   readonly #socket: SocketWriter;
-  /** How long the current write had been stalled at the last check. */
+  /**
+   * How long the current socket write had made no progress when the write timeout was last checked.
+   */
   #stalledMs = 0;
   #checkedAt = 0;
   #answers = 0;
@@ -70,7 +81,7 @@ export class OutputQueue implements WriteEvents {
     return this.#socket.stopped;
   }
 
-  /** Schedules a socket write. Call it after adding packets to `packets`. */
+  /** Schedules a socket write. Call it after encoding packets into this queue. */
   schedule(): void {
     this.#socket.schedule();
   }
@@ -80,7 +91,10 @@ export class OutputQueue implements WriteEvents {
     return this.#socket.flushed();
   }
 
-  /** Resolves when the current piece of output has been written, or when the connection has failed. */
+  /**
+   * Resolves when the socket has accepted the block of bytes that is being written, or when the
+   * connection has failed. More output may still be queued.
+   */
   taken(): Promise<void> {
     return this.#socket.taken();
   }
@@ -117,8 +131,9 @@ export class OutputQueue implements WriteEvents {
   }
 
   /**
-   * Starts the timer that checks whether the current write is stalled. One timer serves many writes. If
-   * a check runs late, the broker was stalled and not the client, so the delay counts only in part.
+   * Starts the timer that checks regularly whether a socket write has exceeded the write timeout.
+   * One timer serves many writes. A late check means that the broker itself was blocked, so only
+   * part of that delay counts against the client.
    */
   #watch(): void {
     const timeoutMs = this.context.limits.writeTimeoutMs;
@@ -143,8 +158,9 @@ export class OutputQueue implements WriteEvents {
   }
 
   /**
-   * The extra time that a slow client gets to read the kernel's buffers. A connection that is being
-   * flushed gets none, because other work is waiting for its last packet.
+   * The time that is added to the write timeout, because the broker cannot see a slow client read
+   * from the kernel's buffers. It is 0 while a caller waits for all output to be written, so that a
+   * slow client cannot delay that caller further.
    */
   get #unseenMs(): number {
     return this.#socket.flushing

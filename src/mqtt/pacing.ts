@@ -11,21 +11,23 @@ const WAITING_PACKETS = 1_024;
 const WAITING_BYTES = 1024 * 1024;
 
 /**
- * Applies backpressure to one connection. Reading pauses while a packet must finish before the next
- * one, while too many publishes wait for storage, or while a provider that the client publishes to
- * is overloaded.
+ * Applies backpressure to one connection. Reading from the socket pauses in three cases:
+ *
+ * - a packet must be handled completely before the next one
+ * - too many publishes wait for storage
+ * - the storage provider that the client publishes to is overloaded
  */
 export class Pacing {
   /** Work that must finish before the next packet is decoded. */
   busy: Promise<void> | undefined;
   /**
-   * The storage provider that received this connection's last publish, if that provider accepts no
-   * more for now.
+   * The storage provider that received this connection's last publish, if that provider is
+   * overloaded. Reading pauses until the provider accepts writes again.
    */
   saturated: Provider | undefined;
   /**
-   * The number of PUBRELs whose release is not stored yet. They are counted because a client may
-   * repeat a PUBREL any number of times meanwhile.
+   * The number of PUBREL packets that wait for a storage write. They count towards the backpressure
+   * limit, because a client may repeat a PUBREL any number of times.
    */
   #releases = 0;
   #waiter: { readonly done: () => boolean; readonly go: () => void } | undefined;
@@ -109,14 +111,17 @@ export class Pacing {
   }
 
   /**
-   * Wakes the waiting caller if its condition now holds. Call it after a publish was acknowledged
-   * or refused.
+   * Reports that a publish was acknowledged or refused. Code that waits for fewer unacknowledged
+   * publishes continues if few enough remain.
    */
   answered(): void {
     if (this.#waiter?.done()) this.#wake();
   }
 
-  /** Wakes the waiting caller because the connection is closing. */
+  /**
+   * Reports that the connection is closing. Code that waits for acknowledgements or for a delay
+   * continues at once.
+   */
   end(): void {
     this.#ended = true;
     this.#wake();

@@ -63,7 +63,10 @@ export interface WillPacket {
 export interface ConnectPacket {
   readonly type: typeof PacketType.Connect;
   readonly level: ProtocolLevel;
-  /** The client marked itself as a bridge of another broker. */
+  /**
+   * Set if the client marked itself as a bridge of another broker, with the top bit of the
+   * CONNECT's protocol level.
+   */
   readonly bridge?: true;
   readonly cleanStart: boolean;
   /** The Keep Alive in seconds. 0 disables it. */
@@ -165,10 +168,7 @@ export type InboundPacket =
   | DisconnectPacket
   | AuthPacket;
 
-/**
- * The fields of a CONNACK. The other packets that a server sends have few fields, which are passed
- * as arguments.
- */
+/** The fields of a CONNACK packet, as the encoder takes them. */
 export interface ConnackPacket {
   readonly sessionPresent: boolean;
   /** An MQTT 5 reason code, or a return code for MQTT 3.1.1. */

@@ -8,24 +8,30 @@ import type { OutputQueue } from "./output_queue.ts";
 import type { Pacing } from "./pacing.ts";
 import type { InboundPacket } from "./packet.ts";
 
-/** How long the packets of one read may be handled before yielding to the event loop. */
+/**
+ * How long a connection may handle the packets from one socket read before it yields to the event
+ * loop.
+ */
 const TURN_MS = 10;
 
 /**
- * Reading pauses when the unsent output exceeds one message of the maximum size plus this many
- * bytes. Deliveries pause at half of this value, so only a client that sends requests and never
- * reads the replies reaches it.
+ * The allowance for unsent replies on one connection. Reading pauses when the unsent output exceeds
+ * this many bytes plus one message of the maximum size. Message deliveries already pause at half of
+ * this value, so only a client that never reads its replies reaches the limit.
  */
 const MOST_ANSWER_BYTES = 512 * 1024;
 
-/** The part of a connection that `PacketInput` uses. */
+/** The side of an MQTT connection that receives decoded packets from the read loop. */
 export interface PacketTaker {
   /** False once the connection is closing. */
   readonly reading: boolean;
   readonly pacing: Pacing;
   readonly keepAlive: KeepAlive;
   readonly output: OutputQueue;
-  /** Handles one packet. Returns false if `pacing` must be checked before the next packet. */
+  /**
+   * Handles one packet. Returns false to pause decoding, so that the read loop can apply
+   * backpressure or yield before the next packet.
+   */
   take(packet: InboundPacket): boolean;
   /** Called when reading has ended. `fault` is set if the cause was a malformed packet. */
   readingEnded(fault: MalformedPacket | undefined): void;
@@ -34,9 +40,9 @@ export interface PacketTaker {
 }
 
 /**
- * Reads packets from `link` and passes them to `taker`, with backpressure, until the connection
- * ends or a packet is malformed. It uses callbacks and not an async loop, because every idle
- * connection would keep the frames of that function and its callers in memory.
+ * The read loop of an MQTT connection. It decodes packets from the socket and passes them to the
+ * connection, with backpressure, until the connection ends or a packet is malformed. It uses
+ * callbacks, because a suspended async loop would use memory for every idle connection.
  */
 export class PacketInput {
   readonly #input = new InputBuffer();
@@ -103,8 +109,8 @@ export class PacketInput {
 }
 
 /**
- * Resolves when the client has read enough that at most `mostUnread` bytes of output remain, or
- * when the connection ends.
+ * Waits for the client to read, until at most `mostUnread` bytes of output remain unsent. Also
+ * resolves when the connection ends.
  */
 async function untilTaken(taker: PacketTaker, mostUnread: number): Promise<void> {
   while (taker.reading && taker.output.buffered > mostUnread) await taker.output.taken();

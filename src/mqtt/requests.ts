@@ -25,15 +25,18 @@ import { forgetApplied } from "../broker/publishing/exactly_once.ts";
 import type { ControlTopic } from "../broker/routes.ts";
 
 /**
- * The read loop checks whether it must yield after publishes have reached this many subscribers, or
- * after `PUBLISHES_PER_CHECK` publishes.
+ * After a connection's publishes have been delivered to this many subscribers, its read loop checks
+ * whether to yield to the event loop. It also checks after every `PUBLISHES_PER_CHECK` publishes.
  */
 const REACHED_PER_CHECK = 1_024;
 const PUBLISHES_PER_CHECK = 16;
 
 const INTERNAL_ERROR: Refusal = { code: Reason.UnspecifiedError, reason: "internal error" };
 
-/** The part of a connection that `Requests` uses. */
+/**
+ * The side of an MQTT connection that the handler of its PUBLISH, PUBREL, SUBSCRIBE and UNSUBSCRIBE
+ * packets uses.
+ */
 export interface Requester extends ClientLink {
   /** True while the connection still accepts packets and sends replies. */
   readonly open: boolean;
@@ -41,15 +44,19 @@ export interface Requester extends ClientLink {
 
 /**
  * Handles the PUBLISH, PUBREL, SUBSCRIBE and UNSUBSCRIBE packets of a connected client and sends
- * the replies. A request that must not overtake earlier publishes waits until they are
- * acknowledged.
+ * the replies. A SUBSCRIBE, an UNSUBSCRIBE or a command to the broker waits until the client's
+ * earlier publishes are acknowledged.
  */
 export class Requests {
   readonly #aliases = new TopicAliases();
   /** The publish rate limits that apply unless an ACL file sets others. */
   readonly #rates: PublishRates;
   #publishes = 0;
-  /** True if the outstanding publishes are a queue worker's responses to jobs. */
+  /**
+   * True if the connection's unacknowledged publishes are responses from a queue worker, which
+   * report whether its jobs succeeded. Such responses and ordinary publishes are never in progress
+   * together.
+   */
   #responding = false;
   /** True once it has been logged that this client exceeds its publish rate. */
   #slowed = false;
@@ -73,8 +80,8 @@ export class Requests {
   // -------------------------------------------------------------------------------------- publish
 
   /**
-   * Handles a PUBLISH. Returns false if the read loop must wait, or check whether to yield, before
-   * the next packet.
+   * Handles a PUBLISH. Returns false to pause decoding, so that the read loop can apply
+   * backpressure or yield before the next packet.
    */
   publish(packet: PublishPacket): boolean {
     this.broker.context.counters.publishesReceived++;
@@ -167,8 +174,9 @@ export class Requests {
   }
 
   /**
-   * Handles a publish after all earlier ones are acknowledged. This ensures that a job is not
-   * deleted before the result that its worker published earlier is stored.
+   * Handles a publish after all earlier publishes of the connection are acknowledged. A queue
+   * worker may publish a result and then report its job as done. The wait ensures that the result
+   * is stored before the job is deleted.
    */
   async #publishBehind(request: PublishPacket): Promise<void> {
     await this.pacing.allAnswered();
@@ -176,8 +184,8 @@ export class Requests {
   }
 
   /**
-   * Handles a queue worker's response to a job. Responses run concurrently so that they can share a
-   * commit. The promise never rejects.
+   * Handles the publish with which a queue worker reports the outcome of a job. Several such
+   * responses run concurrently, so that they can share a storage commit. The promise never rejects.
    */
   async #respond(request: PublishPacket): Promise<void> {
     const { session, broker, answers } = this;
@@ -224,8 +232,8 @@ export class Requests {
   }
 
   /**
-   * Handles a publish to a control topic. At QoS 2 the request runs once, when its PUBLISH first
-   * arrives.
+   * Handles a publish to a control topic, which is a command to the broker and not a message for
+   * subscribers. At QoS 2 the command runs once, when its PUBLISH first arrives.
    */
   async #control(request: PublishPacket, verb: ControlTopic["verb"]): Promise<void> {
     await this.pacing.allAnswered();
@@ -279,7 +287,10 @@ export class Requests {
     return !pacing.full;
   }
 
-  /** Releases a QoS 2 publish and sends the PUBCOMP. The promise never rejects. */
+  /**
+   * Completes an incoming QoS 2 publish after its PUBREL has arrived, and sends the PUBCOMP. The
+   * promise never rejects.
+   */
   async #release(packetId: number): Promise<void> {
     const { session, link } = this;
     try {
@@ -301,8 +312,8 @@ export class Requests {
   // ---------------------------------------------------------------------- subscribe and unsubscribe
 
   /**
-   * Resolves when all earlier publishes are acknowledged. It makes them commit at once, without
-   * waiting for the commit interval.
+   * Resolves when all earlier publishes of the connection are acknowledged. To shorten the wait, it
+   * asks storage to commit now and not at the end of its commit interval.
    */
   #behindPublishes(): Promise<void> {
     if (this.answers.outstanding > 0) this.broker.publisher.destinations.broadcast.order.hurry();
@@ -352,8 +363,9 @@ export class Requests {
 }
 
 /**
- * Sets the subscription options for a client that is a bridge: it does not receive its own
- * messages, and the retain flag is preserved for its broker.
+ * Returns the subscription options for a client that is another broker's bridge. Retain As
+ * Published is set. No Local is set too, so that messages do not loop back, except on a shared
+ * subscription.
  */
 function ofBridge(asked: SubscriptionRequest): SubscriptionRequest {
   return { ...asked, noLocal: splitShared(asked.filter) === undefined, retainAsPublished: true };

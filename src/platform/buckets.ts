@@ -17,7 +17,7 @@ const FIRST_MONDAY = 4 * DAY;
 const MOST_EDGES_KEPT = 10_000;
 const WIDTH = /^([1-9]\d{0,3})(s|m|h|d|w|mo|y)$/;
 
-/** The range of valid times, which covers the years 0 to 9999. */
+/** The earliest valid time, in milliseconds since 1970. Valid times cover the years 0 to 9999. */
 export const EARLIEST = -62_167_219_200_000;
 export const LATEST = 253_402_300_800_000;
 
@@ -50,13 +50,16 @@ interface OffsetPeriod {
   readonly to: number;
   readonly ms: number;
   readonly text: string;
-  /** The last local time before this period began, in milliseconds. */
+  /**
+   * The local time that the zone's clocks showed just before this UTC offset took effect, in
+   * milliseconds.
+   */
   readonly shownBefore: number;
 }
 
 /**
- * A time zone with a cache of its offset periods, because a zone lookup costs more than processing
- * a row.
+ * A time zone with a cache of its UTC offsets. Looking up an offset would otherwise cost more than
+ * all other work on a database row.
  */
 export class Zone {
   readonly #known: OffsetPeriod[] = [];
@@ -81,8 +84,9 @@ export class Zone {
   }
 
   /**
-   * Converts a local time, written as if it were UTC, to the first moment at which the zone's
-   * clocks reached or skipped it.
+   * Converts a local time (milliseconds since 1970 on the zone's clocks) to UTC. If daylight saving
+   * repeats that local time, returns its first occurrence. If daylight saving skips it, returns the
+   * moment of the clock change.
    */
   momentOf(local: number): number {
     const at = zoned(local, "UTC").toPlainDateTime().toZonedDateTime(this.name).epochMilliseconds;
@@ -98,10 +102,12 @@ export class Zone {
 }
 
 /**
- * Computes the start and end of time buckets of one width. A bucket starts when local time reaches
- * or skips its boundary. If a boundary occurs twice because the clocks go back, it starts two
- * buckets for widths up to an hour, and only one for larger widths. A day can therefore have 23 or
- * 25 hours.
+ * Computes the start and end of time buckets of one width, such as 15 minutes or one day, in local
+ * time.
+ *
+ * A bucket starts when the local clocks reach its boundary or jump over it, so a day can have 23 or
+ * 25 hours. When the clocks go back, a boundary can occur twice. Both occurrences start a bucket if
+ * the width is at most an hour; for larger widths only the first does.
  */
 export class Buckets {
   readonly #ms: number;

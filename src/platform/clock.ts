@@ -20,14 +20,17 @@ export interface Clock {
    * changed.
    */
   wall(): Nanoseconds;
-  /** Runs `work` while no clock step is applied. Call it through `withoutStep`. */
+  /**
+   * Runs `work`, and postpones the handling of any jump of the system time until `work` has
+   * finished. Callers use the function `withoutStep`, because not every clock has this method.
+   */
   holdStill?<T>(work: () => Promise<T>): Promise<T>;
 }
 
 /**
- * Runs work that compares stored timestamps with `wall()`. The work starts after storage has been
- * adjusted for the last clock step, and the next step waits until it ends. Calls must not be
- * nested.
+ * Runs work that compares stored timestamps with the current time, safe from jumps of the system
+ * time (clock steps). The work starts after the stored timestamps have been corrected for the last
+ * jump. A new jump is applied only after the work ends. Calls must not be nested.
  */
 export function withoutStep<T>(clock: Clock, work: () => Promise<T>): Promise<T> {
   return clock.holdStill?.(work) ?? work();
@@ -40,8 +43,8 @@ export const systemClock = new SteppingClock({
 }, randomEpoch());
 
 /**
- * Corrects a timestamp for the clock steps that happened after it was taken. A time that did not
- * come from this process's clock is returned unchanged.
+ * Corrects a timestamp for the jumps of the system time that happened after the timestamp was
+ * taken. A timestamp that did not come from this process's clock is returned unchanged.
  */
 export function adjustForClockStep(stamp: Nanoseconds): Nanoseconds {
   return systemClock.adjustForClockStep(stamp);
@@ -54,8 +57,8 @@ export function adjustForClockStep(stamp: Nanoseconds): Nanoseconds {
 const LEEWAY: Nanoseconds = 5_000n * NANOSECONDS_PER_MS;
 
 /**
- * Returns true if a timestamp is in the future. That happens only when an earlier run's clock was
- * ahead, or this run's clock is behind.
+ * Returns true if a timestamp is in the future. That happens only if the system clock was too far
+ * ahead before a restart, or is behind now.
  */
 export function isFromTheFuture(stamp: Nanoseconds, now: Nanoseconds): boolean {
   return adjustForClockStep(stamp) > adjustForClockStep(now) + LEEWAY;

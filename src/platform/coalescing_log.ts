@@ -5,24 +5,28 @@
 import type { Log, LogFields, LogLevel } from "./log.ts";
 import type { Timers } from "./timers.ts";
 
-/** How many warnings of one kind are logged before the rest are only counted. */
+/**
+ * How many warnings with the same message, peer and reason are logged. Further repeats are only
+ * counted.
+ */
 export const WRITTEN_AT_ONCE = 10;
 
 /**
- * How often the count of suppressed warnings is logged. A kind with none suppressed in this period
- * is logged normally again.
+ * How often the number of suppressed repeats of a warning is logged. A warning that had no
+ * suppressed repeat in one such interval is logged normally again.
  */
 export const COUNTED_FOR_MS = 60_000;
 
 /**
- * The most kinds of warning that are tracked, since peers can invent any number of names. Above
- * this limit, new peers share one count for each message.
+ * The maximum number of different warnings (by message, peer and reason) that are counted
+ * separately. The limit is needed because peers can invent any number of names. Above it, new peers
+ * share one count for each message.
  */
 export const MOST_KINDS = 100;
 
 /**
- * The counts for one kind of warning: one message, peer and reason. Above `MOST_KINDS`, one message
- * for all remaining peers.
+ * Counts the repeats of one warning, identified by its message, peer and reason. When too many
+ * different warnings are tracked, all further peers share one tally for each message.
  */
 interface MessageTally {
   readonly msg: string;
@@ -36,11 +40,15 @@ interface MessageTally {
 /**
  * A log wrapper that stops a peer from filling the disk with warnings. A client that is refused ten
  * thousand times a second causes ten lines, and then one line a minute with the count. Only
- * warnings that name a peer are suppressed, and none at log level debug. Metrics are not affected.
+ * warnings about a peer are suppressed, and nothing is suppressed at log level debug. Metrics are
+ * not affected.
  */
 export class CoalescingLog implements Log {
   readonly #kinds = new Map<string, MessageTally>();
-  /** The counts for warnings above the `MOST_KINDS` limit, keyed by their constant message text. */
+  /**
+   * The counts of warnings by message text alone, for all peers together. They are used once too
+   * many different warnings are tracked per peer.
+   */
   readonly #others = new Map<string, MessageTally>();
   #armed = false;
 
@@ -120,8 +128,8 @@ export class CoalescingLog implements Log {
 type PeerKey = LogFields[string];
 
 /**
- * Returns the peer that a log line is about: the client id, the user, the address without its port,
- * or the listener. For a failed job it is the queue.
+ * Returns who a log line is about, for counting repeated warnings. The first field that is set
+ * counts: client id, user, address without its port, listener, or the queue of a failed job.
  */
 function peerOf({ client, user, address, listener, queue }: LogFields): PeerKey {
   if (client) return client;

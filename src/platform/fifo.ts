@@ -1,4 +1,7 @@
-/** The minimum number of empty slots at the front before the array is compacted. */
+/**
+ * Removed items leave unused elements at the front of the queue's array. The array is compacted
+ * only when there are at least this many.
+ */
 const COMPACT_AT = 1024;
 
 /**

@@ -14,11 +14,11 @@ export const LARGEST_NAMED_FILE_BYTES = 64 * 1024 * 1024;
 const SHELL_PIPE = /^\/dev\/fd\/\d+$/;
 
 /**
- * Reads a file that the operator named. Anything other than a regular file is refused before it is
+ * Reads a file whose path comes from the configuration or the command line. Only regular files are
  * opened, because a FIFO could block for ever and a device has no end.
  *
- * @param pipes also accepts `/dev/stdin` and the path of a `<(command)`. These can be read only
- *   once, so do not set it for a file that a reload reads again
+ * @param pipes if true, `/dev/stdin` and a shell's `<(command)` are accepted too. A pipe can be
+ *   read only once, so do not set this for a file that a configuration reload reads again
  * @throws the operating system's error, or InvalidData with the reason
  */
 export function readNamedFile(path: string, pipes = false): Uint8Array<ArrayBuffer> {
@@ -41,8 +41,8 @@ function kindOf(info: Deno.FileInfo): string {
 }
 
 /**
- * Reads to the end and enforces the size limit, since a file may have grown after `stat` and a pipe
- * has no size.
+ * Reads a file or pipe to its end, and throws if it exceeds the size limit. An earlier `stat` is
+ * not enough: a file may grow, and a pipe has no size.
  */
 function readToEnd(source: { readSync(into: Uint8Array): number | null }): Uint8Array<ArrayBuffer> {
   const chunks: Uint8Array[] = [];
@@ -121,7 +121,7 @@ const MOST_LINKS = 40;
 
 /**
  * Follows symbolic links and returns the final path, which need not exist yet. SQLite keeps its
- * write-ahead log beside that path, so the lock file belongs there too.
+ * write-ahead log beside the final path of a database, so the broker's lock file belongs there too.
  */
 export function behindLinks(path: string): string {
   for (let links = 0; links < MOST_LINKS; links++) {

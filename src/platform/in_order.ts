@@ -1,32 +1,39 @@
 import { TurnoverMap } from "./turnover_map.ts";
 
 /**
- * A reserved position in the order. Call it once, with the work to run after all earlier entries
- * have run.
+ * A reserved position in a sequence of callbacks. Call this function once with the callback, which
+ * runs as soon as the callbacks of all earlier positions have run.
  */
 export type OrderSlot = (work: () => void) => void;
 
 interface OrderedEntry<Key> {
   readonly keys: readonly Key[];
-  /** The number of direct predecessors that have not run yet. */
+  /**
+   * The number of entries directly ahead of this one that have not run yet. The entry may run only
+   * when this is 0.
+   */
   before: number;
   readonly followers: OrderedEntry<Key>[];
   work: (() => void) | undefined;
 }
 
 /**
- * Runs callbacks in order although they become ready out of order. Entries that share a key run in
- * the order in which they were entered. A key with no waiting entry uses no memory.
+ * Runs callbacks in a fixed order, even if they become ready in another order. A caller first
+ * reserves a position under one or more keys, and supplies the callback later. Callbacks that share
+ * a key run in the order of their reservations. A key with no reservation uses no memory.
  */
 export class InOrder<Key> {
   readonly #last = new TurnoverMap<Key, OrderedEntry<Key>>();
 
-  /** Returns true if no entry is waiting under `key`. */
+  /** Returns true if no callback is waiting to run under `key`. */
   idle(key: Key): boolean {
     return !this.#last.has(key);
   }
 
-  /** Reserves the last position under each of `keys`, which must be distinct. */
+  /**
+   * Reserves a position for a callback, behind all earlier reservations that share one of `keys`.
+   * Returns the function that later takes the callback. The keys must be distinct.
+   */
   enter(...keys: readonly Key[]): OrderSlot {
     const entry: OrderedEntry<Key> = { keys, before: 0, followers: [], work: undefined };
     for (const key of keys) {
@@ -43,8 +50,8 @@ export class InOrder<Key> {
   }
 
   /**
-   * Runs an entry and all successors that are ready. An exception does not stop them; the first one
-   * is rethrown at the end.
+   * Runs the callback of `first`, and then every ready callback that was waiting for it. If
+   * callbacks throw, the others still run, and the earliest exception is rethrown at the end.
    */
   #run(first: OrderedEntry<Key>): void {
     const due = [first];

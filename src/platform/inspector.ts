@@ -4,9 +4,9 @@ const CHECK_EVERY_MS = 5;
 const CHECK_FOR_MS = 1_000;
 
 /**
- * Closes the debugger port that Deno always opens on SIGUSR1. It checks at once and keeps checking
- * for one second. It needs the `sys` permission; without that, the port stays open and `onUnable`
- * is called with the reason.
+ * Closes the debugger port that Deno always opens on SIGUSR1. The function checks for an open port
+ * at once, and repeatedly for one second. Without Deno's `sys` permission, the port stays open and
+ * `onUnable` is called with the reason.
  */
 export function keepInspectorClosed(onClosed: () => void, onUnable: (why: string) => void): void {
   const until = performance.now() + CHECK_FOR_MS;

@@ -1,7 +1,7 @@
 /**
- * Plain explanations of log messages that are hard to understand, by their `msg` text. A released `msg`
- * cannot be reworded, because people search and alert on it, so the log appends these as the field `hint`.
- * A new message should be clear without one.
+ * Maps log messages that are hard to understand to plain explanations, which the log appends as the
+ * field `hint`. A released message cannot be reworded, because people search for it and alert on
+ * it. A new message should be clear without a hint.
  */
 export const LOG_HINTS: ReadonlyMap<string, string> = new Map([
   [

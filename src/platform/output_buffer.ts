@@ -5,29 +5,45 @@ const NO_PAGE: Uint8Array = new Uint8Array(0);
 /** A finished piece of output that waits to be written to the socket. */
 interface OutputSegment {
   readonly bytes: Uint8Array;
-  /** The page that holds the bytes, or undefined if they belong to the caller of `share`. */
+  /**
+   * The pooled buffer (page) that holds the bytes, or undefined if the bytes were appended without
+   * a copy.
+   */
   readonly page: Uint8Array | undefined;
 }
 
 /**
- * Buffers the encoded output of one connection on pooled pages until the socket writer takes it. The
- * write methods do not check for space, so the caller must call `reserve` first.
+ * Buffers the encoded output of one connection until the socket writer takes it. The memory comes
+ * from a shared pool of reusable buffers, called pages. The write methods do not check for space,
+ * so the caller must call `reserve` first.
  *
- * Each codec adds its own primitives as functions. Do not subclass: with one class for all protocols,
- * the calls that are made for each byte stay monomorphic.
+ * Do not subclass; a protocol adds its own data types as functions. With one class for all
+ * protocols, V8 can optimise the calls that are made for each byte (they stay monomorphic).
  */
 export class OutputBuffer {
-  /** The current page. Only this class replaces it; a codec may write into the reserved space. */
+  /**
+   * The pooled buffer that output is currently written to. An encoder may write directly into space
+   * that it has reserved, but must not assign this field.
+   */
   page = NO_PAGE;
   /** The index in `page` of the next byte to write. */
   at = 0;
-  /** The output that precedes the current page. Undefined while there is none, which is usual. */
+  /**
+   * Older output that waits to be sent before the bytes in the current buffer. Undefined if there
+   * is none, which is the usual case.
+   */
   #segments: OutputSegment[] | undefined = undefined;
   #segmentBytes = 0;
-  /** The page that holds the piece which `take` returned last. */
+  /**
+   * The pooled buffer whose bytes the socket writer took last. It goes back to the pool after those
+   * bytes are written.
+   */
   #lent: Uint8Array | undefined = undefined;
 
-  /** `firstPageBytes` is the smallest page that this buffer takes from the pool. */
+  /**
+   * @param pages the pool of reusable buffers
+   * @param firstPageBytes the smallest buffer size to request from the pool
+   */
   constructor(private readonly pages: PagePool, private readonly firstPageBytes: number) {}
 
   /** The number of bytes that were written to the buffer and not yet taken. */
@@ -35,12 +51,18 @@ export class OutputBuffer {
     return this.#segmentBytes + this.at;
   }
 
-  /** Ensures that `count` more bytes fit on the current page. */
+  /**
+   * Ensures that the buffer has contiguous space for `count` more bytes. Call it before writing
+   * them.
+   */
   reserve(count: number): void {
     if (this.at + count > this.page.length) this.#grow(count);
   }
 
-  /** Moves the output to a larger page, or starts another page if the largest one would be too small. */
+  /**
+   * Makes room for `count` more bytes by copying the output to a larger pooled buffer (page). If
+   * even the largest page size is too small, the new bytes go on a separate page.
+   */
   #grow(count: number): void {
     const overflows = this.at + count > LARGEST_PAGE_BYTES;
     if (overflows) this.#finishPage();
@@ -119,8 +141,8 @@ export class OutputBuffer {
   }
 
   /**
-   * Removes and returns the oldest piece of output, or undefined if the buffer is empty. The piece stays
-   * unchanged until `release` is called, and for ever if it is not called.
+   * Removes and returns the oldest block of output, or undefined if the buffer is empty. The
+   * block's memory is reused only after the caller has called `release`.
    */
   take(): Uint8Array | undefined {
     const segments = this.#segments;
@@ -135,7 +157,10 @@ export class OutputBuffer {
     return bytes;
   }
 
-  /** Returns the page of the last piece to the pool. Call it after that piece was written. */
+  /**
+   * Returns the memory of the block that `take` returned last to the pool. Call it only after the
+   * socket has accepted that block.
+   */
   release(): void {
     if (this.#lent === undefined) return;
     this.pages.giveBack(this.#lent);

@@ -15,8 +15,8 @@ export class Pace {
   }
 
   /**
-   * Returns undefined if the time slice is not used up. Otherwise returns a promise that resolves
-   * in a later event-loop turn.
+   * Yields to the event loop if the work has run for a few milliseconds without a pause. Returns a
+   * promise to await, or undefined if no pause is needed yet.
    */
   yieldIfDue(): Promise<void> | undefined {
     if (this.clock.monotonic() - this.#began < this.stretchMs) return undefined;

@@ -1,29 +1,39 @@
-/** The size of the smallest output page. Each larger size is four times the one before it. */
+/**
+ * The size of the smallest page (a reusable buffer for socket output). Each larger size is four
+ * times the previous size.
+ */
 export const SMALLEST_PAGE_BYTES = 1024;
-/** The size of the largest output page. */
+/** The size of the largest page (a reusable buffer for socket output). */
 export const LARGEST_PAGE_BYTES = 64 * 1024;
 
-/** The maximum number of free pages that are kept of each size. */
+/** The maximum number of unused buffers of each size that the pool keeps. */
 const POOLED_PAGES = 64;
-/** The maximum number of bytes that are kept in the free pages of each size. */
+/** The maximum total bytes of the unused buffers of each size that the pool keeps. */
 const POOLED_BYTES = 1024 * 1024;
 
 /**
- * A pool of output pages (1, 4, 16 and 64 KiB) that all connections share, so that an idle connection
- * holds no page. A reused page is not cleared: it still contains the output of an earlier connection.
+ * A pool of pages: reusable buffers of 1, 4, 16 and 64 KiB for socket output. All connections share
+ * the pool, so an idle connection holds no page. A reused page is not cleared: it still contains
+ * the output of an earlier connection.
  */
 export class PagePool {
   /** One list of free pages for each size, smallest size first. */
   readonly #free: Uint8Array[][] = [[], [], [], []];
 
-  /** Returns a page of at least `bytes` bytes. A request above the largest size is allocated exactly. */
+  /**
+   * Returns a buffer of at least `bytes` bytes. If `bytes` exceeds the largest pooled size, a new
+   * buffer of exactly that length is allocated.
+   */
   take(bytes: number): Uint8Array {
     if (bytes > LARGEST_PAGE_BYTES) return new Uint8Array(bytes);
     const index = sizeIndex(bytes);
     return this.#free[index].pop() ?? new Uint8Array(pageBytes(index));
   }
 
-  /** Keeps a page for reuse, unless it has none of the page sizes or the pool is full. */
+  /**
+   * Returns a buffer to the pool for reuse. The buffer is dropped if the pool is full or does not
+   * keep buffers of that size.
+   */
   giveBack(page: Uint8Array): void {
     const { length } = page;
     if (length > LARGEST_PAGE_BYTES) return;
@@ -44,5 +54,5 @@ function sizeIndex(bytes: number): number {
   return index;
 }
 
-/** The page pool that all MQTT, AMQP and bridge connections of the process use. */
+/** The pool of output buffers that all MQTT, AMQP and bridge connections of the process share. */
 export const sharedPages = new PagePool();

@@ -1,4 +1,7 @@
-/** The work that began between two calls of `PendingWork.finished`. */
+/**
+ * A group of asynchronous tasks that are awaited together. A new group begins whenever a caller
+ * starts to wait for the tasks begun so far.
+ */
 class Batch {
   #unfinished = 0;
   /** Called when all work of this batch has finished. */
@@ -18,12 +21,16 @@ class Batch {
 }
 
 /**
- * Tracks asynchronous work that runs side by side, so that a caller can wait for what has begun so far.
- * Later work does not prolong that wait: under steady load there may never be a moment without any.
+ * Tracks concurrent asynchronous tasks, so that a caller can wait for the tasks that have begun so
+ * far. Tasks that begin later do not prolong the wait, because under steady load some task is
+ * always running.
  */
 export class PendingWork {
   #current = new Batch();
-  /** Resolves when all earlier batches have finished; undefined once they have. */
+  /**
+   * Resolves when all tasks that callers already wait for have finished. Undefined if no such task
+   * remains.
+   */
   #earlier: Promise<void> | undefined;
 
   /**
@@ -38,7 +45,10 @@ export class PendingWork {
     });
   }
 
-  /** Resolves when all work that was added before this call has finished; undefined if it has. */
+  /**
+   * Returns a promise that resolves when all tasks added before this call have finished. Returns
+   * undefined if they have already finished.
+   */
   finished(): Promise<void> | undefined {
     const batch = this.#current;
     if (batch.empty) return this.#earlier;

@@ -3,15 +3,16 @@
  * runs.
  *
  * An epoch is the period between two steps. The clock has only millisecond precision, so the six
- * lower digits of a nanosecond timestamp hold its epoch number. Any copy of a timestamp thus shows
- * whether it was taken before a step, after it, or in another run, and correcting a timestamp twice
- * moves it only once.
+ * lowest digits of a nanosecond timestamp are free to hold the epoch number. The number shows
+ * whether a timestamp was taken before a step, after it, or by an earlier broker process. It also
+ * prevents a timestamp from being corrected twice.
  */
 
 const MS = 1_000_000n;
 
 /**
- * The smallest change of the system time that counts as a step. Smaller changes need no correction.
+ * The smallest jump of the system time for which timestamps are corrected. Smaller jumps are
+ * ignored.
  */
 const LEAST_STEP_MS = 1_000;
 
@@ -21,21 +22,24 @@ const LEAST_STEP_MS = 1_000;
 const BOOT_TIME_ERROR_MS = 2_000;
 
 /**
- * A clock reading that takes longer than this is repeated, because the delay could be mistaken for
- * a step.
+ * If reading the wall clock and the monotonic clock takes longer than this, both are read again.
+ * The delay could be mistaken for a jump of the system time.
  */
 const LONGEST_READING_MS = 100;
 
 /**
- * A step corrects only timestamps whose age is at most this many times the step's size. A step of
- * two seconds after a month is drift: the older timestamps were right, and correcting them would
- * rewrite the whole database.
+ * Limits how far back timestamps are corrected after a jump of the system time: up to this many
+ * times the size of the jump. For example, a jump of two seconds after a month only fixes drift.
+ * The older timestamps were right, and correcting them would rewrite the whole database.
  */
 const REACH = 1_000;
 
 /**
- * One step of the clock. Timestamps of the epochs `firstEpoch` to `epoch` that are not before
- * `from` are moved by `by` nanoseconds and get the next epoch number.
+ * One jump of the system time, and the timestamps that must be corrected for it.
+ *
+ * Each timestamp contains an epoch number, which increases with every jump. A timestamp is
+ * corrected if its number is between `firstEpoch` and `epoch`, and its time is not before `from`.
+ * It is then moved by `by` nanoseconds and gets the number `epoch + 1`.
  */
 export interface ClockStep {
   readonly firstEpoch: bigint;
@@ -57,8 +61,9 @@ export function epochOf(stamp: bigint): bigint {
 }
 
 /**
- * Returns a random first epoch number for this run. It is never 0, which marks timestamps without
- * an epoch, and it leaves half of the range for later steps.
+ * Returns a random first epoch number for this process. The epoch number is stored in the lowest
+ * six digits of each timestamp, and increases with every jump of the system time. The result is
+ * never 0, which marks timestamps without an epoch, and leaves half of the range for later jumps.
  */
 export function randomEpoch(): bigint {
   return BigInt(1 + Math.floor(Math.random() * 500_000));
@@ -67,12 +72,21 @@ export function randomEpoch(): bigint {
 export class SteppingClock {
   readonly #steps: ClockStep[] = [];
   #follower: ((step: ClockStep) => Promise<void>) | undefined;
-  /** Set while a step is being applied. It resolves when the `follow` callback has finished. */
+  /**
+   * Resolves when the stored timestamps have been corrected for a jump of the system time.
+   * Undefined while no correction is running.
+   */
   #stepping: Promise<void> | undefined;
   readonly #holders = new Set<Promise<unknown>>();
-  /** The part of the system time's jumps that this clock has not applied yet, in milliseconds. */
+  /**
+   * By how many milliseconds the system time has jumped without this clock following yet. The clock
+   * follows when the correction of stored timestamps starts.
+   */
   #pendingMs = 0;
-  /** The offsets of the wall time and the uptime from the monotonic time, in milliseconds. */
+  /**
+   * How far the wall time and the uptime are ahead of the monotonic clock, in milliseconds. A
+   * change in these differences reveals a jump of the system time or a suspend.
+   */
   #ahead: { wall: number; boot: number } | undefined;
   #lastMs = NaN;
   #last = 0n;
@@ -83,7 +97,10 @@ export class SteppingClock {
     this.#epoch = firstEpoch;
   }
 
-  /** A lower limit for all timestamps of this run. It is undefined until `watch` is called. */
+  /**
+   * A time that is not later than any timestamp taken by this process. Undefined until the
+   * detection of clock jumps has been started.
+   */
   get began(): bigint | undefined {
     return this.#began;
   }
@@ -110,8 +127,9 @@ export class SteppingClock {
   }
 
   /**
-   * Registers the callback that adjusts stored timestamps. It is called synchronously with each
-   * step, one step at a time, and must not reject.
+   * Registers the callback that corrects stored timestamps after a jump of the system time. The
+   * callback is called synchronously when a jump is applied, for one jump at a time, and must not
+   * reject.
    */
   follow(follower: (step: ClockStep) => Promise<void>): void {
     this.#follower = follower;

@@ -2,9 +2,9 @@ import { systemClock } from "./clock.ts";
 import { Pace } from "./pace.ts";
 
 /**
- * Long-running work written as a generator, so that a command can run it at once and the broker can
- * run it in time slices. The generator yields wherever it may be interrupted, and yields a promise
- * to wait for it.
+ * Long-running work written as a generator. A command-line tool runs such work without pauses,
+ * while the broker pauses it regularly to serve clients. The generator yields undefined where it
+ * may be paused, and yields a promise to wait for that promise.
  */
 export type Steps<T> = Generator<Promise<unknown> | void, T, void>;
 

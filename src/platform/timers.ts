@@ -36,7 +36,8 @@ class HeapEntry implements Timer {
 
 export class HeapTimers implements Timers {
   /**
-   * The number of timers that have fired since the start, and their total delay in milliseconds.
+   * The number of timers that have fired since the start. `lateMs` is the sum of how late they
+   * fired, in milliseconds.
    */
   fired = 0;
   lateMs = 0;
@@ -72,14 +73,18 @@ export class HeapTimers implements Timers {
     this.#disarm();
   }
 
-  /** @internal */
+  /**
+   * Removes a timer that was cancelled or is due from the heap of scheduled timers.
+   * @internal
+   */
   remove(entry: HeapEntry): void {
     this.#heap.remove(entry);
     if (this.#heap.first === undefined) this.#disarm();
   }
 
   /**
-   * Runs all timers that are due. The native timer calls it, and so do tests with a manual clock.
+   * Runs all timers that are due. The underlying `setTimeout` calls this method, and tests with a
+   * manual clock call it directly.
    */
   runDue(): void {
     const now = this.clock.monotonic();

@@ -1,14 +1,17 @@
-/** The entries are copied to a new Map after this many removals plus twice the map's size. */
+/**
+ * The minimum number of removals before the entries are copied to a new Map, which helps V8's
+ * garbage collector. The copy happens after this many removals plus twice the map's size.
+ */
 const FEWEST_REMOVALS = 64;
 
 /**
- * A Map for entries that are added and removed with every message. Do not call `set` while
- * iterating.
+ * A Map for entries that are added and removed with every message, which avoids slow garbage
+ * collections. Do not call `set` while iterating.
  *
- * Under such use a V8 Map keeps replacing its hash table, and each table points to the next. Once
- * one table is in the old generation, all later ones and their contents survive minor garbage
- * collections, which then take milliseconds each. Copying the entries to a new Map from time to
- * time breaks that chain.
+ * With frequent removals, a V8 Map keeps replacing its hash table, and each old table points to the
+ * next. Once one table is in the old generation, all later tables and their contents survive minor
+ * garbage collections. Those collections then take milliseconds each. Copying the entries to a new
+ * Map from time to time breaks the chain of tables.
  */
 export class TurnoverMap<Key, Value> {
   #map: Map<Key, Value> | undefined;

@@ -22,7 +22,7 @@ import type { TopicCache } from "./text.ts";
 
 const PINGREQ = Object.freeze({ type: PacketType.Pingreq });
 
-/** The reason codes that an MQTT 5 client may send in each kind of packet (section 2.4). */
+/** The reason codes that a client may send in a PUBACK or PUBREC (MQTT 5, section 2.4). */
 const PUBLISH_ANSWERS = new Set([0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99]);
 const RELEASE_ANSWERS = new Set([0x00, 0x92]);
 const DISCONNECT_REASONS = new Set([
@@ -55,9 +55,10 @@ const ConnectFlag = {
 const TLS_HANDSHAKE = 0x16;
 
 /**
- * Validates the first byte of a packet (sections 2.1.2 and 2.1.3) before any of the packet is
- * buffered. `level` is undefined until the CONNECT has been read. Unused flags are ignored at level
- * 3, because MQTT 3.1 gives them no meaning and its clients leave them set.
+ * Validates the packet type and flags in the first byte of a packet (MQTT 5, sections 2.1.2 and
+ * 2.1.3), before the packet is buffered. Unused flags are ignored for MQTT 3.1, whose clients leave
+ * them set.
+ * @param level the connection's protocol level, or undefined until the CONNECT has been read
  */
 export function checkFirstByte(
   reader: PacketReader,
@@ -117,8 +118,10 @@ function reservedFlags(reader: PacketReader): never {
 }
 
 /**
- * Decodes one packet. `reader` must cover the packet from its variable header to its end, and the
- * first byte must have passed `checkFirstByte`. `topics` is the connection's topic cache.
+ * Decodes one MQTT packet from a client.
+ * @param reader covers the packet from its variable header to its end
+ * @param first the packet's first byte, which the caller has already validated
+ * @param topics the connection's cache of recently decoded topics
  * @throws MalformedPacket if the packet is invalid
  */
 export function decodePacket(
@@ -158,9 +161,9 @@ const PROTOCOL_NAME = [0x00, 0x04, 0x4d, 0x51, 0x54, 0x54];
 const PROTOCOL_NAME_OF_3_1 = [0x00, 0x06, 0x4d, 0x51, 0x49, 0x73, 0x64, 0x70];
 
 /**
- * Returns the protocol level that a CONNECT declares at the start of its variable header, or
- * undefined if the bytes `[at, end)` do not include it yet.
- * @throws MalformedPacket, without a level, if the protocol name is unknown
+ * Returns the protocol level (the MQTT version) of a CONNECT whose variable header starts at index
+ * `at`. Returns undefined if the level byte has not arrived yet.
+ * @throws MalformedPacket if the protocol name is unknown; the error then has no protocol level
  */
 export function readDeclaredLevel(
   reader: PacketReader,
@@ -181,8 +184,8 @@ export function readDeclaredLevel(
 }
 
 /**
- * Rejects a CONNECT that has flags in its first byte, unless the part of `body` received so far
- * matches MQTT 3.1.
+ * Checks that the four flag bits in the first byte of a CONNECT are zero. MQTT 3.1 does not require
+ * that, so the flags are accepted while the bytes received so far match its protocol name.
  */
 export function checkConnectHeaderFlags(
   reader: PacketReader,
@@ -202,8 +205,9 @@ export function checkConnectHeaderFlags(
 const BRIDGE_MARK = 0x80;
 
 /**
- * Reads the protocol name and level, sets `reader.level`, and returns the level byte as it was
- * sent. An unsupported level is rejected in the format of the version that the client declared.
+ * Reads the protocol name and level of a CONNECT, and stores the level in `reader.level`. Returns
+ * the level byte as it was sent. If the level is unsupported, the error reply uses the MQTT version
+ * that the client declared.
  */
 function readLevel(reader: PacketReader): number {
   const { bytes, at } = reader;
@@ -443,8 +447,9 @@ function readOptions(reader: PacketReader, filter: string): SubscriptionRequest 
 }
 
 /**
- * Reads the requested QoS of a SUBSCRIBE below MQTT 5. The upper six bits must be zero in MQTT 3.1.1
- * (section 3.8.3); MQTT 3.1 leaves them unused, so they are ignored there. QoS 3 is malformed in both.
+ * Reads the requested QoS of one filter in an MQTT 3.1 or 3.1.1 SUBSCRIBE. The upper six bits must
+ * be zero in MQTT 3.1.1 (section 3.8.3), and are ignored in MQTT 3.1. QoS 3 is malformed in both
+ * versions.
  */
 function readRequestedQoS(reader: PacketReader, filter: string): SubscriptionRequest {
   const qos = reader.level === 3 ? reader.byte() & 0x03 : reader.byte();

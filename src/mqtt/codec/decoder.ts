@@ -14,7 +14,8 @@ export interface DecoderOptions {
   /** The maximum size of a packet in bytes, including its fixed header. */
   readonly maximumPacketSize: number;
   /**
-   * The maximum size of a CONNECT in bytes. `maximumPacketSize` applies instead if it is smaller.
+   * The maximum size of a CONNECT in bytes. If the limit for all packets is smaller, that limit
+   * applies.
    */
   readonly maximumConnectSize: number;
 }
@@ -33,9 +34,10 @@ const FIRST_CARRY_BYTES = 64;
 /**
  * Decodes the incoming bytes of one connection into packets, and stops at the first error.
  *
- * Complete packets are decoded in place in the chunk. The bytes of an incomplete packet are copied
- * into a carry buffer. That buffer starts at 64 bytes and grows only after the declared length has
- * been checked, to at most twice the bytes received and never beyond the declared length.
+ * A complete packet is decoded directly in the caller's buffer, without a copy. An incomplete
+ * packet is copied into the carry buffer, where it waits for its remaining bytes. The carry buffer
+ * starts at 64 bytes and grows only after the packet's declared length has been checked. It grows
+ * to at most twice the bytes received, and never beyond the declared length.
  */
 export class Decoder {
   readonly #maximumPacketSize: number;
@@ -46,13 +48,19 @@ export class Decoder {
   #level: ProtocolLevel | undefined = undefined;
   #fault: MalformedPacket | undefined = undefined;
   #paused = false;
-  /** The chunk that is being decoded. It is kept while the decoder is paused. */
+  /**
+   * The bytes from the last socket read, which are being decoded. They are kept while the decoder
+   * is paused.
+   */
   #chunk: Uint8Array = NO_BYTES;
   #at = 0;
   /** The buffer for an incomplete packet. Its first `#kept` bytes are filled. */
   #carry: Uint8Array = NO_BYTES;
   #kept = 0;
-  /** The sizes from the last fixed header. `#packetSize` is 0 while that header is incomplete. */
+  /**
+   * The size of the current packet's fixed header, and of the whole packet. `#packetSize` is 0
+   * until the fixed header has arrived completely.
+   */
   #headerSize = 0;
   #packetSize = 0;
   #oversize = false;
@@ -72,8 +80,9 @@ export class Decoder {
   }
 
   /**
-   * True if the last chunk's memory is still in use after `decode` or `resume`, by a returned
-   * payload or by packets that wait during a pause. The caller must then read into another buffer.
+   * True if the buffer that was last passed to `decode` is still in use, so that the caller must
+   * not overwrite it. A decoded payload may point into that buffer, or a paused decoder may have
+   * packets left in it.
    */
   get holdsInput(): boolean {
     return this.#reader.viewed || this.#at < this.#chunk.length;
@@ -85,9 +94,9 @@ export class Decoder {
   }
 
   /**
-   * Decodes every packet that `chunk` completes, synchronously and in order. Returns the decoding
-   * error, if there is one; every later call then returns the same error and reads nothing.
-   * Exceptions from `onPacket` are not caught.
+   * Decodes the received bytes in `chunk`, and calls `onPacket` synchronously for each complete
+   * packet. Returns the decoding error, if there is one; every later call returns that error again
+   * and reads nothing. Exceptions from `onPacket` are not caught.
    *
    * @throws Error if the decoder is paused, because the new bytes would overtake the waiting ones
    */
@@ -100,7 +109,10 @@ export class Decoder {
     return this.#run(onPacket);
   }
 
-  /** Continues decoding after a pause. The result is the same as that of `decode`. */
+  /**
+   * Continues decoding the bytes that were left when the decoder paused. Returns the decoding
+   * error, if there is one.
+   */
   resume(onPacket: OnPacket): MalformedPacket | undefined {
     this.#paused = false;
     if (this.#fault !== undefined) return this.#fault;
@@ -138,8 +150,8 @@ export class Decoder {
   }
 
   /**
-   * Decodes the packet at `#at`. If it is incomplete, copies its bytes to the carry buffer and
-   * returns undefined.
+   * Decodes the next packet directly in the received bytes. If the packet is incomplete, saves its
+   * bytes for the next read and returns undefined.
    */
   #nextInPlace(): InboundPacket | undefined {
     const chunk = this.#chunk;
@@ -154,8 +166,8 @@ export class Decoder {
   }
 
   /**
-   * Adds bytes from the chunk to the incomplete packet in the carry buffer, and decodes it once it
-   * is complete.
+   * Adds newly received bytes to the packet that an earlier read left incomplete. Returns the
+   * decoded packet, or undefined if it is still incomplete.
    */
   #nextFromCarry(): InboundPacket | undefined {
     while (this.#packetSize === 0 || this.#oversize) {
@@ -175,7 +187,7 @@ export class Decoder {
     return packet;
   }
 
-  /** Moves `count` bytes from the chunk to the carry buffer. */
+  /** Copies the next `count` received bytes into the buffer that collects an incomplete packet. */
   #keep(count: number): void {
     const needed = this.#kept + count;
     if (needed > this.#carry.length) {
@@ -189,7 +201,10 @@ export class Decoder {
     this.#at += count;
   }
 
-  /** Reads and validates as much of the fixed header as `[start, end)` contains (section 2.1). */
+  /**
+   * Reads and validates a packet's fixed header (MQTT 5, section 2.1) in `bytes`, between `start`
+   * and `end`. If the header is incomplete, only the part that has arrived is checked.
+   */
   #readHeader(bytes: Uint8Array, start: number, end: number): void {
     const reader = this.#reader;
     this.#packetSize = 0;

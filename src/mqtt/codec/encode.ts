@@ -35,22 +35,24 @@ const NOTHING: ReasonProperties = Object.freeze({});
 const NO_CODES: readonly number[] = Object.freeze([]);
 
 /**
- * Encodes the outgoing packets of one connection. Each call appends one whole packet to the output
- * buffer. A call returns false and writes nothing if the packet would exceed the client's Maximum
- * Packet Size or does not exist in this MQTT version. A field that is too long for MQTT (over
- * 65,535 bytes) throws a RangeError, and again nothing is written.
+ * Encodes the outgoing packets of one connection. Each packet method appends one whole packet to
+ * the output buffer.
+ *
+ * A method returns false if the packet would exceed the client's Maximum Packet Size, or does not
+ * exist in the client's MQTT version. It throws a RangeError if a field is longer than MQTT's limit
+ * of 65,535 bytes. In both cases nothing is written.
  */
 export class PacketWriter {
   /**
-   * The protocol level to encode for. Before the CONNECT is decoded, it is the level in which a
-   * refusal is sent.
+   * The MQTT version of the outgoing packets: 4 for MQTT 3.1.1 and 3.1, or 5 for MQTT 5. If the
+   * CONNECT cannot be decoded, this selects the format of the refusal.
    */
   level: 4 | 5 = 5;
   /** The client's Maximum Packet Size (3.1.2.11.4). */
   maximumPacketSize: number = LARGEST_PACKET_BYTES;
   /**
-   * False if the client sent Request Problem Information 0 (section 3.1.2.11.7). No Reason String
-   * is sent then.
+   * Whether replies may contain a Reason String. It is false if the client's CONNECT set Request
+   * Problem Information to 0 (MQTT 5, section 3.1.2.11.7).
    */
   problemInformation = true;
 
@@ -63,23 +65,23 @@ export class PacketWriter {
     this.output = new OutputBuffer(pages, PAGE_BYTES);
   }
 
-  /** The number of encoded bytes that have not been taken yet. */
+  /** The number of encoded bytes that wait in the output buffer for the socket writer. */
   get length(): number {
     return this.output.length;
   }
 
   /**
-   * Removes and returns the oldest piece of output, or undefined if there is none. Small packets
-   * are batched in one piece, and a large payload is a piece of its own. The bytes stay unchanged
-   * until `release`.
+   * Removes the next block of encoded bytes from the output buffer and returns it, or undefined if
+   * the buffer is empty. Small packets share one block, and a large payload is a block of its own.
+   * The block stays unchanged until `release` is called.
    */
   take(): Uint8Array | undefined {
     return this.output.take();
   }
 
   /**
-   * Allows the memory of the last piece to be reused, after that piece was written. Calling it is
-   * optional.
+   * Allows the memory of the bytes that `take` returned last to be reused. Call it only after the
+   * socket has accepted those bytes. The call is optional.
    */
   release(): void {
     this.output.release();
@@ -109,16 +111,16 @@ export class PacketWriter {
     return true;
   }
 
-  /** Returns the exact size in bytes of the packet that `publish` would write. */
+  /** Returns the exact size in bytes of the PUBLISH packet for `delivery`, without writing it. */
   publishSize(delivery: Delivery): number {
     const remaining = this.#publishRemaining(delivery);
     return 1 + variableByteIntegerSize(remaining) + remaining;
   }
 
   /**
-   * Writes a PUBLISH (section 3.3). The delivery's labels come before the publisher's User
-   * Properties. If `delivery.reply` is set, it replaces the publisher's Response Topic and
-   * Correlation Data. Topic Aliases are never used.
+   * Writes a PUBLISH (MQTT 5, section 3.3), never with a Topic Alias. The User Properties that the
+   * broker adds come before those of the publisher. If `delivery.reply` is set, it replaces the
+   * publisher's Response Topic and Correlation Data.
    */
   publish(delivery: Delivery, packetId: number, dup: boolean): boolean {
     const remaining = this.#publishRemaining(delivery);
@@ -260,10 +262,11 @@ export class PacketWriter {
   #userProperties: Headers = NO_HEADERS;
 
   /**
-   * Chooses which parts of the explanation fit within the client's Maximum Packet Size, given
-   * `body` bytes and `fixed` bytes of other properties. The Reason String has priority over the
-   * User Properties (section 3.1.2.11.4). Returns the length of all properties. `#explain` writes
-   * the chosen parts.
+   * Chooses which optional properties of a reply fit within the client's Maximum Packet Size, and
+   * remembers them for writing. The Reason String has priority over the User Properties (MQTT 5,
+   * section 3.1.2.11.4). Returns the length of all properties in bytes.
+   * @param body the size of the reply without its fixed header and properties
+   * @param fixed the size of the properties that are always sent
    */
   #explained(body: number, fixed: number, explanation: ReasonProperties): number {
     this.#reasonString = undefined;
@@ -304,7 +307,10 @@ export class PacketWriter {
     writeHeaders(out, this.#userProperties);
   }
 
-  /** The property length of the PUBLISH that `#publishRemaining` measured last. */
+  /**
+   * The size in bytes of the properties of the PUBLISH that is being encoded. It is saved when the
+   * packet is measured, to avoid computing it twice.
+   */
   #propertiesSize = 0;
 
   #publishRemaining(delivery: Delivery): number {
@@ -317,7 +323,7 @@ export class PacketWriter {
   }
 }
 
-/** Returns the size of `size` bytes of properties together with their length prefix. */
+/** Returns the encoded size of a packet's properties: `size` bytes plus the length prefix. */
 function sectionSize(size: number): number {
   return variableByteIntegerSize(size) + size;
 }

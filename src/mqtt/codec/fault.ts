@@ -20,9 +20,9 @@ export type FaultAnswer =
   | undefined;
 
 /**
- * Describes why received bytes are not an acceptable packet. It always closes the connection. It
- * does not extend Error, so that a hostile client cannot make the broker build a stack trace for
- * each connection.
+ * Describes why received bytes are not an acceptable packet. Such an error always closes the
+ * connection. The class does not extend Error, so that a hostile client cannot make the broker
+ * build a stack trace for each connection.
  */
 export class MalformedPacket {
   constructor(
@@ -46,15 +46,16 @@ export class MalformedPacket {
      */
     readonly returnCode: number | undefined = undefined,
     /**
-     * True if even an MQTT 5 client is closed without a reply, as for a PUBLISH topic that is not
-     * UTF-8.
+     * True if the connection is closed without any reply, even in MQTT 5. An example is a PUBLISH
+     * whose topic is not valid UTF-8.
      */
     readonly bare: boolean = false,
   ) {}
 
   /**
-   * Returns the packet to send before closing, in the MQTT version that the client declared. The
-   * top bit of the level only marks a bridge, so it is ignored.
+   * Returns the error reply to send before closing, in the MQTT version that the client declared.
+   * Returns undefined if no reply is sent. The top bit of the protocol level is ignored, because it
+   * only marks the client as a bridge.
    */
   get answer(): FaultAnswer {
     if (this.level === undefined || this.bare) return undefined;
@@ -76,7 +77,9 @@ export class OversizePacket extends MalformedPacket {
   constructor(
     { level, inConnect }: Pick<MalformedPacket, "level" | "inConnect">,
     bytes: number,
-    /** The name of the exceeded configuration key under `limits:`. */
+    /**
+     * The name of the setting that the packet exceeded: `max_message_size` or `max_connect_size`.
+     */
     readonly limit: string,
     value: number,
     readonly topic: string | undefined,

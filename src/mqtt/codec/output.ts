@@ -3,10 +3,16 @@ import type { OutputBuffer } from "../../platform/output_buffer.ts";
 import { utf8Length } from "../../storage/record.ts";
 import { LONGEST_FIELD_BYTES } from "./primitives.ts";
 
-/** The size of the first output page of an MQTT write. It holds a few hundred small packets. */
+/**
+ * The initial size of the buffer into which outgoing MQTT packets are encoded. It holds a few
+ * hundred small packets.
+ */
 export const PAGE_BYTES = 16 * 1024;
 
-/** A payload of this size or more is sent from its own memory, without a copy into the output page. */
+/**
+ * A payload of this size or more is written to the socket directly, without being copied into the
+ * output buffer.
+ */
 export const SHARED_PAYLOAD_BYTES = 32 * 1024;
 
 const encoder = new TextEncoder();

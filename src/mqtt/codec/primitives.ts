@@ -13,17 +13,22 @@ const FEW_BYTES = 64;
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 /**
- * Reads the fields of one packet (section 1.5) between `at` and `end`. Its methods throw
- * `MalformedPacket` on invalid input.
+ * Reads the fields of one MQTT packet from a range of bytes (MQTT 5, section 1.5). Its methods
+ * throw `MalformedPacket` on invalid input.
  */
 export class PacketReader {
   bytes: Uint8Array = NO_BYTES;
   at = 0;
   end = 0;
-  /** The state of the connection that is copied into each `MalformedPacket`. */
+  /**
+   * The connection's protocol level, and whether the current packet is its CONNECT. Each decoding
+   * error carries both, because they decide the error reply.
+   */
   level: number | undefined = undefined;
   inConnect = true;
-  /** True once `rest` has returned a view that shares memory with `bytes`. */
+  /**
+   * True once a returned payload points into the input buffer, which must then not be overwritten.
+   */
   viewed = false;
 
   /** Throws a `MalformedPacket`, which ends decoding for this connection. */
@@ -107,8 +112,8 @@ export class PacketReader {
   }
 
   /**
-   * Reads a Topic Name through the cache. Returns undefined if the string is invalid, and throws if
-   * it contains a wildcard.
+   * Reads a Topic Name, using the connection's cache of recent topics. Returns undefined if the
+   * string is invalid, and throws if the topic contains a wildcard.
    */
   topicOrUndefined(topics: TopicCache): string | undefined {
     const end = this.#fieldEnd();

@@ -105,16 +105,16 @@ type PropertyType =
   | "binary"
   | "pair";
 
-/** One row of the property table. */
+/** The rules for one MQTT 5 property: its data type, and the packets in which it may appear. */
 interface PropertyRow {
   readonly id: number;
   readonly key: keyof PacketProperties;
   /** The property's name in the standard, used in error messages. */
   readonly title: string;
   readonly type: PropertyType;
-  /** The `Section` bits of the packets in which a client may send this property. */
+  /** A bit mask of the packet types in which a client may send this property. */
   readonly client: number;
-  /** The `Section` bits of the packets in which a server may send this property. */
+  /** A bit mask of the packet types in which a server may send this property. */
   readonly server: number;
   /**
    * A bit unique to this property, used to detect a duplicate. It is 0 if the property may be
@@ -132,8 +132,9 @@ const REASONED = ACKNOWLEDGEMENT | S.Disconnect | S.Auth;
 const REASONED_BY_SERVER = REASONED | S.Connack | S.Suback | S.Unsuback;
 
 /**
- * Table 2-4 of MQTT 5. The columns are the identifier, key, name, type, packets in which a client
- * may send the property, and packets in which a server may.
+ * All MQTT 5 properties (table 2-4 of the standard). Each row has the identifier, field name, name
+ * in the standard and data type. Two bit masks follow: the packets in which a client, and a server,
+ * may send the property.
  */
 const TABLE: readonly [number, keyof PacketProperties, string, PropertyType, number, number][] = [
   [P.PayloadFormat, "payloadFormat", "Payload Format Indicator", "flag", MESSAGE, S.Publish],
@@ -242,7 +243,7 @@ const TABLE: readonly [number, keyof PacketProperties, string, PropertyType, num
   ],
 ];
 
-/** The rows of the property table, indexed by property identifier. */
+/** The rules for each MQTT 5 property, indexed by property identifier. */
 const ROWS: readonly (PropertyRow | undefined)[] = byIdentifier();
 
 function byIdentifier(): (PropertyRow | undefined)[] {
@@ -345,8 +346,8 @@ function readValue(reader: PacketReader, row: PropertyRow, properties: PacketPro
 }
 
 /**
- * Stores a property value. The key comes from the property table and never from the client, so it
- * is safe to use.
+ * Stores a decoded value in `properties`. The field name comes from the broker's own table and
+ * never from the client, so a client cannot set arbitrary fields.
  */
 function store(
   properties: PacketProperties,
@@ -368,8 +369,9 @@ function unknownProperty(reader: PacketReader, id: number): never {
 }
 
 /**
- * Rejects a property that is not allowed here (section 2.2.2.2). It is a protocol error if only a
- * server may send it in this packet; otherwise the packet is malformed.
+ * Rejects a property that a client must not send in this type of packet (MQTT 5, section 2.2.2.2).
+ * The reason is Protocol Error if a server may send the property in that packet, and Malformed
+ * Packet if nobody may.
  */
 function misplaced(reader: PacketReader, row: PropertyRow, section: number): never {
   if ((row.server & section) !== 0) {

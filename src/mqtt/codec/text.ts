@@ -16,7 +16,10 @@ const { latin1Slice, utf8Slice } = Buffer.prototype as unknown as {
   utf8Slice(this: Uint8Array, start: number, end: number): string;
 };
 
-/** Up to this length, building a string in a loop is faster than calling the runtime. */
+/**
+ * For an ASCII string of up to this many bytes, decoding in a JavaScript loop is faster than
+ * calling the native decoder.
+ */
 const SHORT_TEXT_BYTES = 12;
 
 /**
@@ -59,12 +62,15 @@ export function hasWildcard(topic: string): boolean {
 }
 
 /**
- * The number and the maximum length of the topics that one connection caches. That is at most 4
- * KiB, and only connections that publish allocate it.
+ * The number of topics that one connection caches. With at most 128 bytes for each topic, a cache
+ * holds at most 4 KiB. Only connections that publish allocate a cache.
  */
 const CACHED_TOPICS = 32;
 const LONGEST_CACHED_BYTES = 128;
-/** After this many cache misses in a row, the connection is assumed not to repeat its topics. */
+/**
+ * After this many misses in a row, a connection's topic cache is bypassed for a while, because the
+ * client does not seem to repeat its topics.
+ */
 const MOST_MISSES = 64;
 /**
  * The number of topics that bypass the cache after too many misses, before the cache is tried
@@ -80,8 +86,8 @@ const LOOKUPS_SKIPPED = 1024;
 export class TopicCache {
   #topics: string[] | undefined = undefined;
   /**
-   * The cache slot for the topic that was last passed to `find`, or -1 if that topic must not be
-   * cached. The topic that it replaces moves to the next slot.
+   * The index at which to cache the topic of the last lookup, or -1 if that topic must not be
+   * cached. An older topic at that index moves to the next index.
    */
   #slot = -1;
   #misses = 0;
@@ -111,7 +117,10 @@ export class TopicCache {
     return topic;
   }
 
-  /** Caches a valid topic that the last call of `find` missed. `size` is its length in bytes. */
+  /**
+   * Adds a valid topic to the cache, right after its lookup has missed. `size` is the topic's
+   * length in bytes.
+   */
   keep(topic: string, size: number): void {
     if (this.#slot < 0 || topic.length !== size || size === 0) return;
     this.#topics ??= new Array(CACHED_TOPICS).fill("");

@@ -35,8 +35,8 @@ export async function answerBusy(link: ByteLink): Promise<boolean> {
 }
 
 /**
- * Encodes a "server busy" CONNACK for a protocol level. The top bit of the level only marks a
- * bridge, so it is ignored.
+ * Encodes a "server busy" CONNACK in the MQTT version of protocol level `level`. The top bit of
+ * `level` is ignored, because it only marks the client as a bridge.
  */
 function busyConnack(level: number): Uint8Array {
   const packets = new PacketWriter();

@@ -24,8 +24,9 @@ export class MqttListener {
   readonly #connections = new Set<MqttConnection>();
 
   /**
-   * @throws Error if a TLS file cannot be used; the message names the listener, the key and the
-   *   file
+   * Creates the listener and reads its TLS files.
+   * @throws Error if a TLS file cannot be used; the message names the listener, the configuration
+   *   key and the file
    */
   constructor(readonly configuration: MqttListenerConfiguration) {
     this.#listener = new Listener(configuration);
@@ -55,8 +56,9 @@ export class MqttListener {
   }
 
   /**
-   * Starts accepting connections. `identify` authenticates the clients; by default only a
-   * certificate or a proxy can name a user.
+   * Starts accepting connections.
+   * @param identify authenticates each client. The default checks no passwords, and takes the user
+   *   name from a client certificate or a PROXY header
    */
   serve(
     broker: Broker,
@@ -95,11 +97,13 @@ export class MqttListener {
   }
 
   /**
-   * Rereads the listener's TLS files and prepares the settings that a reload may change. `now` is
-   * this listener in the new configuration, or undefined if it was removed there.
+   * Prepares a configuration reload: rereads the listener's TLS files, and returns the new settings
+   * without applying them.
    *
-   * @throws Error if a file cannot be used; the message names the listener, the key and the file,
-   *   and nothing has changed
+   * @param now the listener's settings in the new configuration, or undefined if the listener was
+   *   removed
+   * @throws Error if a file cannot be used; the message names the listener, the configuration key
+   *   and the file, and nothing has changed
    */
   renew(now: MqttListenerConfiguration | undefined): Renewal {
     const certificates = this.#listener.renew();
@@ -135,7 +139,7 @@ export class MqttListener {
 }
 
 /**
- * The default authentication: the user is the one that a certificate or a proxy named, or else
- * anonymous.
+ * The default authentication, which checks no password. The user name comes from a client
+ * certificate or a PROXY header; without one, the client is anonymous.
  */
 const onlyProved: Identify = ({ proved }) => Promise.resolve({ user: proved ?? "" });

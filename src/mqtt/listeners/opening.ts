@@ -9,8 +9,9 @@ import type { Identify, NewConnection } from "../handshake.ts";
 import { answerBusy } from "./busy.ts";
 
 /**
- * How long a new socket waits for a connection slot (`WAIT_MS`), and how long it may stay open
- * without one (`UNADMITTED_MS`).
+ * How long a new socket waits for another connection to close when `limits.max_connections` is
+ * reached. If none closes, the socket is refused, and is closed at most `UNADMITTED_MS` after it
+ * was accepted.
  */
 const WAIT_MS = 50;
 const UNADMITTED_MS = 100;
@@ -23,7 +24,10 @@ export interface OpeningContext {
   /** The listener's name. */
   readonly listener: string;
   readonly layers: readonly Layer[];
-  /** Whether a client that gets no connection slot receives a "server busy" CONNACK. */
+  /**
+   * Whether a client that exceeds `limits.max_connections` receives a "server busy" CONNACK before
+   * its socket is closed.
+   */
   readonly answersBusy: boolean;
   /**
    * Called when the connection's CONNECT has been read, or when the connection closed without one.
@@ -32,15 +36,19 @@ export interface OpeningContext {
 }
 
 /**
- * Handles a connection from accept until its CONNECT: it waits for a connection slot and sets up
- * the listener's layers (PROXY header, TLS, WebSocket). One timeout, `limits.connect_timeout`,
- * covers all these steps.
+ * Handles a new connection until its CONNECT arrives. The connection first waits for room under
+ * `limits.max_connections`, and then runs the listener's handshakes (PROXY header, TLS, WebSocket).
+ * One timeout, `limits.connect_timeout`, covers all these steps.
  */
 export class OpeningConnection {
   #timeout: Timer | undefined;
   #counted = false;
 
-  /** The caller must already have obtained `place` for this connection. */
+  /**
+   * Starts the timeout for the connection's CONNECT.
+   * @param place the connection's entry in the count for `limits.max_connections`, which the caller
+   *   has already obtained
+   */
   constructor(
     private readonly context: OpeningContext,
     private readonly accepted: AcceptedSocket,
@@ -51,16 +59,16 @@ export class OpeningConnection {
   }
 
   /**
-   * Closes the socket without sending anything. This ends `run`, or the connection that `run` has
-   * returned.
+   * Closes the socket without sending anything. This ends a handshake in progress, or the MQTT
+   * connection if the handshakes have finished.
    */
   cut(): void {
     this.accepted.link.close();
   }
 
   /**
-   * Returns the connection when it is ready to be served, or undefined if it was closed or refused.
-   * The promise never rejects.
+   * Runs the listener's handshakes, and returns the MQTT connection, ready to read its CONNECT.
+   * Returns undefined if the connection was closed or refused. The promise never rejects.
    */
   async run(): Promise<MqttConnection | undefined> {
     if (!this.place.hasSlot && !await this.#waitForSlot()) return undefined;
@@ -90,8 +98,9 @@ export class OpeningConnection {
   }
 
   /**
-   * Waits for a connection slot. Returns false if the socket was closed. It also returns true
-   * without a slot if the client should get a "server busy" CONNACK.
+   * Waits briefly for room under `limits.max_connections`. Returns true if the connection got room,
+   * or if it stays open only to receive a "server busy" CONNACK. Returns false if the socket was
+   * closed.
    */
   async #waitForSlot(): Promise<boolean> {
     const { timers } = this.context.broker.context;
@@ -123,8 +132,8 @@ export class OpeningConnection {
   }
 
   /**
-   * Counts the refusal, at most once per connection. Closing the socket can make a pending TLS or
-   * WebSocket handshake report a second reason.
+   * Counts the connection in the metric of refused connections, at most once. Closing the socket
+   * can make a pending TLS or WebSocket handshake report a second refusal.
    */
   #count(code: ReasonCode): void {
     if (this.#counted) return;
@@ -142,7 +151,10 @@ export class OpeningConnection {
     });
   }
 
-  /** Closes the socket and frees its slot when no CONNECT will be read. */
+  /**
+   * Ends a connection that will never send a CONNECT: closes the socket and stops counting it
+   * towards `limits.max_connections`.
+   */
   #over(): void {
     this.accepted.link.close();
     this.place.leave();
@@ -150,7 +162,8 @@ export class OpeningConnection {
   }
 
   /**
-   * Stops the connect timeout and tells the listener that the opening phase is over.
+   * Stops the connect timeout, and tells the listener that this connection no longer waits for its
+   * CONNECT.
    * @internal
    */
   opened(): void {
@@ -161,8 +174,8 @@ export class OpeningConnection {
 }
 
 /**
- * The data that an established connection keeps from its opening phase. It is kept small because a
- * connection may be idle for months.
+ * What an MQTT connection remembers from before its CONNECT, such as the client's address and
+ * certificate. The object is kept small because a connection may be idle for months.
  */
 class Arrived implements NewConnection {
   #opening: OpeningConnection | undefined;

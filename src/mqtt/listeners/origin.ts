@@ -9,9 +9,9 @@ export interface OriginRules {
 }
 
 /**
- * Returns whether a request with this `Origin` header may open a WebSocket. A request without the
- * header is allowed, since it does not come from a web page. So is `file://`, which some device
- * libraries send.
+ * Returns whether a request with the given `Origin` header may open a WebSocket. A request without
+ * that header is always allowed, since it does not come from a web page. The origin `file://`,
+ * which some device libraries send, is also always allowed.
  *
  * @param origin the header's value, or null if the header appears more than once
  * @param host the request's `Host` header

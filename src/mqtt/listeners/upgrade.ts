@@ -39,8 +39,8 @@ const REASONS: ReadonlyMap<number, string> = new Map([
 
 export type Upgrade =
   /**
-   * `response` is the HTTP response that opens the WebSocket. `rest` holds the bytes received after
-   * the request headers.
+   * An accepted WebSocket upgrade. `response` is the HTTP response to send. `rest` holds the bytes
+   * received after the request headers.
    */
   | { readonly response: Uint8Array; readonly rest: Uint8Array }
   | UpgradeRefusal;

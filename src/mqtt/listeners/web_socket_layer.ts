@@ -5,8 +5,10 @@ import { readUpgrade } from "./upgrade.ts";
 import { WebSocketLink } from "./web_socket_link.ts";
 
 /**
- * Returns the layer that answers the HTTP upgrade request and then carries MQTT over WebSocket.
- * @param rules called for each request, because a reload can replace the origin rules
+ * Returns the WebSocket step of a connection's setup. The step answers the HTTP upgrade request,
+ * and returns a byte stream that carries MQTT in WebSocket frames.
+ * @param rules returns the allowed origins. It is called for each request, because a configuration
+ *   reload can change them
  */
 export function webSocketLayer(rules: () => OriginRules): Layer {
   return async (below, { log, listener, closing, onRefused }) => {
@@ -38,7 +40,10 @@ export function webSocketLayer(rules: () => OriginRules): Layer {
   };
 }
 
-/** Maps the HTTP status of a refused upgrade to the MQTT reason code under which it is counted. */
+/**
+ * Maps the HTTP status of a refused WebSocket upgrade to an MQTT reason code, for the metric of
+ * refused connections.
+ */
 function codeOf(status: number): ReasonCode {
   if (status === 403) return Reason.NotAuthorized;
   return status === 431 ? Reason.PacketTooLarge : Reason.ProtocolError;

@@ -51,11 +51,18 @@ export class WebSocketLink implements ByteLink {
   #control: Uint8Array | undefined;
   #controlHave = 0;
   #writing: Promise<void> | undefined;
-  /** The pong for the latest ping, held until the current write has finished. */
+  /**
+   * The pong frame that answers the latest ping. It waits in this field until the current socket
+   * write has finished.
+   */
   #pong: Uint8Array | undefined;
   #closing = false;
 
-  /** @param onRefused called once if the peer violates the WebSocket protocol */
+  /**
+   * Wraps a connection whose WebSocket upgrade has completed.
+   * @param rest the bytes that arrived after the HTTP headers
+   * @param onRefused called once if the peer violates the WebSocket protocol
+   */
   constructor(
     private readonly link: ByteLink,
     rest: Uint8Array,

@@ -65,7 +65,10 @@ export class Certificate {
    * extension.
    */
   readonly isAuthority: boolean | undefined;
-  /** The maximum number of intermediate authorities that may follow this one in a chain. */
+  /**
+   * The maximum number of intermediate CA certificates that a chain may have between this CA and
+   * the end certificate.
+   */
   readonly pathLength: number = Infinity;
   /**
    * The keyCertSign bit of the keyUsage extension, or undefined if the certificate lacks that

@@ -1,6 +1,7 @@
 /**
- * Every outgoing TLS connection is made here. The caller gets its socket only after the server has been
- * verified, so it cannot send a credential earlier. No environment variable changes that.
+ * Opens all outgoing TLS connections. The caller gets the socket only after the server has been
+ * verified, so no credential can be sent earlier. No environment variable can turn the verification
+ * off.
  */
 import { once } from "node:events";
 import { existsSync } from "node:fs";
@@ -38,8 +39,8 @@ export interface TlsClientOptions {
    */
   readonly signal: AbortSignal;
   /**
-   * Sends the protocol's request to start TLS, if it has one. It is called on each new TCP
-   * connection.
+   * Asks the server to switch to TLS, for a protocol that starts unencrypted, such as PostgreSQL's.
+   * It is called on each new TCP connection, before the TLS handshake.
    */
   readonly startTls?: (socket: Socket) => Promise<void>;
   readonly log?: Log;
@@ -53,8 +54,9 @@ export class UntrustedCertificate extends Error {
 }
 
 /**
- * Records for each server with a version 1 certificate whether it has proved that it holds its key.
- * The map stays small, because only configured servers are in it.
+ * Records, for each server with an X.509 version 1 certificate, whether the server has proved that
+ * it has the certificate's private key. The map stays small, because it holds only configured
+ * servers.
  */
 const hasProvedKey = new Map<string, boolean>();
 
@@ -92,7 +94,11 @@ export async function connectTcp(host: string, port: number, signal: AbortSignal
   return socket.setNoDelay(true);
 }
 
-/** Connects to a server with a version 1 certificate, whose key can be checked only in TLS 1.2. */
+/**
+ * Connects to a server with an X.509 version 1 certificate. Deno does not check that such a server
+ * has the certificate's private key. This function therefore checks the key itself, which is
+ * possible only in TLS 1.2.
+ */
 async function connectWithKeyProof(options: TlsClientOptions): Promise<TLSSocket> {
   const server = `${options.host}:${options.port}`;
   const recorder = new HandshakeRecorder(await open(options));
@@ -113,8 +119,10 @@ async function connectWithKeyProof(options: TlsClientOptions): Promise<TLSSocket
 }
 
 /**
- * Connects to a server with a version 1 certificate that supports only TLS 1.3, where its key
- * cannot be checked. The server is refused if it has proved its key over TLS 1.2 before.
+ * Connects to a server that has an X.509 version 1 certificate and supports only TLS 1.3. In that
+ * combination, nothing checks that the server has the certificate's private key. A server that
+ * passed the check over TLS 1.2 earlier is refused, because an impostor could be avoiding the
+ * check.
  */
 async function connectWithoutKeyProof(
   server: string,

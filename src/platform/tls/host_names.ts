@@ -5,9 +5,9 @@ import { checkServerIdentity, type PeerCertificate } from "node:tls";
 import type { Certificate, Names } from "./certificate.ts";
 
 /**
- * Returns undefined if the certificate is valid for `host`, and otherwise a phrase that completes
- * "the certificate ...". As in libpq, the Common Name counts only if the subjectAltName has no
- * entry of the host's kind (DNS name or IP address).
+ * Checks that a certificate is valid for `host`. Returns undefined if it is, or a reason such as
+ * "does not match example.com". As in PostgreSQL's client library, the Common Name counts only if
+ * the subjectAltName has no entry of the host's kind (DNS name or IP address).
  */
 export function hostMismatch(certificate: Certificate, host: string): string | undefined {
   const { dns } = certificate.names;
@@ -21,8 +21,8 @@ export function hostMismatch(certificate: Certificate, host: string): string | u
 }
 
 /**
- * Returns true if the name constraints of an authority, the first argument, allow `host` and all
- * names in `certificate`.
+ * Returns true if the name constraints of a CA certificate (the first argument) allow `host` and
+ * all names in `certificate`.
  */
 export function allowsNames(
   { permitted, excluded }: Certificate,
@@ -44,8 +44,8 @@ export function allowsNames(
 }
 
 /**
- * Matches one certificate name against a host, using Deno's wildcard rules. The name is passed
- * alone, so that Deno parses no list.
+ * Returns true if one name from a certificate matches `host`, by Deno's wildcard rules. Deno gets
+ * one name at a time, so that it never has to parse a list of names.
  */
 function matchesHostName(name: string, host: string): boolean {
   return checkServerIdentity(host, { subject: { CN: name } } as PeerCertificate) === undefined;

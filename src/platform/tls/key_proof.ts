@@ -1,7 +1,8 @@
 /**
- * Checks that a server holds the key of its certificate. The runtime skips this check for a version 1
- * certificate, so that a copy of the certificate would be enough to pose as the server. TLS 1.2 sends
- * the server's signature in the clear, where it can be checked here. TLS 1.3 encrypts it.
+ * Checks that a server has the private key of its certificate. Deno skips that check for an X.509
+ * version 1 certificate, so anyone with a copy of the certificate could pose as the server. This
+ * module checks the server's handshake signature, which is unencrypted in TLS 1.2 but not in TLS
+ * 1.3.
  */
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
@@ -10,7 +11,8 @@ import type { Certificate } from "./certificate.ts";
 import { isSignedBy, type SignatureScheme } from "./signature.ts";
 
 /**
- * The TLS constants below come from RFC 5246, sections 6.2.1 and 7.4, and RFC 8422, section 5.4.
+ * The record type of TLS handshake messages. This constant and the following ones come from RFC
+ * 5246, sections 6.2.1 and 7.4, and RFC 8422, section 5.4.
  */
 const HANDSHAKE_RECORD = 22;
 const RECORD_HEADER_BYTES = 5;
@@ -39,7 +41,10 @@ const SCHEMES = new Map<number, SignatureScheme>([
   [0x0807, { kind: "ed25519", hash: null }],
 ]);
 
-/** A stream between TLS and its socket, which records both directions until `provesKeyOf` is called. */
+/**
+ * A stream between the TLS client and its socket. It records the handshake bytes in both
+ * directions, so that the server's signature can be checked afterwards.
+ */
 export class HandshakeRecorder extends Duplex {
   #recorded: { sent: Buffer[]; received: Buffer[]; bytes: number } | undefined = {
     sent: [],
@@ -103,8 +108,9 @@ export class HandshakeRecorder extends Duplex {
 }
 
 /**
- * Returns the bodies of the unencrypted handshake messages by type, up to the first record of
- * another kind. If a type is repeated, none is returned, because Deno may have used either message.
+ * Returns the bodies of the unencrypted TLS handshake messages, by message type. Parsing stops at
+ * the first record that is not a handshake record. If a message type occurs twice, the result is
+ * empty, because it is unknown which message Deno used.
  */
 function clearMessages(chunks: readonly Buffer[] = []): Map<number, Buffer> {
   const fragments: Buffer[] = [];

@@ -10,8 +10,8 @@ const INTEGER = 0x02;
 const BIT_STRING = 0x03;
 
 /**
- * The limits on RSA keys, which are the same as in Deno's TLS. They limit the work that a peer's
- * key can cause.
+ * The largest accepted RSA key, as in Deno's TLS. The limit bounds the CPU time that a peer's key
+ * can cost.
  */
 const MOST_RSA_BITS = 8192;
 const LARGEST_EXPONENT = 2n ** 33n;
@@ -130,7 +130,10 @@ function double([x, y, z]: Point): Point {
   return [reduce(2n * h * s), reduce(w * (4n * b - h) - 8n * (y * s) ** 2n), reduce(8n * s ** 3n)];
 }
 
-/** Adds two curve points. The second point must have a `z` of one. */
+/**
+ * Adds two elliptic-curve points in projective coordinates. The `z` coordinate of `other` must be
+ * 1.
+ */
 function add([x, y, z]: Point, other: Point): Point {
   if (z === 0n) return other;
   const [v, u] = [reduce(other[0] * z - x), reduce(other[1] * z - y)];

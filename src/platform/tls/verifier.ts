@@ -1,7 +1,8 @@
 /**
- * The one verifier of certificates, for listeners and for outgoing connections. It builds a path from
- * the peer's certificate to a trusted authority, and checks signatures, dates, constraints and the host
- * name. It does not check revocation, nor that the peer holds the key: that is part of the handshake.
+ * Verifies certificates, both for listeners and for outgoing connections. It builds a path from the
+ * peer's certificate to a trusted CA, and checks signatures, dates, constraints and the host name.
+ * It does not check revocation. The TLS handshake, not this module, checks that the peer has the
+ * private key.
  */
 import type { TLSSocket } from "node:tls";
 import { type Certificate, readCertificate } from "./certificate.ts";
@@ -21,18 +22,27 @@ const MOST_SIGNATURES = 32;
 const PURPOSES = { server: "2b06010505070301", client: "2b06010505070302" };
 
 export interface VerifyOptions {
-  /** The trusted authorities. A path may end at any of them, even at one that is not a root. */
+  /** The trusted CA certificates. A chain may end at any of them, even at an intermediate CA. */
   readonly authorities: readonly Certificate[];
   readonly purpose: keyof typeof PURPOSES;
-  /** The name or address that the certificate must be for. Undefined accepts any. */
+  /**
+   * The host name or IP address for which the certificate must be valid. If undefined, the name is
+   * not checked.
+   */
   readonly host: string | undefined;
   readonly nowMs: number;
 }
 
 export type Verdict =
-  /** The path begins with the peer's certificate and ends with one of the authorities. */
+  /**
+   * A successful verification. `path` begins with the peer's certificate and ends with a trusted CA
+   * certificate.
+   */
   | { readonly path: readonly Certificate[]; readonly fault?: undefined }
-  /** `fault` is a phrase that completes "the certificate ...". */
+  /**
+   * A failed verification. `fault` is the reason, worded to follow "the certificate" in an error
+   * message.
+   */
   | { readonly path?: undefined; readonly fault: string };
 
 /**
@@ -73,8 +83,8 @@ export function verifyChain(chain: readonly Uint8Array[], options: VerifyOptions
 }
 
 /**
- * Searches for a path to a trusted authority. It tries every issuer with a matching name, because
- * an authority may be renewed or cross-signed.
+ * Searches for a chain from a peer's certificate to a trusted CA. It tries every issuer with a
+ * matching name, because a renewed or cross-signed CA has several certificates.
  */
 class PathSearch {
   #signaturesLeft = MOST_SIGNATURES;
