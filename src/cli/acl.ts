@@ -149,8 +149,8 @@ function cell(value: string | number): string {
 }
 
 /**
- * Returns the verbs of a rule, followed by its denials in the form `deny:NAME`. The tab-separated
- * output has no column for denials.
+ * Returns the actions that an ACL rule allows, followed by the features that it denies, in the form
+ * `deny:NAME`. Both share one column of the tab-separated output.
  */
 function verbsOf({ verbs, denies }: GrantRow): readonly string[] {
   return [...verbs, ...denies.map((feature) => `deny:${feature}`)];

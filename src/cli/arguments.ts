@@ -140,8 +140,9 @@ function command(
 }
 
 /**
- * Inserts `--` after the verb of `--passwd`, so that the remaining arguments are never parsed as
- * flags. A password may begin with a dash, and an error about an unknown flag would print it.
+ * Inserts `--` after the subcommand of `--passwd`, such as `add`, so that the remaining arguments
+ * are never parsed as flags. A password may begin with a dash, and an error about an unknown flag
+ * would print the password.
  */
 function behindPasswd(argv: readonly string[]): readonly string[] {
   const end = argv.indexOf("--");
@@ -156,8 +157,8 @@ function behindPasswd(argv: readonly string[]): readonly string[] {
 }
 
 /**
- * Moves flags without a value in front of a flag that takes one. In `--check-config --output FILE`,
- * `--output` would otherwise be read as the file name.
+ * Reorders the arguments so that a flag without a value comes before a flag that takes one. In
+ * `--check-config --output FILE`, `--output` would otherwise be read as the file name.
  */
 function switchesFirst(args: string[]): string[] {
   const flagAt = (i: number) => FLAGS.find(({ name }) => args[i] === `--${name}`);
@@ -169,7 +170,10 @@ function switchesFirst(args: string[]): string[] {
   return args;
 }
 
-/** The only single-letter flags. Users try these out of habit. */
+/**
+ * The single-letter flags and their long forms. These few exist because users try them out of
+ * habit.
+ */
 const SHORT: ReadonlyMap<string, string> = new Map([
   ["-h", "--help"],
   ["-?", "--help"],

@@ -1,5 +1,5 @@
 /**
- * Implements `--check-storage`, which checks a provider's stored data for inconsistencies. It
+ * Implements `--check-storage`, which checks the broker's stored data for inconsistencies. It
  * changes nothing, needs no configuration file, and can run while a broker uses the storage.
  */
 import { plain } from "../config/finding.ts";

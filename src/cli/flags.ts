@@ -9,7 +9,7 @@ export interface Flag {
    * exactly one command.
    */
   readonly command: boolean;
-  /** For an option, the commands that accept it. */
+  /** The commands that accept this flag, if the flag is an option and not itself a command. */
   readonly with?: readonly string[];
   readonly doc: string;
 }

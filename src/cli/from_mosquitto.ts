@@ -43,8 +43,8 @@ export interface MoveOptions {
 }
 
 /**
- * Runs `--from-mosquitto`. Returns the exit code, which is 0 if the broker can start with the
- * written files, even if notes were printed.
+ * Runs `--from-mosquitto` and returns the exit code. The code is 0 if the broker can start with the
+ * generated files, even if some settings could not be translated.
  */
 export async function fromMosquitto(
   command: FromMosquittoCommand,

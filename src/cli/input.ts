@@ -26,11 +26,11 @@ export interface Input {
    */
   lines(): AsyncIterable<string>;
   /**
-   * Shows each prompt and reads one line for it. Echo stays off from the first prompt to the last.
-   * Returns undefined if the user cancels.
+   * Asks for passwords: shows each prompt and reads one line without echo. Echo stays off between
+   * the prompts. Returns undefined if the user cancels.
    *
-   * If standard input is not a terminal, no prompts are shown. This then reads at least one line
-   * and at most one per prompt, because piped input needs no confirmation.
+   * If standard input is not a terminal, no prompts are shown. Piped input may have fewer lines
+   * than prompts, but at least one, because a piped password need not be repeated.
    */
   secrets(prompts: readonly string[]): Promise<readonly string[] | undefined>;
 }

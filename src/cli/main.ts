@@ -1,6 +1,6 @@
 /**
- * Dispatches the command line to its command. The function that runs the broker is passed in as
- * `start`.
+ * Parses the command line and runs the command that it names. The function that runs the broker
+ * itself is passed in as a dependency.
  */
 import {
   type Credentials,
@@ -123,22 +123,25 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
   }
 }
 
-/** A loaded configuration, together with the credentials from the files that it names. */
+/**
+ * A loaded configuration, together with the contents of the password and ACL files that it refers
+ * to.
+ */
 interface Loaded {
   readonly configuration: Configuration;
   readonly settings: Settings;
   readonly credentials: Credentials;
   readonly harmless?: string;
   /**
-   * The error report for the files that the configuration names. It is empty if they have no
-   * errors.
+   * The error report for the files that the configuration refers to, such as password files. It is
+   * empty if they have no errors.
    */
   readonly findings: string;
 }
 
 /**
- * Loads a configuration and checks the files that it names. If the configuration itself is invalid,
- * returns only the error report.
+ * Loads a configuration and checks the files that it refers to, such as password files. If the
+ * configuration itself is invalid, returns only the error report.
  */
 function load(file: string, on: Dependencies): Loaded | Pick<Loaded, "findings"> {
   const loading = loadConfiguration(file, on.options, true);

@@ -1,7 +1,7 @@
 /**
- * Implements `--snapshots-to-sqlite` and `--sqlite-to-snapshots`, which move the data of a stopped
- * broker between a memory provider and a SQLite provider. These commands need no configuration
- * file.
+ * Implements `--snapshots-to-sqlite` and `--sqlite-to-snapshots`. These commands move the data of a
+ * stopped broker between the snapshot files of in-memory storage and a SQLite database. They need
+ * no configuration file.
  */
 import { plain } from "../config/finding.ts";
 import { systemClock } from "../platform/clock.ts";

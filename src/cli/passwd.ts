@@ -25,7 +25,7 @@ type Change =
   /** Sets the HTTP routes that a user may call. `routes` is a comma-separated list, or `all`. */
   | { readonly verb: "scope"; readonly user: string; readonly routes: string };
 
-/** The arguments that each verb takes. */
+/** The arguments that each subcommand of `--passwd` takes. */
 const OPERANDS = {
   list: "FILE",
   add: "FILE USER [PASSWORD]",
@@ -34,8 +34,8 @@ const OPERANDS = {
 } as const;
 
 /**
- * Parses the arguments of `--passwd`. Error messages never quote an argument after the verb,
- * because it could be a misplaced password.
+ * Parses the arguments of `--passwd`. Error messages never quote an argument that follows the
+ * subcommand, because it could be a misplaced password.
  */
 export function readPasswd(
   verb: string,
@@ -112,7 +112,10 @@ function refuse(on: PasswdStreams, { file }: PasswdCommand, says: string): numbe
   return REFUSED;
 }
 
-/** Prints one user per line. If a user has a scope, it follows after a tab. */
+/**
+ * Prints one user per line. If a user is limited to certain HTTP routes, those routes follow after
+ * a tab.
+ */
 function listUsers(text: string, command: PasswdCommand, on: PasswdStreams): number {
   let code = DONE;
   for (const [at, written] of text.split("\n").entries()) {

@@ -17,8 +17,8 @@ export interface RouteCommand {
   readonly kind: "route";
   readonly file: string;
   /**
-   * The topic or filter to look up. If it is undefined, they are read from standard input, one per
-   * line.
+   * The topic or filter to look up. If undefined, topics and filters are read from standard input,
+   * one per line.
    */
   readonly subject: string | undefined;
   readonly json: boolean;
@@ -31,7 +31,10 @@ export interface RouteStreams {
   readonly options: LoadOptions;
 }
 
-/** One line of the output. `channel` and `why` are null for a topic that belongs to no channel. */
+/**
+ * One line of the output of `--route`: a topic or filter, and a channel that it matches. `channel`
+ * and `why` are null if no channel matches.
+ */
 interface RouteLine {
   readonly subject: string;
   readonly channel: string | null;
@@ -43,8 +46,8 @@ const DONE = 0;
 const REFUSED = 1;
 
 /**
- * Looks up the routes of topics and filters. It uses the same functions as the running broker, so
- * the results are the same.
+ * Looks up which channels, SQL tables and bridges a topic or filter matches. It uses the same
+ * matching code as the running broker, so the results agree.
  */
 export class RouteTable {
   readonly bridges: BridgeRoutes;
@@ -64,8 +67,9 @@ export class RouteTable {
   }
 
   /**
-   * For a topic, returns one row with the channel that stores it. For a filter, returns one row for
-   * each channel that it can match, sorted by channel name.
+   * Returns the `--route` output for a topic or filter. A topic gives one row, with the channel
+   * that stores it. A filter gives one row for each channel that it can match, sorted by channel
+   * name.
    */
   rows(subject: string): RouteLine[] {
     if (/[+#]/.test(subject)) return this.#filterRows(subject);
@@ -87,8 +91,8 @@ export class RouteTable {
   }
 
   /**
-   * Returns the ingest tables that a message on this topic is copied into. Jobs and dead letters
-   * are never copied.
+   * Returns the SQL tables into which a message on `topic` is copied. Messages of queue channels
+   * and dead-letter channels are never copied.
    */
   tables(topic: string): readonly string[] {
     if (this.#ingest.isEmpty || /[+#]/.test(topic)) return [];
@@ -100,7 +104,10 @@ export class RouteTable {
     return [...tables].sort();
   }
 
-  /** Returns every channel with its topic filters, with braces expanded. */
+  /**
+   * Returns every channel with its topic filters. A filter such as `a/{b,c}` is expanded into `a/b`
+   * and `a/c`.
+   */
   routes(): { channel: string; type: string; filters: readonly string[] }[] {
     return this.configuration.channels.map(({ name, type, filters }) => ({
       channel: name,
@@ -142,7 +149,8 @@ export async function routeCommand(command: RouteCommand, on: RouteStreams): Pro
 }
 
 /**
- * Returns an error message if the topic or filter has no route, because it is invalid or reserved.
+ * Returns an error message if `--route` cannot look up this topic or filter, because it is invalid
+ * or reserved for the broker.
  */
 function subjectFault(subject: string): string | undefined {
   if (isSystem(subject)) {

@@ -7,7 +7,7 @@ import { isIPv4, isIPv6 } from "node:net";
 export interface Address {
   /**
    * The host name or IP address, or an empty string for all interfaces. An IPv6 address has no
-   * brackets and keeps its zone.
+   * brackets, and keeps a zone suffix such as `%eth0`.
    */
   readonly host: string;
   /** The port, from 0 to 65535. With 0, the operating system chooses a free port. */
@@ -41,8 +41,8 @@ export function addressFault(text: string): string | undefined {
 }
 
 /**
- * Parses a `host:port` address.
- * @throws TypeError if `addressFault` rejects the text
+ * Parses a `host:port` address that has already been validated.
+ * @throws TypeError if the address is invalid
  */
 export function parseAddress(text: string): Address {
   const reading = split(text);
@@ -102,8 +102,9 @@ function hostFault(host: string): string | undefined {
 }
 
 /**
- * Returns true if two TCP addresses conflict: the ports are equal, and the hosts are equal or one
- * of them means all interfaces. Host names are not resolved. Port 0 never conflicts.
+ * Returns true if two listeners cannot bind both addresses. That is so if the ports are equal and
+ * the hosts are equal or one host means all interfaces. Host names are not looked up in DNS. Port 0
+ * never conflicts.
  */
 export function clash(a: Address, b: Address): boolean {
   if (a.port !== b.port || a.port === 0) return false;

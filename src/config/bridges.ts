@@ -1,25 +1,31 @@
-/** The resolved configuration of bridges. */
+/**
+ * The validated configuration of bridges, which forward messages between this broker and another
+ * MQTT broker (the peer).
+ */
 import { createHash } from "node:crypto";
 import { expandBraces } from "../topics/braces.ts";
 import { type Fields, fieldsOf } from "./fields.ts";
 import { parsePeer, type PeerAddress } from "./peer.ts";
 import type { Block } from "./settings.ts";
 
-/** The name of the store in which bridges keep their own state. Each provider has one. */
+/**
+ * The name under which bridges keep their own state in storage. Each storage provider has one store
+ * of this name.
+ */
 export const BRIDGE_NOTES = "$saguin/bridges";
 
 export interface BridgeConfiguration extends Fields<"bridges.*"> {
   readonly name: string;
   readonly peer: PeerAddress;
   /**
-   * The MQTT protocol level. If it is undefined, the bridge tries MQTT 5 and falls back to 3.1.1
-   * when the peer rejects that version.
+   * The MQTT version for connecting to the remote broker: 4 is MQTT 3.1.1 and 5 is MQTT 5. If
+   * undefined, the bridge tries MQTT 5, and falls back to 3.1.1 if that is rejected.
    */
   readonly level: 4 | 5 | undefined;
   readonly maxQos: 1 | 2;
   /**
-   * The topic rules in the order of the file. A filter with braces gives one rule for each
-   * alternative.
+   * The rules that say which topics the bridge forwards, in the order of the configuration file. A
+   * filter such as `a/{b,c}` gives one rule for each alternative.
    */
   readonly rules: readonly BridgeRule[];
 }
@@ -27,16 +33,20 @@ export interface BridgeConfiguration extends Fields<"bridges.*"> {
 export interface BridgeRule {
   readonly direction: "in" | "out" | "both";
   readonly filter: string;
-  /** The template for the topic at the destination. It is undefined for the direction `both`. */
+  /**
+   * The template for the topic that a forwarded message gets at the receiving broker. It is
+   * undefined for a rule that forwards in both directions.
+   */
   readonly topic: string | undefined;
   /**
-   * The name and size limit of the store that buffers broadcast messages for the peer. The store is
-   * in the sessions' provider. Undefined means that these messages are not buffered.
+   * The name and size limit of the buffer in which outgoing messages wait for the remote broker.
+   * The buffer is for topics that no channel stores, and is in the same storage provider as the
+   * sessions. Undefined means that such messages are not buffered.
    */
   readonly keep: { readonly store: string; readonly bytes: number } | undefined;
 }
 
-/** Resolves the settings of a bridge, which must have passed validation. */
+/** Converts the validated settings of one bridge into the configuration that the broker uses. */
 export function resolveBridge(bridge: Block): BridgeConfiguration {
   const version = bridge.text("protocol_version");
   return {
@@ -63,8 +73,9 @@ function resolveRules(bridge: Block, row: Block): BridgeRule[] {
 }
 
 /**
- * Returns the name of a rule's buffer store. The topic template is not part of the name, so
- * buffered messages survive a change of the template.
+ * Returns the storage name of the buffer for the outgoing messages of one bridge rule. The name
+ * depends only on the bridge and the filter, so buffered messages survive other changes to the
+ * rule.
  */
 function keptStore(bridge: string, filter: string): string {
   return `$bridge/${bridge}/${createHash("sha256").update(filter).digest("hex").slice(0, 12)}`;

@@ -1,14 +1,18 @@
 /** Compares two configurations key by key, to find the changes that a reload cannot apply. */
 import type { Block, Settings } from "./settings.ts";
 
-/** The keys that a reload applies, identified by the last part of their path. */
+/**
+ * The configuration keys whose changes take effect on a reload, without a restart. Each is given by
+ * the last part of its path.
+ */
 const RELOADED = new Set(["log_level", "same_origin", "allowed_origins"]);
 
 /**
- * Returns the full paths of the keys that differ between `started` and `now` and need a restart.
- * Default values are compared too. The paths are in the order of the key tables, and removed keys
- * come last. An added or removed channel, listener or other list item is reported once, without its
- * keys.
+ * Returns the paths of the changed configuration keys that take effect only after a restart.
+ * Default values are compared too. An added or removed channel, listener or other list item is
+ * reported once, without its keys. The paths are in schema order, with removed keys last.
+ * @param started the settings with which the broker started
+ * @param now the settings that a reload has read
  */
 export function waitingForRestart(started: Settings, now: Settings): string[] {
   const before = texts(started);
@@ -26,8 +30,8 @@ export function waitingForRestart(started: Settings, now: Settings): string[] {
 }
 
 /**
- * A placeholder value that marks a list item, such as a channel or a listener. The item's keys
- * follow it.
+ * Marks the start of a channel, listener or other list item when a configuration is flattened into
+ * a map from path to text. The item's own keys follow the marker.
  */
 const ITEM = "\0";
 

@@ -1,10 +1,9 @@
 /**
- * The types of the resolved configuration that the broker uses. It has passed validation, and all
- * defaults are filled in from the key tables, so no other module repeats a default. Durations are
- * in milliseconds and sizes in bytes. A field is undefined if its key is `none`, or is absent and
- * has no default.
+ * The types of the validated configuration that the broker uses. All defaults are already filled
+ * in, so no other module repeats a default. Durations are in milliseconds and sizes in bytes. A
+ * field is undefined if its key is set to `none`, or is absent and has no default.
  *
- * The fields that come from `Fields` are documented by their rows in `table/`.
+ * Many fields are derived from the schema in `table/`, and are documented there.
  */
 import type { PostgresqlUrl } from "./postgresql_url.ts";
 import type { IngestTable } from "./ingest_table.ts";
@@ -20,12 +19,15 @@ export interface Configuration extends Fields<"broker"> {
   /** The path of the configuration file, as given on the command line. */
   readonly file: string;
   /**
-   * The files that the configuration names. Error messages use this to point at the key that names
-   * a file.
+   * The password, ACL, TLS and other files that the configuration refers to. Each is recorded with
+   * its configuration key, so that an error about the file can point at that key.
    */
   readonly files: NamedFiles;
   readonly mqtt: MqttConfiguration;
-  /** The HTTP operations listeners and their settings, or undefined if there are none. */
+  /**
+   * The settings and listeners of the operations HTTP API (metrics and administration), or
+   * undefined if it is disabled.
+   */
   readonly operations: OperationsConfiguration | undefined;
   readonly storage: StorageConfiguration;
   readonly retained: RetainedConfiguration;
@@ -39,8 +41,8 @@ export interface Configuration extends Fields<"broker"> {
   readonly ingest: IngestConfiguration | undefined;
   readonly bridges: readonly BridgeConfiguration[];
   /**
-   * All channels, sorted by name in UTF-16 code unit order. Each queue is followed directly by its
-   * dead-letter channel. The order does not affect routing.
+   * All channels, sorted by name in UTF-16 code unit order. A queue channel is followed directly by
+   * its dead-letter channel. The order does not affect which channel stores a topic.
    */
   readonly channels: readonly ChannelConfiguration[];
 }
@@ -66,25 +68,25 @@ interface ListenerBase {
    */
   readonly name: string;
   /**
-   * The listener's path in error messages: `broker.mqtt.listen.tcp` or
+   * The listener's configuration path, for error messages: `broker.mqtt.listen.tcp` or
    * `broker.mqtt.listen.tcp[<name>]`.
    */
   readonly path: string;
   /** The listener's own password file, or else `broker.mqtt.password_file`. */
   readonly passwordFile: string | undefined;
   /**
-   * Whether clients without a user name may connect. If the listener does not set this, it follows
-   * from the password file and from `broker.mqtt`.
+   * Whether clients without a user name may connect. If `allow_anonymous` is not configured, they
+   * may connect only when there is no password file.
    */
   readonly allowAnonymous: boolean;
   /**
-   * True if `user_from_certificate` is false, so the name in a client certificate is not used as
-   * the user name.
+   * True if the name in a client certificate must not be used as the user name
+   * (`user_from_certificate: false`).
    */
   readonly ignoresProvedName?: boolean;
   /**
-   * The position and path of the `allow_anonymous: true` key that applies to this listener, if the
-   * user wrote one.
+   * Where the configuration file sets `allow_anonymous: true` for this listener: the file position
+   * and the key's path. Undefined if the user did not write that setting.
    */
   readonly anonymousKey?: { readonly place: Place; readonly path: string };
 }
@@ -114,7 +116,7 @@ export interface UnixListenerConfiguration extends ListenerBase {
 }
 
 export interface OperationsConfiguration extends Fields<"broker.operations"> {
-  /** The operations listeners. There is at least one. */
+  /** The listeners of the operations HTTP API. There is at least one. */
   readonly listeners: readonly OperationsListenerConfiguration[];
 }
 
@@ -123,7 +125,7 @@ export type OperationsListenerConfiguration =
   | OperationsUnixConfiguration;
 
 interface OperationsListenerBase {
-  /** The name of the listener. It is unique among the operations listeners. */
+  /** The listener's name. It is unique among the listeners of the operations HTTP API. */
   readonly name: string;
   readonly path: string;
   /** The listener's own password file, or else `broker.operations.password_file`. */
@@ -149,26 +151,41 @@ export interface TlsConfiguration {
   readonly minVersion: "1.2" | "1.3";
   readonly clientCaFile: string | undefined;
   readonly crlFile?: string;
-  /** Whether a client must present a certificate. It is always false without `clientCaFile`. */
+  /**
+   * Whether a client must present a certificate. It is always false if no client CA file is
+   * configured.
+   */
   readonly requireCertificate: boolean;
 }
 
 export interface AmqpConfiguration extends Fields<"broker.amqp"> {
   /** The AMQP listeners. There is at least one. */
   readonly listeners: readonly TcpListenerConfiguration[];
-  /** The largest message body in bytes. It is never more than `max_bytes` of the provider. */
+  /**
+   * The maximum size of an AMQP message body in bytes. It never exceeds the `max_bytes` limit of
+   * the storage provider that holds the AMQP queues.
+   */
   readonly maxMessageSize: number;
 }
 
 export interface IngestConfiguration extends Fields<"ingest"> {
-  /** The ingest routes in the order of the file. There is at least one. */
+  /**
+   * The ingest routes, each of which copies the messages that match a topic filter into an SQL
+   * table. There is at least one, and they are in the order of the configuration file.
+   */
   readonly routes: readonly IngestRoute[];
-  /** The tables that the routes write to, in the order of their first mention. */
+  /**
+   * The SQL tables that messages are copied into, in the order in which the configuration first
+   * names them.
+   */
   readonly tables: readonly IngestTableConfiguration[];
 }
 
 export interface IngestRoute {
-  /** An MQTT topic filter without braces. */
+  /**
+   * The MQTT topic filter that selects the messages to copy into the table. Alternatives such as
+   * `{a,b}` are not allowed.
+   */
   readonly filter: string;
   readonly table: string;
   /** The payload format. It is absent for JSON, which needs no conversion. */
@@ -182,7 +199,7 @@ export interface IngestTableConfiguration extends IngestTable {
 // ----------------------------------------------------------------------------------------- storage
 
 export interface StorageConfiguration extends Fields<"broker.storage"> {
-  /** All configured providers by name, including unused ones. */
+  /** All configured storage providers by name, including unused ones. */
   readonly providers: ReadonlyMap<string, ProviderConfiguration>;
 }
 
@@ -191,7 +208,10 @@ export type ProviderConfiguration =
   | SqliteProviderConfiguration
   | PostgresqlProviderConfiguration;
 
-/** The fields that a provider of the given type has without any conversion. */
+/**
+ * The settings of a storage provider of the given type that are copied unchanged from the
+ * configuration file, plus the provider's name and file position.
+ */
 type ProviderBase<Type extends string> = Fields<"broker.storage.providers.*", Type> & {
   readonly name: string;
   readonly place: Place;
@@ -199,7 +219,10 @@ type ProviderBase<Type extends string> = Fields<"broker.storage.providers.*", Ty
 
 export interface MemoryProviderConfiguration extends ProviderBase<"memory"> {
   readonly type: "memory";
-  /** The absolute path of the snapshot directory, or undefined for `none`. */
+  /**
+   * The absolute path of the directory where an in-memory storage provider saves its data at
+   * shutdown. Undefined if the data is not saved.
+   */
   readonly snapshotDir: string | undefined;
 }
 
@@ -212,7 +235,10 @@ export interface SqliteProviderConfiguration extends ProviderBase<"sqlite"> {
   readonly type: "sqlite";
   /** The absolute path of the database, without `.`, `..` or doubled slashes. */
   readonly filePath: string;
-  /** With `synced`, a publish is acknowledged only after the fsync of its transaction. */
+  /**
+   * When a publish is acknowledged: after its SQLite transaction has committed (`committed`), or
+   * only after the transaction's fsync (`synced`).
+   */
   readonly acknowledge: "committed" | "synced";
   readonly publishCommit: PublishCommit;
   /** The page size in bytes for a new database file. An existing file keeps its page size. */
@@ -246,18 +272,21 @@ export type ChannelConfiguration =
 
 interface ChannelConfigurationBase {
   readonly name: string;
-  /** The channel's topic filter as written, including braces. The default is `<name>/#`. */
+  /**
+   * The channel's topic filter as written in the configuration, including alternatives such as
+   * `{a,b}`. The default is `<name>/#`.
+   */
   readonly filter: string;
   /**
-   * The plain MQTT filters that result from expanding the braces in `filter`. There is at least
-   * one.
+   * The channel's plain MQTT topic filters: a configured filter `a/{b,c}` gives `a/b` and `a/c`.
+   * There is at least one.
    */
   readonly filters: readonly string[];
-  /** The name of the provider that stores the channel. */
+  /** The name of the storage provider that holds the channel's messages. */
   readonly storage: string;
   /**
-   * The position of the channel's name in the file. A dead-letter channel has the position of its
-   * queue.
+   * Where the channel's name appears in the configuration file. A dead-letter channel is created
+   * automatically, so it has the position of its queue.
    */
   readonly place: Place;
 }
@@ -265,8 +294,8 @@ interface ChannelConfigurationBase {
 export interface AppendChannelConfiguration extends ChannelConfigurationBase {
   readonly type: "append";
   /**
-   * Where a reader without a stored position starts: at the oldest record (`floor`) or with new
-   * records (`tail`).
+   * Where a new subscriber starts to read the channel: at the oldest stored message (`floor`), or
+   * with the next published message (`tail`).
    */
   readonly start: "floor" | "tail";
   readonly retentionPeriodMs: number | undefined;
@@ -279,7 +308,10 @@ export interface AppendChannelConfiguration extends ChannelConfigurationBase {
 export interface LatestChannelConfiguration extends ChannelConfigurationBase {
   readonly type: "latest";
   readonly retentionPeriodMs: number | undefined;
-  /** How long the channel remembers that a value was deleted. Undefined means forever. */
+  /**
+   * How long a channel that keeps the latest value of each topic remembers that a value was
+   * deleted. Undefined means forever.
+   */
   readonly deletionRetentionPeriodMs: number | undefined;
 }
 
@@ -287,19 +319,23 @@ export interface QueueChannelConfiguration extends ChannelConfigurationBase {
   readonly type: "queue";
   readonly maxBytes: number | undefined;
   readonly visibilityTimeoutMs: number;
-  /** The age at which an unfinished job becomes a dead letter. Undefined means never. */
+  /**
+   * The age at which an unfinished job (a message in the queue) is moved to the dead-letter
+   * channel. Undefined means never.
+   */
   readonly jobExpiresAfterMs: number | undefined;
   readonly maxAttempts: number;
   readonly backoff: BackoffConfiguration;
   /**
-   * The name of the queue's dead-letter channel, `<name>__dlq`. It follows the queue in `channels`.
+   * The name of the queue's dead-letter channel, `<name>__dlq`, which receives the jobs that failed
+   * or expired.
    */
   readonly deadLetter: string;
 }
 
 /**
- * The delay before a failed job is offered again. This type has the same shape as the queue store's
- * `Backoff`.
+ * The delay before a queue delivers a failed job again: none, or one that grows linearly or
+ * exponentially with each attempt. The storage layer's `Backoff` type has the same shape.
  */
 export type BackoffConfiguration =
   | { readonly kind: "none" }

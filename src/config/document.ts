@@ -1,8 +1,9 @@
 /**
- * Parses a YAML file into a tree of strings with their positions. Values are not interpreted here:
- * `5`, `true` and `0660` stay strings, and the key tables decide what they mean. Anchors, aliases,
- * merge keys, tags other than `!include`, and multiple documents are reported as errors, because
- * they hide what the file really says.
+ * Parses a YAML file into a tree of strings with their positions. `5`, `true` and `0660` stay
+ * strings, because the configuration schema decides later what they mean.
+ *
+ * YAML features that hide what the file really says are reported as errors: anchors, aliases, merge
+ * keys, multiple documents, and tags other than `!include`.
  */
 import {
   type Document,
@@ -122,8 +123,8 @@ export function readDocument(
 }
 
 /**
- * Matches the parser's error for an unquoted brace, as in `{filter: a/{b,c}}`. All later errors are
- * consequences of this one.
+ * Matches the YAML parser's error for an unquoted brace inside a value, as in `{filter: a/{b,c}}`.
+ * Any later syntax error in the file is only a consequence of that brace.
  */
 const BRACKET_IN_TEXT = /^Unexpected flow-(map|seq)-start/;
 

@@ -3,12 +3,15 @@ import { type Steps, waitFor } from "../platform/steps.ts";
 import { type DocumentNode, type MapEntry, readDocument } from "./document.ts";
 import { type Finding, Findings } from "./finding.ts";
 
-/** Smaller files are parsed on the event loop, which takes less time than starting a thread. */
+/**
+ * The size from which a YAML file is parsed on a worker thread. Parsing a smaller file directly
+ * takes less time than starting a thread.
+ */
 const LARGE_BYTES = 16 * 1024;
 
 /**
- * The worker returns the tree in pieces of this many nodes. The event loop decodes one piece in
- * about a millisecond.
+ * The worker thread returns the parsed YAML in pieces of this many nodes. The main thread decodes
+ * one piece in about a millisecond, so it is never blocked for long.
  */
 const NODES_A_PIECE = 1_000;
 
@@ -19,16 +22,16 @@ export interface DocumentRequest {
 
 interface DocumentAnswer {
   /**
-   * The tree as JSON arrays of `Flat` nodes, with each parent before its children. It is empty if
-   * the file is not valid YAML.
+   * The parsed YAML as a flat list of nodes, split into several JSON arrays. Each parent comes
+   * before its children. The list is empty if the file is not valid YAML.
    */
   readonly pieces: readonly string[];
   readonly found: readonly Finding[];
 }
 
 /**
- * One node or mapping key of the flattened tree. `content` is its text, or the number of children
- * that follow.
+ * One YAML node or mapping key, in the flat form that is sent between threads. `content` is the
+ * node's text, or the number of its children, which follow it in the list.
  */
 type Flat = [
   form: DocumentNode["form"] | "key",
@@ -40,8 +43,9 @@ type Flat = [
 ];
 
 /**
- * Works like `readDocument`, but parses a large file on a worker thread. `spawn` must start a
- * worker that replies with the result of `answerDocument`.
+ * Parses a YAML file, on a worker thread if the file is large, so that the event loop is not
+ * blocked.
+ * @param spawn starts the worker thread, which must reply with the result of `answerDocument`
  */
 export function* readDocumentAside(
   request: DocumentRequest,

@@ -1,15 +1,20 @@
 /**
- * Derives the fields of the resolved configuration, and their types, from the rows of the key tables.
+ * Derives the fields of the broker's configuration object, and their types, from the configuration
+ * schema.
  *
- * A key that holds one value becomes a field of its block. The field has the key's name in camel case,
- * with `Ms` added for a duration: `write_timeout` becomes `writeTimeoutMs`. A row can set another name
- * with `field`. With `field: false`, the key gets no field and is resolved by hand.
+ * Each key with a single value becomes a field. The field has the key's name in camel case, with
+ * `Ms` added for a duration: `write_timeout` becomes `writeTimeoutMs`. The key's schema row can set
+ * another name with `field`. With `field: false`, no field is derived, and other code converts the
+ * key.
  */
 import type { Block } from "./settings.ts";
 import type { Key, Kind } from "./table/key.ts";
 import { type KeyRow, schemaAt } from "./table/schema.ts";
 
-/** Reads the value of a key, for each kind of key that becomes a field. */
+/**
+ * The functions that read a validated setting into a field of the configuration object, by the
+ * setting's value type.
+ */
 const READERS = {
   text: readString,
   word: readString,
@@ -39,14 +44,18 @@ function readNumber(block: Block, name: string): number | undefined {
 type PlainKind = keyof typeof READERS;
 
 /**
- * The fields of the block at `Path`, such as `Fields<"broker.limits">`. If the block has a `type` key,
- * `Type` selects the keys that apply to one type.
+ * The object type for the settings of one configuration section, such as `Fields<"broker.limits">`.
+ * Some sections have a `type` key, such as `type: sqlite`; `Type` selects the settings for one such
+ * value.
  */
 export type Fields<Path extends string, Type extends string = never> = {
   readonly [Row in KeyRow as FieldName<Row, Path, Type>]: KeyValue<Row> | Unset<Row, Type>;
 };
 
-/** The name of a row's field in the block at `Path`, or `never` if the row has no field there. */
+/**
+ * The camel-case field name for the configuration key that `Row` defines. It is `never` if the key
+ * gives no field in the section at `Path`.
+ */
 type FieldName<Row extends Key, Path extends string, Type extends string> = Row extends
   { path: `${Path}.${infer Name}`; kind: { of: PlainKind } }
   ? Name extends `${string}.${string}` ? never
@@ -63,21 +72,27 @@ type AppliesTo<Row extends Key, Type extends string> = Row extends { only: reado
   ? [Type & Only] extends [never] ? false : true
   : true;
 
-/** The type of a row's value. For a key that takes one of several words, it is their union. */
+/**
+ * The TypeScript type of the value of the configuration key that `Row` defines. For a key that
+ * takes one of several words, it is the union of those words.
+ */
 type KeyValue<Row extends Key> = Row["kind"] extends { words: readonly (infer Word)[] } ? Word
   : NonNullable<ReturnType<(typeof READERS)[Row["kind"]["of"] & PlainKind]>>;
 
-/** `undefined` if the key accepts `none` or can be absent, otherwise `never`. See `canBeUnset`. */
+/**
+ * Adds `undefined` to the type of a configuration field that can be unset, because its key accepts
+ * `none` or can be absent. For other fields it is `never`.
+ */
 type Unset<Row extends Key, Type extends string> = Row["kind"] extends { none: string } ? undefined
   : Row extends { required: true } | { default: string | { of: unknown } } ? never
   : Row extends { required: readonly (infer Needs)[] } ? Type extends Needs ? never : undefined
   : undefined;
 
 /**
- * Returns the fields of a block that has passed validation.
+ * Converts one validated section of the configuration file into an object with camel-case fields.
  *
- * @param path the block's path in the key tables, with `*` for a name that the user chooses
- * @param type the value of the block's `type` key, if it has one
+ * @param path the section's path in the schema, with `*` for a name that the user chooses
+ * @param type the value of the section's `type` key, if it has one
  */
 export function fieldsOf<Path extends string, Type extends string = never>(
   block: Block,
@@ -101,7 +116,10 @@ function camelCase(name: string): string {
   return name.replace(/_(.)/g, (_, initial: string) => initial.toUpperCase());
 }
 
-/** Returns true if the key accepts `none`, or if it is neither required nor has a default value. */
+/**
+ * Returns true if a configuration key can be without a value. That is so if it accepts `none`, or
+ * if it is optional and has no default.
+ */
 function canBeUnset(key: Key, type: string | undefined): boolean {
   if ("none" in key.kind && key.kind.none !== undefined) return true;
   if (key.required === true || key.required?.some((needs) => needs === type)) return false;

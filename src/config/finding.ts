@@ -58,8 +58,8 @@ export class Findings {
   }
 
   /**
-   * Remembers the text of a YAML file. The report searches the text for typos, so that it can show
-   * a typo instead of the errors that the typo caused.
+   * Remembers the text of a YAML file for the error report. If the text has a typo, the report
+   * shows the typo instead of the misleading errors that it caused.
    */
   read(file: string, text: string): void {
     this.#texts.set(file, text);

@@ -1,6 +1,7 @@
 /**
- * Parses the `columns`, `levels` and `index` keys of an ingest route. A setting can hold only a
- * list of strings, so each item is stored as one line of YAML, with nested values written as JSON.
+ * Parses the `columns`, `levels` and `index` keys, which define an SQL table for ingested messages.
+ * A parsed setting can hold only a list of strings. Each item is therefore kept as one line of
+ * YAML, with nested values written as JSON.
  */
 import type { DocumentNode, MapNode } from "./document.ts";
 import { COLUMN_TYPES, type ColumnType, type DocumentPath } from "./ingest_table.ts";
@@ -33,8 +34,9 @@ function isType(text: string): boolean {
 }
 
 /**
- * Parses a path into a payload, such as `a.b-c[0]["d.e"]`. A path that starts with an array index
- * gets the prefix `payload`, because an array payload is stored under that key.
+ * Parses a path to a value in a JSON payload, such as `a.b-c[0]["d.e"]`. A path that starts with an
+ * array index gets the prefix `payload`, because an array payload is stored as `{"payload":
+ * [...]}`.
  */
 export function pathOf(text: string): DocumentPath | undefined {
   if (/[\\\p{Cc}]/u.test(text)) return undefined;
@@ -94,12 +96,18 @@ export function readIndexes(node: DocumentNode, refuse: RefuseItem): string[] | 
   });
 }
 
-/** Parses one stored item of `index`, or the name or value of a `name: value` pair. */
+/**
+ * Converts a string from a parsed `columns`, `levels` or `index` setting back into its value.
+ * Nested values were saved as JSON; a plain name is returned as it is.
+ */
 export function itemOf<T>(text: string): T | string {
   return /^["[{]/.test(text) ? JSON.parse(text) : text;
 }
 
-/** Parses the stored items of `columns` or `levels` into pairs of name and value. */
+/**
+ * Converts the `name: value` strings of a parsed `columns` or `levels` setting into pairs of name
+ * and value.
+ */
 export function pairsOf<T>(texts: readonly string[]): [name: string, value: T | string][] {
   return texts.map((text) => {
     const [, name, value] = /^("(?:[^"\\]|\\.)*"|[^:]*): (.*)$/s.exec(text)!;

@@ -1,6 +1,6 @@
 /**
- * The names of the columns, indexes and views that ingest creates in a database. Validation uses
- * them to find name conflicts.
+ * The names of the columns, indexes and views that the broker creates for its tables of ingested
+ * messages. The configuration check uses them to find name conflicts.
  */
 
 /** Returns the column name for a payload key. For example, `pos.lat` becomes `pos_lat`. */
@@ -8,7 +8,7 @@ export function columnName(key: string): string {
   return key.replaceAll(".", "_");
 }
 
-/** The columns every ingest table begins with. */
+/** The built-in columns with which every table of ingested messages begins. */
 export const FIXED_COLUMNS: readonly string[] = [
   "_id",
   "_topic",
@@ -31,8 +31,9 @@ export function timeIndex(table: string): string {
 }
 
 /**
- * Returns the name of a column's index. Columns named `t` or `tt` get a suffix, because the time
- * index and the topic index already use those names.
+ * Returns the name of the index on a column, `<table>__<column>`. The names `<table>__t` and
+ * `<table>__tt` belong to built-in indexes, so a column called `t` or `tt` gets the suffix
+ * `_column`.
  */
 export function columnIndex(table: string, key: string): string {
   const column = columnName(key);

@@ -1,6 +1,6 @@
 /**
- * Describes a configured ingest table, and derives its columns and indexes. Nothing here depends on
- * the kind of database.
+ * Describes an ingest table (an SQL table into which messages are copied), and derives its columns
+ * and indexes. This module is the same for SQLite and PostgreSQL.
  */
 import { columnIndex, columnName } from "./ingest_names.ts";
 
@@ -21,16 +21,19 @@ export type ColumnSource =
 export interface IngestTable {
   readonly name: string;
   /**
-   * The type of each column, by its configured key. A key that has no entry in `sources` is also
-   * the path into the payload, with dots for nesting.
+   * The type of each column, by its name in the configuration. Unless another source is configured,
+   * that name is also the path to the value in the JSON payload, such as `pos.lat`.
    */
   readonly columns: ReadonlyMap<string, ColumnType>;
   readonly sources?: ReadonlyMap<string, ColumnSource>;
-  /** The configured indexes. Each is one column key or a list of column keys. */
+  /**
+   * The configured indexes. Each is one column name or a list of column names, as written in the
+   * configuration.
+   */
   readonly index: readonly (string | readonly string[])[];
   /**
-   * A new row is skipped if a stored row has the same values in these columns. NULL never counts as
-   * equal.
+   * The columns that identify a duplicate. A new row is skipped if a stored row has the same values
+   * in all of them. NULL never counts as equal.
    */
   readonly unique?: readonly string[];
   readonly rollups?: readonly Rollup[];
@@ -41,7 +44,10 @@ export interface Rollup {
   readonly name: string;
   readonly every: string;
   readonly timeZone: string;
-  /** `time`, `by` and `values` are names of columns of the ingest table. */
+  /**
+   * The column of the source table that assigns each row to a time bucket. `by` and `values` also
+   * name source columns: those to group by and those to aggregate.
+   */
   readonly time: string;
   readonly by: readonly string[];
   readonly values: readonly string[];
@@ -59,7 +65,10 @@ export interface TableIndex {
   readonly columns: readonly string[];
 }
 
-/** The types of the built-in columns that an index, a rollup or a query may use. */
+/**
+ * The types of the built-in columns that may be used in an index, an aggregate table (rollup) or a
+ * query.
+ */
 export const FIXED_TYPES: ReadonlyMap<string, ColumnType> = new Map([
   ["_topic", "TEXT"],
   ["_received_at", "TIMESTAMP"],
@@ -88,8 +97,8 @@ export function timeColumnOf(table: IngestTable): string {
 }
 
 /**
- * Returns the configured indexes. Adds an index for `unique` if no configured index starts with
- * those columns.
+ * Returns the indexes to create for a table. Besides the configured ones, an index is added on the
+ * columns that detect duplicates (`unique`), unless another index starts with those columns.
  */
 export function indexesOf({ name, index, unique }: IngestTable): TableIndex[] {
   const lists: (readonly string[])[] = index.map((keys) => [keys].flat().map(columnName));

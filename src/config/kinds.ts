@@ -1,6 +1,6 @@
 /**
- * Defines how each kind of configuration value is parsed, described and printed. A new kind needs
- * one member of `Kind` and one entry in this file.
+ * Defines how each kind of configuration value (such as a size, a duration or a path) is parsed,
+ * described and printed. A new kind needs a member in the type `Kind` and an entry in this file.
  */
 import { addressFault } from "./address.ts";
 import type { DocumentNode } from "./document.ts";
@@ -28,15 +28,15 @@ import type { Key, Kind, KindOf } from "./table/key.ts";
 import { headed, quote, yamlText } from "./yaml_text.ts";
 
 /**
- * The operations for one kind of value. A kind with neither `read` nor `readItems` contains further
- * keys, which `walk.ts` reads.
+ * The functions that parse, describe and print one kind of configuration value, such as a size.
+ * Kinds that contain further keys have no parse function, because `walk.ts` reads them.
  */
 interface Treatment<K extends Kind> {
   /** Describes a valid value, for use in an error message. */
   wanted(kind: K): string;
   /** Describes the accepted values, for the manual's configuration page. */
   takes(kind: K): string;
-  /** Parses a single value. */
+  /** Parses a configuration value that is a single YAML scalar. */
   read?(kind: K, written: Written, key: Key): ParsedValue;
   /**
    * Parses a list or mapping into a list of strings. Returns undefined if `node` has the wrong
@@ -44,11 +44,14 @@ interface Treatment<K extends Kind> {
    */
   readItems?(kind: K, node: DocumentNode, refuse: RefuseItem): string[] | undefined;
   /**
-   * Returns the lines that `--check-config --output` prints. By default the text is printed, in
-   * quotes if YAML needs them.
+   * Formats a setting as YAML lines for `--check-config --output`. Without this function, the
+   * setting's text is printed, in quotes if YAML needs them.
    */
   yaml?(name: string, setting: Setting): string[];
-  /** Returns the value for the operations API. By default it is the text as written. */
+  /**
+   * Returns a setting's value for the JSON of the operations HTTP API. Without this function, the
+   * API shows the text from the configuration file.
+   */
   json?(setting: Setting): unknown;
 }
 
@@ -163,7 +166,9 @@ export function treatmentOf(kind: Kind): Treatment<Kind> {
   return KINDS[kind.of];
 }
 
-/** Returns true if a key of this kind holds a single value. */
+/**
+ * Returns true if a configuration key of this kind holds a single value, and not a list or mapping.
+ */
 export function isScalarKind(kind: Kind): boolean {
   return treatmentOf(kind).read !== undefined;
 }

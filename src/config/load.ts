@@ -28,11 +28,13 @@ export type Loading =
   | { readonly findings: string };
 
 /**
- * Reads, validates and resolves a configuration file. Both startup and `--check-config` use this
- * function. It opens no socket and no storage, and it never throws because of the file's content.
+ * Reads and validates a configuration file, both at startup and for `--check-config`. Returns the
+ * configuration or an error report, and never throws because of the file's content. It opens no
+ * socket and no storage.
  *
- * @param openFiles if true, an error report also lists the named files that cannot be read. If the
- *   configuration has no errors, those files are not opened here.
+ * @param openFiles if true, an error report also lists unreadable files that the configuration
+ *   refers to, such as a password file. For a valid configuration, this function does not open
+ *   those files
  */
 export function loadConfiguration(
   path: string,

@@ -4,8 +4,8 @@
  */
 
 /**
- * The part of mosquitto.conf that a key belongs to. A `security` key applies to the broker, or to a
- * listener under `per_listener_settings true`.
+ * The part of mosquitto.conf that a key belongs to. A `security` key applies to the whole broker,
+ * or to one listener if the file sets `per_listener_settings true`.
  */
 export type Scope = "broker" | "security" | "listener" | "bridge" | "plugin";
 
@@ -51,7 +51,10 @@ const NAMES: Record<Scope, string> = {
   `,
 };
 
-/** The scope of each key, by the key's canonical name. */
+/**
+ * For each key of mosquitto.conf, the part of the file that it belongs to, such as a listener or a
+ * bridge. Alternative spellings of keys are not listed.
+ */
 export const MOSQUITTO_SCOPES: ReadonlyMap<string, Scope> = new Map(
   Object.entries(NAMES).flatMap(([scope, names]) =>
     names.trim().split(/\s+/).map((name) => [name, scope as Scope] as const)
@@ -68,13 +71,19 @@ const OTHER_SPELLINGS: ReadonlyMap<string, string> = new Map([
   ["retained_persistence", "persistence"],
 ]);
 
-/** Returns the canonical name of a key. All unknown plugin options have the name `plugin_opt_`. */
+/**
+ * Returns the standard spelling of a mosquitto.conf key. All unknown plugin options get the same
+ * name, `plugin_opt_`.
+ */
 export function keyName(written: string): string {
   const name = OTHER_SPELLINGS.get(written) ?? written.replace(/^auth_opt_/, "plugin_opt_");
   return name.startsWith("plugin_opt_") && !MOSQUITTO_SCOPES.has(name) ? "plugin_opt_" : name;
 }
 
-/** Returns an error message if `text` is a mosquitto configuration or ACL file, otherwise undefined. */
+/**
+ * Detects a mosquitto configuration or ACL file that was given in place of a YAML file. Returns an
+ * error message for such a file, and otherwise undefined.
+ */
 export function mosquittoFault(text: string): string | undefined {
   const [, word, next] = /^[ \t]*([^#\s]\S*)[ \t]*(.?)/m.exec(text) ?? [];
   if (!next || next === ":" || next === "=") return undefined;

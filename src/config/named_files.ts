@@ -19,7 +19,10 @@ export class NamedFiles {
     this.#collect(settings);
   }
 
-  /** Adds the error message `says` to `findings`, once for each key that names the file. */
+  /**
+   * Reports a problem with a file, such as a password file. The message `says` is added to
+   * `findings` once for each configuration key that refers to the file.
+   */
   refuse(file: string, says: string, findings: Findings): void {
     for (const { place, path } of this.#mentions.get(file)!) {
       findings.add(place, path, says, file);
@@ -40,8 +43,8 @@ export class NamedFiles {
   }
 
   /**
-   * Tries to read every named file, and adds an error to `findings` for each one that cannot be
-   * read.
+   * Tries to read every file that the configuration refers to, and adds an error to `findings` for
+   * each one that cannot be read.
    */
   check(readFile: ReadFile, findings: Findings): void {
     for (const file of this.#mentions.keys()) this.read(file, readFile, findings);

@@ -1,7 +1,7 @@
 /**
  * Prints a validated configuration as one YAML document, for `--check-config --output`. Included
- * files are inlined, defaults are filled in, and filters stay as written. Loading the output gives
- * the same configuration.
+ * files are inlined, defaults are filled in, and topic filters stay as written. Loading the output
+ * gives the same configuration.
  */
 import { plain } from "./finding.ts";
 import { asYaml } from "./kinds.ts";

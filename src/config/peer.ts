@@ -14,8 +14,8 @@ const PEER =
   /^(tcp|tls|ws|wss):\/\/(?:\[([0-9A-Fa-f:.]+)\]|([^\s/?#@:[\]]+)):(\d{1,5})(\/[!-~]*)?$/;
 
 /**
- * Returns an error message if the peer address is invalid. The address must have a scheme, which
- * selects the transport, and a host and a port.
+ * Returns an error message if the address of a bridge's remote broker is invalid. The address needs
+ * a scheme, a host and a port, as in `tls://example.com:8883`.
  */
 export function peerFault(text: string): string | undefined {
   const remedy = "write tcp, tls, ws or wss, such as tls://broker.example:8883";
@@ -32,7 +32,7 @@ export function peerFault(text: string): string | undefined {
   return undefined;
 }
 
-/** Parses a peer address. The text must have passed `peerFault`. */
+/** Parses the address of a bridge's remote broker. The text must already have been validated. */
 export function parsePeer(text: string): PeerAddress {
   const [, scheme, address, name, port, path = "/mqtt"] = PEER.exec(text)!;
   return {

@@ -8,7 +8,10 @@ import { readDuration, readSize, writeDuration, writeSize } from "./units.ts";
 
 export type ParsedValue = { readonly value: SettingValue } | { readonly fault: string };
 
-/** The example values for error messages. They are clamped to the range of the key. */
+/**
+ * The duration that an error message suggests as an example. If the configuration key does not
+ * allow it, the nearest allowed value is suggested.
+ */
 const EXAMPLE_MS = 90_000;
 const EXAMPLE_BYTES = 64 * 1024 ** 2;
 
@@ -128,8 +131,8 @@ export function range(kind: KindOf<"count" | "size" | "duration">): string {
 }
 
 /**
- * Returns true if the key has no maximum of its own, and is limited only by JavaScript numbers or
- * by MQTT.
+ * Returns true if a numeric configuration key has no meaningful maximum. Its only limit is then the
+ * range of a JavaScript integer or of an MQTT interval.
  */
 export function isOpen(kind: KindOf<"count" | "size" | "duration">): boolean {
   return kind.max === Number.MAX_SAFE_INTEGER ||

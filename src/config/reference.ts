@@ -1,4 +1,4 @@
-/** Generates the manual's configuration page, as Markdown, from the key tables. */
+/** Generates the manual's configuration page, as Markdown, from the configuration schema. */
 import { treatmentOf } from "./kinds.ts";
 import { list } from "./reading.ts";
 import type { Key } from "./table/key.ts";

@@ -30,7 +30,10 @@ import { NamedFiles } from "./named_files.ts";
 import type { Block, Settings } from "./settings.ts";
 import { DEFAULT_MQTT_ADDRESS } from "./table/listeners.ts";
 
-/** Returns the resolved configuration. The settings must have passed validation. */
+/**
+ * Converts the validated settings of a configuration file into the typed object that the broker
+ * uses.
+ */
 export function resolve(settings: Settings, file: string): Configuration {
   const broker = settings.block("broker");
   const storage = broker.block("storage");
@@ -111,8 +114,8 @@ function resolveListener(
 }
 
 /**
- * Returns the port of a validated origin. If the origin has no port, returns the default port of
- * its scheme.
+ * Returns the port of a validated web origin, such as `https://example.com`. If the origin has no
+ * port, returns the default port of its scheme.
  */
 function originPort(origin: string): number | undefined {
   const url = URL.parse(origin);
@@ -138,7 +141,10 @@ function resolveAmqp(broker: Block): AmqpConfiguration | undefined {
   };
 }
 
-/** Resolves the `ingest` block. The settings of routes that write to the same table are merged. */
+/**
+ * Converts the `ingest` section, which copies messages into SQL tables, into its typed form. The
+ * settings of routes that write to the same table are merged.
+ */
 function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefined {
   if (ingest === undefined) return undefined;
   const blocks = ingest.list("routes");
@@ -316,7 +322,10 @@ function resolveChannel(block: Block): ChannelConfiguration {
   }
 }
 
-/** Returns the dead-letter channel of a queue, which receives the jobs that failed or expired. */
+/**
+ * Returns the configuration of a queue's dead-letter channel, which receives the jobs that failed
+ * or expired.
+ */
 function deadLetters(queue: QueueChannelConfiguration, block: Block): AppendChannelConfiguration {
   const filter = deadLetterFilter(queue.filter);
   return {

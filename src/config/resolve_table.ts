@@ -9,7 +9,10 @@ import {
 } from "./ingest_table.ts";
 import type { Block } from "./settings.ts";
 
-/** Builds the definition of an ingest table from all routes that write to it. */
+/**
+ * Builds the definition of an SQL table for ingested messages, by merging all configured routes
+ * that write to that table.
+ */
 export function resolveTable(name: string, routes: readonly Block[]): IngestTable {
   const said = (key: string) => routes.find((route) => route.settings.has(key))?.texts(key) ?? [];
   const columns = new Map<string, ColumnType>();

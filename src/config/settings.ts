@@ -1,6 +1,6 @@
 /**
- * A parsed configuration before the checks that compare keys with each other. It holds the value
- * and the file position of each key that was written or has a default.
+ * Types for a parsed configuration file, before its keys are checked against each other. They hold
+ * the value and the file position of each key that was written or has a default.
  */
 import type { Place } from "./finding.ts";
 import { type Key, NONE, type SettingValue } from "./table/key.ts";
@@ -17,34 +17,43 @@ export interface Setting {
    * block.
    */
   readonly place: Place;
-  /** The value as it is written in the file. A default value is in the same notation. */
+  /**
+   * The value as it is written in the configuration file, such as `30s`. A default value has the
+   * same notation.
+   */
   readonly text: string;
   readonly value: SettingValue;
   /** True if the user wrote the value, and false if it is a default. */
   readonly written: boolean;
 }
 
-/** The settings, nested blocks and lists of one YAML mapping. */
+/**
+ * One section of the configuration file (a YAML mapping), with its settings, nested sections and
+ * lists.
+ */
 export class Block {
   readonly settings = new Map<string, Setting>();
   readonly blocks = new Map<string, Block>();
   /**
-   * The keys that hold several blocks, such as listeners, routes or channels. Each list is in the
-   * order of the file.
+   * The lists of nested sections, such as listeners or channels, by configuration key. Each list is
+   * in the order of the file.
    */
   readonly lists = new Map<string, readonly Block[]>();
   readonly #refused = new Set<string>();
 
   constructor(
-    /** The full path of the block as error messages show it. */
+    /**
+     * The full path of this configuration section as error messages show it, such as `broker.mqtt`.
+     */
     readonly path: string,
-    /** The position of the key that opens the block. */
+    /** The file position of the YAML key that starts this section. */
     readonly place: Place,
     /**
-     * The name that the user gave to a channel, provider or bridge. It is empty for other blocks.
+     * The name that the user gave to a channel, storage provider or bridge. It is empty for other
+     * sections.
      */
     readonly name = "",
-    /** False if the block is not in the file and holds only defaults. */
+    /** False if this section is absent from the configuration file, and so holds only defaults. */
     readonly written = true,
   ) {}
 
@@ -61,8 +70,8 @@ export class Block {
   }
 
   /**
-   * True if a key of this block is invalid. That key may be a misspelling of one that seems to be
-   * missing.
+   * True if a key of this section is invalid. Checks use this to avoid a second error, because a
+   * key that seems to be missing may only be misspelled.
    */
   get blamed(): boolean {
     return this.#refused.size > 0;
@@ -85,8 +94,8 @@ export class Block {
   }
 
   /**
-   * Returns a string value. Returns undefined if the key is absent or invalid, or if it is `none`
-   * and that word has a special meaning for the key.
+   * Returns the string value of a key. Returns undefined if the key is absent or invalid, or if the
+   * user turned the setting off with `none`.
    */
   text(key: string): string | undefined {
     const setting = this.settings.get(key);
@@ -115,7 +124,10 @@ export class Block {
     return this.settings.get(key)?.place ?? this.place;
   }
 
-  /** Returns a nested block that is not optional and therefore always exists. */
+  /**
+   * Returns the nested section under `key`. Use it only for a section that always exists, because
+   * it is filled with defaults when absent.
+   */
   block(key: string): Block {
     const block = this.blocks.get(key);
     if (block === undefined) throw new TypeError(`${this.path}.${key} is not a block`);
@@ -127,7 +139,7 @@ export class Block {
   }
 }
 
-/** The root block, which holds the settings of the whole file. */
+/** The top level of the configuration file, which holds all its sections and settings. */
 export class Settings extends Block {
   /**
    * Returns the setting at a full path, such as `broker.storage.default`. The path must not contain

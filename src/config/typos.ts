@@ -61,7 +61,8 @@ const FREE_TEXT = /"[^"]*"|'[^']*'|\[[^[\]{]*\]|(?<=^| )#[^\r]*/g;
 const LONGEST_LINE = 2_000;
 
 /**
- * Returns the first typo of each kind. Only the lines whose numbers `suspect` accepts are searched.
+ * Searches the text of a YAML file for common typos, and returns the first of each kind. A line is
+ * searched only if `suspect` returns true for its line number.
  */
 export function typosIn(text: string, suspect: (line: number) => boolean): Typo[] {
   const lines = text.split(/\r?\n/).map((line, i) =>

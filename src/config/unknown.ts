@@ -3,8 +3,8 @@ import { list } from "./reading.ts";
 import { SCHEMA, type SchemaNode } from "./table/schema.ts";
 
 /**
- * Returns the error message for an unknown key. The message suggests a similar key, or names the
- * block that the key belongs in, or lists the keys of this block.
+ * Returns the error message for an unknown configuration key. The message suggests a similar key,
+ * names the section where the key belongs, or lists the keys that are allowed.
  */
 export function unknownKey(key: string, schema: SchemaNode): string {
   const known = knownKeys(schema);
@@ -20,7 +20,8 @@ export function unknownKey(key: string, schema: SchemaNode): string {
 }
 
 /**
- * Returns the key of this block that the user probably meant, or undefined if no key is similar.
+ * Returns the allowed key that the user probably meant by the unknown `key`, or undefined if no key
+ * is similar.
  */
 export function meantKey(key: string, schema: SchemaNode): string | undefined {
   const known = knownKeys(schema);
@@ -55,7 +56,10 @@ export function nearestName(name: string, known: readonly string[]): string | un
   return nearest;
 }
 
-/** Names longer than this are not compared, because every real key is much shorter. */
+/**
+ * An unknown key that is longer than this gets no spelling suggestion, because every real key is
+ * much shorter.
+ */
 const LONGEST_COMPARED = 64;
 
 /**

@@ -1,6 +1,6 @@
 /**
- * Reads a YAML document according to the key tables. It checks that each key is known, is in the
- * right block, and has a valid value.
+ * Reads a YAML document according to the configuration schema. It checks that each key is known, is
+ * in the right section, and has a valid value.
  */
 import { readNamedFile } from "../platform/files.ts";
 import { errorText } from "../platform/log.ts";
@@ -30,8 +30,8 @@ export interface LoadOptions {
 }
 
 /**
- * The default options. The command line replaces `emptyDatabaseBytes` with the size for the current
- * schema.
+ * The default options for loading a configuration. The size of an empty SQLite database is only a
+ * placeholder; the command-line program passes the real size.
  */
 export const DEFAULT_LOAD_OPTIONS: LoadOptions = {
   readFile: (path) => readNamedFile(path),
@@ -199,7 +199,8 @@ class Walker {
   }
 
   /**
-   * Reads the listeners of one kind, written as a single mapping or as a list of named mappings.
+   * Reads the listeners of one transport (`tcp`, `ws` or `unix`). The user may write a single
+   * mapping, or a list of mappings with names.
    */
   #listeners(
     key: Key,
@@ -245,8 +246,8 @@ class Walker {
   }
 
   /**
-   * Reads named blocks such as channels. They are written as a mapping by name or, if the key
-   * allows it, as a list of such mappings and `!include` items.
+   * Reads sections that the user names, such as channels. They are written as a mapping from name
+   * to settings. Some keys also accept a list of such mappings and `!include` items.
    */
   #named(
     kind: KindOf<"named">,
@@ -430,15 +431,19 @@ class Walker {
 
 const NESTED = "includes from inside an include; an included file holds names and their keys only";
 
-/** Returns the path of a key for error messages. Limits are shortened to `limits.<key>`. */
+/**
+ * Returns the full path of `key` inside `block`, for error messages. `broker.limits.<key>` is
+ * shortened to `limits.<key>`.
+ */
 function below(block: Block, key: string): string {
   if (block.path === "") return key;
   return block.path === "broker.limits" ? `limits.${key}` : `${block.path}.${key}`;
 }
 
 /**
- * Returns a listener's path for error messages, such as `broker.mqtt.listen.tcp[name]`. The
- * brackets are left out if the listener has no name or is named after its kind.
+ * Returns a listener's configuration path for error messages, such as
+ * `broker.mqtt.listen.tcp[name]`. The brackets are left out if the listener has no name, or if the
+ * name repeats the transport, as in `tcp[tcp]`.
  */
 function listenerPath(path: string, listener: DocumentNode, otherwise: string | undefined): string {
   const entry = listener.form === "map"
@@ -449,8 +454,8 @@ function listenerPath(path: string, listener: DocumentNode, otherwise: string | 
 }
 
 /**
- * Returns true if `node` has a form that a collection of this kind can be read from. Errors inside
- * the collection are found later.
+ * Returns true if `node` has the YAML form (mapping or list) that a configuration key of this kind
+ * needs. The contents of `node` are checked later.
  */
 function isOfForm(kind: Kind, node: DocumentNode): boolean {
   switch (kind.of) {

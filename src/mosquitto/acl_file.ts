@@ -19,7 +19,10 @@ const VERBS: ReadonlyMap<string, readonly string[]> = new Map([
 ]);
 
 export class AclFile {
-  /** The rules before the first `user` line. They apply only to anonymous clients. */
+  /**
+   * The rules before the first `user` line of a mosquitto ACL file. They apply only to anonymous
+   * clients.
+   */
   readonly anonymous: AclLine[] = [];
   /** The `pattern` rules. They apply to all clients, regardless of their position in the file. */
   readonly patterns: AclLine[] = [];

@@ -8,12 +8,15 @@ import { freeName, type MosquittoImport, readText, type Remark } from "./move.ts
 const LEFT_OUT = "the bridge is left out";
 
 /**
- * The size of the disk buffer for each outbound rule while the link is down. It is used where
- * mosquitto queued messages for the bridge.
+ * The size of the disk buffer in which outgoing messages wait while a bridge is disconnected. Each
+ * translated bridge rule gets this buffer if mosquitto also queued its messages.
  */
 const KEEP = "64MiB";
 
-/** The session expiry to use where mosquitto's sessions never expire. */
+/**
+ * The session expiry to write into the translated configuration when mosquitto's sessions never
+ * expire.
+ */
 export const SESSION_EXPIRY = "365d";
 
 const DAY_SECONDS = 86_400;
@@ -42,8 +45,9 @@ export function translateBridges(
 }
 
 /**
- * Returns true if `clientId` is the local client id under which mosquitto queued this bridge's
- * messages. The host name in a generated id is ignored.
+ * Returns true if `clientId` names the session in which mosquitto queued the outgoing messages of
+ * `bridge`. mosquitto generates such an id from its host name by default; that host name is
+ * ignored.
  */
 export function isLocalId(bridge: Section, clientId: string): boolean {
   const own = bridge.get("local_clientid")?.value;

@@ -96,7 +96,10 @@ export function readCarried(
   return { retained: saved.retained.filter(usable), sessions };
 }
 
-/** Imports the retained messages and the sessions, and finishes the import. */
+/**
+ * Writes the retained messages and sessions from mosquitto's database into saguin's storage, and
+ * completes the import.
+ */
 export async function storeCarried(
   { retained, sessions }: ImportedState,
   target: StorageImport,
@@ -150,8 +153,9 @@ function channelOf(name: string, kind: StoreKind, messages: readonly Message[]):
 }
 
 /**
- * Returns the login that owns an imported session. Returns undefined if the user has no password at
- * that listener. The first client that connects with the client id then gets the session.
+ * Returns the user that owns a session imported from mosquitto. Returns undefined if that user is
+ * not in the password file of the session's listener. A session without an owner goes to the first
+ * client that connects with its client id.
  */
 function loginOf(
   { user, port }: SavedSession,

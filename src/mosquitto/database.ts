@@ -20,7 +20,10 @@ const MAGIC = "\x00\xb5\x00mosquitto db";
 const VERSION_AT = MAGIC.length + 4;
 const Chunk = { Message: 2, Delivery: 3, Retained: 4, Subscription: 5, Client: 6 } as const;
 
-/** The mosquitto states of a QoS 2 delivery for which the client has already sent PUBREC. */
+/**
+ * The state numbers in mosquitto.db that mean that a subscriber has already sent PUBREC for a QoS 2
+ * message. Such a message is not imported, because the subscriber has it.
+ */
 const RECEIVED_STATES = [6, 9];
 
 export interface SavedMessage {
@@ -168,8 +171,9 @@ function pieces(bytes: Buffer, at: number, lengths: readonly number[]): Buffer[]
 }
 
 /**
- * Reads the two strings at the end of a chunk. They are located from the end, because the padding
- * of the C structure before them depends on the processor.
+ * Reads the two strings at the end of a mosquitto.db record; `first` and `second` are their
+ * lengths. They are located from the end, because the C structure before them has
+ * processor-dependent padding.
  */
 function lastTexts(chunk: Buffer, first: number, second: number): string[] {
   return pieces(chunk, chunk.length - first - second, [first, second]).map(String);

@@ -9,13 +9,16 @@ import { KEYS } from "./keys.ts";
 import { linesOf, type MosquittoImport, readText, type Remark } from "./move.ts";
 
 /**
- * The lines that configure one listener, one bridge, one plugin, or the broker. If a key is
- * repeated, its last line applies.
+ * The lines of mosquitto.conf that configure one listener, one bridge, one plugin, or the broker.
+ * If a key is repeated, its last line applies.
  */
 export class Section {
   readonly lines: Remark[] = [];
 
-  /** `head` is the line that starts the section, such as a `listener` line. */
+  /**
+   * @param head the line of mosquitto.conf that starts the section, such as a `listener` line
+   * @param move the running import, which collects the notes for the user
+   */
   constructor(readonly head: Remark, private readonly move: MosquittoImport) {}
 
   all(key: string): Remark[] {
@@ -27,8 +30,9 @@ export class Section {
   }
 
   /**
-   * Returns the key's value if it is one of `words`, and otherwise reports the line. Only the first
-   * word counts: mosquitto ignores the rest of the line, where people often write comments.
+   * Returns the value of a mosquitto.conf key that must be one of `words`. Any other value is
+   * reported to the user and gives undefined. As in mosquitto, only the first word of the value
+   * counts, because people often write comments after it.
    */
   word<T extends string>(key: string, ...words: T[]): T | undefined {
     const line = this.get(key);
@@ -58,15 +62,18 @@ export class Section {
     return number > 0 ? Math.min(number, most) : undefined;
   }
 
-  /** Adds a note for the user to each line that sets the key. */
+  /**
+   * Adds the note `says` to the import's report, once for each line of this section that sets
+   * `key`.
+   */
   note(key: string, says: string): undefined {
     for (const line of this.all(key)) this.move.note(line, says);
   }
 }
 
 /**
- * If one of these keys comes before the first `listener` line, mosquitto opens an additional
- * default listener, on `port` or 1883.
+ * Matches the mosquitto.conf keys that make mosquitto open an additional default listener when they
+ * come before the first `listener` line. That listener uses the `port` setting, or 1883.
  */
 const OPENS_DEFAULT =
   /^(port|bind_address|ca(file|path)|certfile|password_file|psk_hint|mount_point)$/;
@@ -85,8 +92,9 @@ export class Installation {
   /** True if an included file could not be read. Access restrictions may then be missing. */
   incomplete = false;
   /**
-   * The loaded plugins. `owner` is the section of the broker or of a listener. It is undefined for
-   * a plugin that applies only where `plugin_use` names it.
+   * The plugins that mosquitto.conf loads. `owner` is the broker or listener section to which a
+   * plugin applies. It is undefined for a plugin that applies only to the listeners that name it in
+   * `plugin_use`.
    */
   readonly plugins: { readonly options: Section; readonly owner: Section | undefined }[] = [];
 
@@ -164,8 +172,9 @@ export class Installation {
   }
 
   /**
-   * Returns the most recently started section of the given scope. Only sections of the same file
-   * count, because mosquitto starts each file outside any section.
+   * Returns the section of mosquitto.conf to which a line belongs, such as the most recent
+   * `listener` for a listener setting. Only sections in the line's own file count, because
+   * mosquitto starts each included file outside any section.
    */
   #open(scope: Scope, { file }: Remark): Section | undefined {
     const here = ({ head }: Section) => head.file === file;

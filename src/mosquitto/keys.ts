@@ -3,9 +3,15 @@ import { MOSQUITTO_SCOPES, type Scope } from "../config/mosquitto_format.ts";
 
 export interface MosquittoKey {
   readonly scope: Scope;
-  /** Explains how saguin differs and what the user can do. It is undefined for a translated key. */
+  /**
+   * Advice for a mosquitto key that cannot be translated: how saguin differs and what the user can
+   * do. It is undefined for a key that is translated.
+   */
   readonly advice?: string;
-  /** The value that matches saguin's behaviour. No advice is printed for this value. */
+  /**
+   * The value of this mosquitto key with which mosquitto behaves like saguin. If the user's file
+   * has this value, no advice is printed.
+   */
   readonly unless?: string;
 }
 

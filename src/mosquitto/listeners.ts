@@ -19,8 +19,8 @@ export interface MosquittoListener {
   readonly keys: Record<string, unknown>;
   readonly aclFile: Remark | undefined;
   /**
-   * True if the clients' permissions are unknown, because a plugin or an unreadable file may have
-   * restricted them.
+   * True if the import cannot tell what this listener's clients were allowed to do. A mosquitto
+   * plugin or an unreadable included file may have restricted them.
    */
   readonly rulesUnknown: boolean;
   /** True if at least some of the listener's clients authenticate with a user name. */

@@ -43,14 +43,17 @@ export class MosquittoImport {
   constructor(readonly source: string, readonly directory: string) {}
 
   /**
-   * Records a note for the user about a line that cannot be translated exactly. The line's value is
-   * not shown, because it may be a password.
+   * Records a note for the user about a mosquitto line that cannot be translated exactly. The note
+   * shows the line's key but not its value, which may be a password.
    */
   note(at: Remark, says: string): undefined {
     this.#notes.set(plain(`${at.file}:${at.line}: ${at.key.slice(0, 80)} ${says}`), at);
   }
 
-  /** The notes for the user, grouped by file and sorted by line. */
+  /**
+   * The notes for the user about mosquitto lines that were not translated exactly, grouped by file
+   * and sorted by line.
+   */
   get notes(): string[] {
     return [...Map.groupBy(this.#notes, ([, at]) => at.file).values()]
       .flatMap((ofFile) => ofFile.sort(([, a], [, b]) => a.line - b.line).map(([text]) => text));
@@ -67,8 +70,9 @@ export class MosquittoImport {
   }
 
   /**
-   * Returns the actual path of a file that a line names. If the written path does not exist, this
-   * searches near mosquitto.conf, where a copied installation or a container volume has its files.
+   * Returns the actual path of a file that a line of mosquitto.conf refers to. If the written path
+   * does not exist, the directories near mosquitto.conf are searched. A copied installation or a
+   * container volume has its files there.
    */
   path(at: Remark, written = at.value): string {
     const home = dirname(this.source);
@@ -88,9 +92,9 @@ export class MosquittoImport {
   }
 
   /**
-   * Calls `read` with the path of the file that a line names, and returns the result. If `read`
-   * throws, this adds a note and returns undefined. `otherwise` describes the consequence for that
-   * note.
+   * Reads the file that the mosquitto.conf line `at` refers to, by calling `read` with its path. If
+   * `read` throws, records a note for the user and returns undefined.
+   * @param otherwise the consequence of a failure, for the note, such as "the bridge is left out"
    */
   read<T>(at: Remark, otherwise: string, read: (path: string) => T): T | undefined {
     const path = this.path(at);
@@ -106,8 +110,8 @@ export class MosquittoImport {
   }
 
   /**
-   * Returns the path of one PEM file that holds the CA certificates of `cafile` and `capath`.
-   * Returns undefined if either cannot be read.
+   * Returns the path of one PEM file with all CA certificates from mosquitto's `cafile` and
+   * `capath` settings. Returns undefined if the file or the directory cannot be read.
    */
   authorities(
     name: string,

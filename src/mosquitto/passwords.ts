@@ -8,14 +8,14 @@ import { type MosquittoImport, readText, type Remark } from "./move.ts";
  * out.
  */
 export class Passwords {
-  /** The path of each copy, by the path of the original file. */
+  /** The path of each copied password file, by the path of mosquitto's original. */
   readonly #copies = new Map<string | undefined, string>();
 
   constructor(private readonly move: MosquittoImport) {}
 
   /**
-   * Copies the password file that the line `at` names, and returns the path of the copy. Without an
-   * original file, the copy lets no client in until users are added.
+   * Copies the password file that the mosquitto.conf line `at` refers to, and returns the path of
+   * the copy. If there is no file to copy, the new file lets no client in until users are added.
    */
   copy(at: Remark | undefined): string {
     const original = at && this.move.path(at);
@@ -52,8 +52,8 @@ export class Passwords {
 }
 
 /**
- * Returns a placeholder user with a random hash that no password matches. It is needed because the
- * broker rejects a password file without users.
+ * Returns a password file line for a placeholder user, whose random hash matches no password. The
+ * line is needed because the broker rejects a password file without users.
  */
 function nobody(): string {
   const [salt, digest] = [12, 64].map((bytes) => crypto.getRandomValues(new Uint8Array(bytes)));

@@ -10,13 +10,16 @@ import type { MosquittoListener } from "./listeners.ts";
 import { freeName, type MosquittoImport } from "./move.ts";
 
 export class TranslatedAcl {
-  /** False if mosquitto allowed every client to do everything. */
+  /**
+   * True if mosquitto restricted any client. If false, every client was allowed everything, and the
+   * generated ACL file is not enabled.
+   */
   restricted = false;
   readonly document: object;
   readonly #roles = new Map<string, readonly object[]>();
   /**
-   * The name given to each role, by its preferred name and its rules. Listeners with identical
-   * rules therefore share one role.
+   * The names of the ACL roles created so far, keyed by the preferred name and the rules. Listeners
+   * with identical rules therefore share one role.
    */
   readonly #names = new Map<string, string>();
 
@@ -86,9 +89,12 @@ export class TranslatedAcl {
   }
 
   /**
-   * Translates a `pattern deny` line for one user. mosquitto checks patterns only if none of the
-   * user's own lines match, but in saguin a deny rule always wins. The rule is therefore dropped
-   * where the user's own grant covers it, and a partial overlap is reported.
+   * Translates a `pattern deny` line of a mosquitto ACL file for one user.
+   *
+   * In mosquitto, the user's own `topic` lines have priority over patterns, but in saguin a deny
+   * rule always wins. The deny rule is therefore dropped if one of the user's own lines allows all
+   * the denied topics. If such a line allows only some of them, the rule stays and the difference
+   * is reported.
    */
   #denial(denial: AclLine, user: string, own: readonly AclLine[]): object[] {
     const denied = denial.filter.replaceAll("%u", () => user).replace(/[^/]*%c[^/]*/g, "+");
@@ -128,8 +134,9 @@ export class TranslatedAcl {
   }
 
   /**
-   * Creates or reuses a role with these rules, and returns a list that holds its name. The list is
-   * empty if there are no rules.
+   * Creates an ACL role with the given rules, or reuses an identical role. Returns a list with the
+   * role's name, or an empty list if there are no rules.
+   * @param wanted the preferred name of the role
    */
   #role(wanted: string, rules: readonly object[]): string[] {
     if (rules.length === 0) return [];

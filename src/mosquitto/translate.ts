@@ -21,7 +21,10 @@ const MESSAGE_BYTES = 16 * MIB;
 
 const UNIT_SECONDS = { s: 1, h: 3_600, d: 86_400, w: 604_800, m: 2_592_000, y: 31_536_000 };
 
-/** Adds all translated files to `move`, and returns the path of saguin.yaml. */
+/**
+ * Translates a mosquitto installation and returns the path of the new saguin.yaml. The generated
+ * files are collected in `move`, and are not yet written to disk.
+ */
 export function translate(
   installation: Installation,
   carried: ImportedState | undefined,

@@ -13,7 +13,10 @@ export function checkAmqp(settings: Settings, findings: Findings): void {
   checkAnonymous(amqp, broker.blocks.get("mqtt"), findings);
 }
 
-/** Rejects a memory provider for AMQP, because it cannot keep a durable queue. */
+/**
+ * Reports an error if AMQP is configured with an in-memory storage provider, which cannot keep a
+ * durable queue.
+ */
 function checkStorage(amqp: Block, providers: readonly Block[], findings: Findings): void {
   const setting = amqp.settings.get("storage");
   const provider = providers.find(({ name }) => name === setting?.value);

@@ -20,8 +20,8 @@ export function checkBridges(settings: Settings, findings: Findings): void {
 
 class BridgeChecks {
   /**
-   * The bridges checked so far, by peer address and client id. Two bridges must not use the same
-   * session at a peer.
+   * The bridges checked so far, by the remote broker's address and the client id. Two bridges with
+   * the same pair would take over each other's MQTT session.
    */
   readonly #sessions = new Map<string, Block>();
 
@@ -64,7 +64,8 @@ class BridgeChecks {
     if (block.text("direction") === "in") {
       this.#refuse(block, "keep", "is for what goes out, and the peer keeps the rest; remove it");
     } else if (provider?.text("type") === "memory") {
-      const says = "needs a disk; name a provider of type sqlite or postgresql in broker.session.storage";
+      const says =
+        "needs a disk; name a provider of type sqlite or postgresql in broker.session.storage";
       this.#refuse(block, "keep", says);
     }
   }

@@ -108,7 +108,8 @@ function checkFilter(
 }
 
 /**
- * Returns an error message if a channel cannot use this filter. Braces must already be expanded.
+ * Returns an error message if a channel cannot use this topic filter. Alternatives such as `{a,b}`
+ * must already be expanded.
  */
 function plainFilterFault(filter: string, bounds: TopicBounds): string | undefined {
   const fault = filterFault(filter);

@@ -1,6 +1,6 @@
 /**
- * Checks that ingest routes are consistent with each other, and that their table names are free in
- * the database.
+ * Checks the ingest routes, which copy MQTT messages into SQL tables. The routes must agree with
+ * each other, and must not use a reserved table name.
  */
 import { filterFault, isSystem } from "../../topics/filter.ts";
 import type { Place } from "../configuration.ts";
@@ -13,8 +13,8 @@ import { resolveTable } from "../resolve_table.ts";
 import type { Block, Setting, Settings } from "../settings.ts";
 
 /**
- * The broker's own tables, which share the database with the ingest tables. A test compares this
- * list with the real schema.
+ * The names of the broker's own tables. A user's table in the same database must not have one of
+ * these names. A test compares this list with the real schema.
  */
 export const BROKER_TABLES: readonly string[] = [
   "meta",
@@ -101,8 +101,8 @@ function whyNeverMatches(filter: string, settings: Settings): string | undefined
 }
 
 /**
- * If a route has no `retention_period` of its own, copies the one that another route sets for the
- * same table.
+ * Gives an ingest route without a `retention_period` the value that another route sets for the same
+ * SQL table.
  */
 function fillRetention(route: Block, tables: ReadonlyMap<string, DeclaredTable>): void {
   const retention = tables.get(route.text("table")?.toLowerCase() ?? "")?.said.get(
@@ -125,8 +125,8 @@ function tableFault(name: string): string | undefined {
 }
 
 /**
- * Checks that each column key is an identifier, or several joined by dots, and that no two keys
- * give the same column name.
+ * Checks the configured column names of an SQL table. Each must be an identifier, or several joined
+ * by dots. No two may result in the same SQL name, as `a.b` and `a_b` would.
  */
 function checkColumns({ said }: DeclaredTable, findings: Findings): void {
   const taken = new Map(FIXED_COLUMNS.map((column) => [column, "every ingest table"]));
@@ -148,18 +148,25 @@ function checkColumns({ said }: DeclaredTable, findings: Findings): void {
   }
 }
 
-/** An ingest table, combined from all routes that write to it. */
+/**
+ * An SQL table for ingested messages, as declared by all the routes in the configuration that write
+ * to it.
+ */
 interface DeclaredTable {
   readonly name: string;
   readonly place: Place;
   readonly routes: Block[];
-  /** The effective setting for each key of the table, taken from the first route that sets it. */
+  /**
+   * The table's settings (such as `columns` or `index`) by configuration key. Each comes from the
+   * first ingest route that sets it.
+   */
   readonly said: Map<string, Setting | undefined>;
 }
 
 /**
- * Adds a route to its table. Any route may define the table's columns, indexes and retention, but
- * two routes that set the same key must agree.
+ * Merges the settings of one ingest route into the SQL table that the route writes to. Any route
+ * may define the table's columns, indexes and retention, but two routes that set the same key must
+ * agree.
  */
 function addRoute(
   tables: Map<string, DeclaredTable>,
@@ -182,8 +189,8 @@ function addRoute(
 }
 
 /**
- * Returns the first of two settings that the user wrote. Reports an error if both are written and
- * their values differ.
+ * Merges one setting of two ingest routes that write to the same table. Returns the first value
+ * that the user wrote, and reports an error if the user wrote two different values.
  */
 function agreed(
   earlier: Setting | undefined,
@@ -265,7 +272,10 @@ function keysOf(setting: Setting | undefined): readonly string[] {
   return [setting?.value ?? []].flat() as string[];
 }
 
-/** Checks that each key names a column of the table, and that no key is repeated. */
+/**
+ * Checks a list of column names in an index or aggregate definition. Each must be a column of the
+ * table, and none may be repeated.
+ */
 function checkKeys(
   setting: Setting | undefined,
   { columns }: IngestTable,

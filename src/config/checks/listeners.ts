@@ -179,8 +179,8 @@ function checkAnonymous(
 }
 
 /**
- * Checks that, with an ACL file, some listener authenticates users or explicitly allows anonymous
- * clients.
+ * Checks that a configured ACL file can have an effect. Some MQTT listener must authenticate users,
+ * or must explicitly allow anonymous clients.
  */
 function checkAccess(mqtt: Block, listeners: readonly ListenerBlock[], findings: Findings): void {
   const acl = mqtt.settings.get("acl_file");
@@ -200,16 +200,16 @@ function checkAccess(mqtt: Block, listeners: readonly ListenerBlock[], findings:
 }
 
 /**
- * Returns true if the block already has an error. That error may be the reason why its listeners
- * are missing.
+ * Returns true if a configuration block, or its `listen` block, has an invalid key. The block may
+ * then only seem to have no listeners, so no second error is reported.
  */
 function isBlamed(block: Block): boolean {
   return block.blamed || block.blocks.get("listen")?.blamed === true;
 }
 
 /**
- * Checks the operations listeners. One that other machines can reach must require a password or a
- * client certificate.
+ * Checks the listeners of the operations HTTP API. A listener that other machines can reach must
+ * require a password or a client certificate.
  */
 function checkOperators(
   operations: Block,

@@ -1,4 +1,7 @@
-/** Checks the settings that matter when a provider of type postgresql is configured. */
+/**
+ * Checks the settings that PostgreSQL restricts, if a storage provider of type postgresql is
+ * configured.
+ */
 import type { Configuration } from "../configuration.ts";
 import { type Findings, quoted } from "../finding.ts";
 import { columnsOf } from "../ingest_table.ts";
@@ -6,8 +9,8 @@ import { readUrl, serverText } from "../postgresql_url.ts";
 import type { Block, Settings } from "../settings.ts";
 
 /**
- * The highest limits that PostgreSQL supports, in bytes. Topics and client ids are index keys, and
- * an index entry holds about 2,700 bytes.
+ * The longest topic and client id, in bytes, that may be configured with PostgreSQL storage. Both
+ * are used as index keys, and an index entry holds about 2,700 bytes.
  */
 const LONGEST_KEYS = {
   "broker.limits.max_topic_length": 2048,
@@ -15,8 +18,8 @@ const LONGEST_KEYS = {
 };
 
 /**
- * The maximum length of an ingest table or column name. PostgreSQL allows 63 bytes, and rollups and
- * views add suffixes to the configured names.
+ * The maximum length of a configured table or column name for ingested messages. PostgreSQL allows
+ * 63 bytes, and the broker adds suffixes to these names for views and aggregate tables.
  */
 const LONGEST_NAME = 54;
 const SYSTEM_COLUMN = /^(tableoid|[xc]min|[xc]max|ctid)$/;

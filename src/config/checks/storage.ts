@@ -1,6 +1,6 @@
 /**
- * Checks that storage providers are consistent with each other and with the limits, and that every
- * provider that a key names exists.
+ * Checks that the storage providers are consistent with each other and with `broker.limits`. Also
+ * checks that every reference to a storage provider names one that exists.
  */
 import { resolve } from "node:path/posix";
 import { at, type Findings, plain, quoted } from "../finding.ts";
@@ -39,7 +39,7 @@ export function checkStorage(
   }
 }
 
-/** Yields every setting whose value is the name of a provider. */
+/** Yields every setting in `block` whose value is the name of a storage provider. */
 function* references(block: Block): Generator<Setting> {
   for (const setting of block.settings.values()) {
     if (setting.key.kind.of === "provider") yield setting;
@@ -50,7 +50,7 @@ function* references(block: Block): Generator<Setting> {
   }
 }
 
-/** Checks the provider names, which appear in metric labels and in log lines. */
+/** Checks the names of the storage providers, which appear in metric labels and in log lines. */
 function checkNames(providers: readonly Block[], findings: Findings): void {
   for (const { name, place, path } of providers) {
     // deno-lint-ignore no-control-regex

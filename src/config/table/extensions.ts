@@ -248,8 +248,8 @@ export const EXTENSION_KEYS = [
 ] as const satisfies readonly Key[];
 
 /**
- * Parses the short form `filter:table` of a route. It splits at the last colon, because a topic may
- * contain colons.
+ * Parses the short form of an ingest route, `filter:table`, into a topic filter and an SQL table
+ * name. It splits at the last colon, because a topic may contain colons.
  */
 function routeInShort(route: string): readonly (readonly [key: string, text: string])[] {
   const colon = route.lastIndexOf(":");

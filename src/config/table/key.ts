@@ -1,7 +1,8 @@
 /**
- * Defines a row of the key tables. A row describes one configuration key. Parsing, error messages,
- * defaults, the fields of the resolved configuration, `--check-config --output`, the manual's page
- * and many tests are all derived from the rows.
+ * Defines the rows of the configuration schema. Each row describes one configuration key.
+ *
+ * Much is derived from the rows: parsing, error messages, defaults, the typed configuration object,
+ * `--check-config --output`, the manual's configuration page and many tests.
  */
 
 /** The value that turns off a limit, a timeout or a directory, for the keys that accept it. */
@@ -11,14 +12,18 @@ export const NONE = "none";
 export type SettingValue = string | number | boolean | readonly string[];
 
 /**
- * The kinds of values that a key can have. If a kind has a `none` property, the key accepts the
- * word `none`, and the property explains its meaning. `min` and `max` are inclusive.
+ * The types of value that a configuration key can have. `min` and `max` are inclusive. If `none` is
+ * set, the user may write the word `none` as the value, and the property says what that means.
  */
 export type Kind =
-  /** Free text. `fault` returns an error message for an invalid text. */
+  /**
+   * A configuration value that is free text. The optional `fault` function returns an error message
+   * if the text is invalid.
+   */
   | { readonly of: "text"; readonly fault?: (text: string) => string | undefined }
   /**
-   * One word from a fixed list. `noun` names the words in error messages, such as "a log level".
+   * A configuration value that is one word from a fixed list. `noun` describes the value in error
+   * messages, such as "a log level".
    */
   | { readonly of: "word"; readonly noun: string; readonly words: readonly string[] }
   | { readonly of: "flag" }
@@ -38,8 +43,9 @@ export type Kind =
     readonly none?: string;
   }
   /**
-   * An absolute path. With `abstract`, the key also accepts `@name` for an abstract socket. With
-   * `read`, the broker reads the file at startup, so it must exist.
+   * A configuration value that is an absolute path. If `abstract` is set, `@name` for an abstract
+   * Unix socket is accepted too. If `read` is set, the broker reads the file at startup, so the
+   * file must exist.
    */
   | {
     readonly of: "path";
@@ -50,8 +56,8 @@ export type Kind =
   /** A network address in the form `host:port`. */
   | { readonly of: "address" }
   /**
-   * A topic filter. The check of the enclosing block decides which wildcards and braces are
-   * allowed.
+   * An MQTT topic filter. Which wildcards and `{a,b}` alternatives are allowed is checked later, by
+   * the code for the channel, bridge or ingest route.
    */
   | { readonly of: "filter" }
   /** The name of a storage provider. */
@@ -60,22 +66,28 @@ export type Kind =
   | { readonly of: "mode" }
   /** A list of strings. */
   | { readonly of: "texts"; readonly fault?: (text: string) => string | undefined }
-  /** The next three kinds are the columns, topic levels and indexes of an ingest table. */
+  /**
+   * The column definitions of an SQL table for ingested messages. The kinds `levels` and `indexes`
+   * define the table's columns that come from topic levels, and its indexes.
+   */
   | { readonly of: "columns" }
   | { readonly of: "levels" }
   | { readonly of: "indexes" }
-  /** A mapping of keys. A missing block is filled with defaults, unless it is `optional`. */
+  /**
+   * A section with further keys. If the file omits the section, it is created with default values,
+   * unless it is `optional`.
+   */
   | { readonly of: "block"; readonly optional?: true }
   /** Listeners, written as one mapping or as a list of mappings that each have a `name`. */
   | { readonly of: "listeners" }
   /**
-   * A mapping whose keys are names that the user chooses. With `include`, a list with `!include`
-   * items is also accepted.
+   * A YAML mapping whose keys are names that the user chooses, such as channel names. If `include`
+   * is set, a list with `!include` items is also accepted.
    */
   | { readonly of: "named"; readonly noun: string; readonly include?: true }
   /**
-   * A list of mappings. If `short` is set, an item may be a single string, which `short` converts
-   * into keys and values.
+   * A list of YAML mappings. If the function `short` is set, the user may write an item as a single
+   * string, and `short` converts that string into keys and values.
    */
   | {
     readonly of: "rows";
@@ -92,10 +104,11 @@ export interface Derived {
    */
   readonly says: string;
   /**
-   * Computes the default, in the notation of the file. `near` returns a key of the same block,
-   * `root` returns a key by its full path, and `name` is the name of the enclosing block. The
-   * result is undefined if a key that it needs is missing or invalid. Without this function, the
-   * key stays absent.
+   * Computes a default from other settings, as text such as `1MiB`. Returns undefined if a setting
+   * that it needs is missing or invalid. Without this function, the key gets no default value.
+   * @param near returns the value of another key in the same section
+   * @param root returns the value of any key, by its full path
+   * @param name the name of the enclosing section, such as a channel's name
    */
   readonly of?: (
     near: (key: string) => SettingValue | undefined,
@@ -108,29 +121,29 @@ export interface Derived {
 
 export interface Key {
   /**
-   * The full path of the key. `*` stands for a name that the user chooses. Keys inside list items
-   * have no extra segment, as in `ingest.routes.filter`.
+   * The full path of the configuration key. `*` stands for a name that the user chooses. A list
+   * index is not part of the path: `ingest.routes.filter` is the `filter` of every route.
    */
   readonly path: string;
   readonly kind: Kind;
   /**
-   * The name of the key's field in the resolved configuration, if it differs from the name that
-   * `fields.ts` derives. `false` means that the key is resolved by hand.
+   * The name of this key's field in the typed configuration object. By default it is the key's name
+   * in camel case. `false` means that no field is derived automatically.
    */
   readonly field?: string | false;
   /**
-   * True if the key is always required, or the values of the block's `type` key for which it is
-   * required.
+   * Whether the user must write this key. A list such as `["sqlite"]` makes it required only in
+   * sections whose `type` is in the list.
    */
   readonly required?: true | readonly string[];
   /**
-   * The default value, in the notation of the file. A key that has no default and is not required
-   * may be absent.
+   * The default value as the user would write it, such as `30s`, or a rule that computes it. A key
+   * that has no default and is not required may be absent.
    */
   readonly default?: string | Derived;
   /**
-   * The values of the block's `type` key for which this key is allowed. If unset, the key is always
-   * allowed.
+   * Allows this key only in sections whose `type` is in the list, such as `["sqlite"]`. If unset,
+   * the key is always allowed.
    */
   readonly only?: readonly string[];
   /**
@@ -148,7 +161,8 @@ export interface Key {
 }
 
 /**
- * A key that users may expect but that is not valid in this block. It has its own error message.
+ * A configuration key that users may expect in a section where it is not valid. It gets a specific
+ * error message instead of the one for unknown keys.
  */
 export interface RefusedKey {
   readonly path: string;

@@ -1,6 +1,6 @@
 /**
- * Helpers that build the `kind` of a row in the key tables. Minimums and maximums are given in the
- * notation of the configuration file.
+ * Helpers that describe the value type of a key in the configuration schema. Minimums and maximums
+ * are written as in the configuration file, such as `1s` or `1MiB`.
  */
 import { LONGEST_DURATION_MS, readDuration, readSize } from "../units.ts";
 import type { Kind, KindOf } from "./key.ts";
@@ -23,7 +23,10 @@ export const block = { of: "block" } as const satisfies Kind;
 export const optionalBlock = { of: "block", optional: true } as const satisfies Kind;
 export const listeners = { of: "listeners" } as const satisfies Kind;
 
-/** A numeric kind. Its type records whether the key accepts `none`, which `fields.ts` needs. */
+/**
+ * The value type of a count, size or duration in the configuration schema. `None` records whether
+ * the word `none` is accepted, so that the derived field can be typed as possibly undefined.
+ */
 type NumericKind<Of extends "count" | "size" | "duration", None> = KindOf<Of> & {
   readonly none: NoInfer<None>;
 };
@@ -56,7 +59,10 @@ export function size<None extends string | undefined = undefined>(
   };
 }
 
-/** Returns the kind for a duration in whole seconds. The default minimum is one second. */
+/**
+ * Describes a configuration value that is a duration in whole seconds. The default minimum is one
+ * second.
+ */
 export function seconds<None extends string | undefined = undefined>(
   min = "1s",
   max?: string,
@@ -65,7 +71,10 @@ export function seconds<None extends string | undefined = undefined>(
   return { of: "duration", min: ms(min), max: highest(max), subsecond: false, none: none as None };
 }
 
-/** Returns the kind for a duration that may be written in `ms`. */
+/**
+ * Describes a configuration value that is a duration and may be written in milliseconds, such as
+ * `250ms`.
+ */
 export function milliseconds<None extends string | undefined = undefined>(
   min: string,
   max?: string,

@@ -4,16 +4,18 @@ import { block, count, milliseconds, seconds, size } from "./kinds.ts";
 import { readSize, writeSize } from "../units.ts";
 
 /**
- * The highest packet size limit. It is about the largest size that MQTT's four length bytes can
- * encode.
+ * The highest value to which a packet size limit can be set. It is about the largest size that
+ * MQTT's Remaining Length can encode.
  */
 const LARGEST_PACKET = "256MiB";
 /** The maximum length of an MQTT string, in bytes. */
 const LONGEST_STRING = 65_535;
 
 /**
- * Returns a function that computes a default size. `choose` picks between the size `text` and
+ * Returns a function that computes a default size from a fixed size and the configured
  * `max_message_size`.
+ * @param choose picks one of the two sizes, such as `Math.min`
+ * @param text the fixed size, such as `100KiB`
  */
 function against(
   choose: (a: number, b: number) => number,

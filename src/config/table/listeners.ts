@@ -1,4 +1,6 @@
-/** The configuration keys of the MQTT listeners and the operations listeners. */
+/**
+ * The configuration keys of the MQTT listeners, and of the listeners of the operations HTTP API.
+ */
 import type { Key } from "./key.ts";
 import { address, block, file, flag, listeners, optionalBlock, seconds, word } from "./kinds.ts";
 

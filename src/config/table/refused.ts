@@ -1,5 +1,6 @@
 /**
- * Keys that users may expect in a block where they are not valid. Each has its own error message.
+ * Configuration keys that users may expect in a section where they are not valid. Each gets a
+ * specific error message instead of the one for unknown keys.
  */
 import type { RefusedKey } from "./key.ts";
 

@@ -1,6 +1,6 @@
 /**
- * Joins all key tables into one list. The manual and `--check-config --output` show the keys in
- * this order.
+ * Joins the definitions of all configuration keys into one schema. The manual and `--check-config
+ * --output` show the keys in this order.
  */
 import { BRIDGE_KEYS } from "./bridges.ts";
 import { CHANNEL_KEYS } from "./channels.ts";
@@ -21,14 +21,23 @@ const ROWS = [
   ...EXTENSION_KEYS,
 ] as const;
 
-/** The union of all rows. A row that is written out keeps its literal path and kind. */
+/**
+ * The union type of the definitions of all configuration keys. It keeps their literal paths and
+ * value types, from which the types of the configuration object are derived.
+ */
 export type KeyRow = (typeof ROWS)[number];
 
 export const SCHEMA: readonly Key[] = ROWS;
 
-/** A node of the key tree. Its children are the keys that are allowed under it. */
+/**
+ * A node in the tree of all configuration keys. Its children are the keys that are allowed under
+ * it.
+ */
 export interface SchemaNode {
-  /** The row that describes this node. It is undefined for the root and for `*` nodes. */
+  /**
+   * The definition of the configuration key at this node. It is undefined for the root, and for a
+   * `*` node, which stands for a name that the user chooses.
+   */
   readonly key: Key | undefined;
   readonly path: string;
   readonly children: ReadonlyMap<string, SchemaNode>;
@@ -60,7 +69,7 @@ function grow(keys: readonly Key[]): SchemaNode {
 
 export const SCHEMA_ROOT: SchemaNode = grow(SCHEMA);
 
-/** Returns the node of a path of the key tables, such as `bridges.*`. */
+/** Returns the node of the configuration schema at `path`, such as `bridges.*`. */
 export function schemaAt(path: string): SchemaNode {
   return path.split(".").reduce((node, segment) => {
     const child = node.children.get(segment);

@@ -20,7 +20,7 @@ import {
 const SQLITE = ["sqlite"] as const;
 const POSTGRESQL = ["postgresql"] as const;
 
-/** The default of every `storage` key, which is the provider named by `broker.storage.default`. */
+/** The default of every `storage` key: the storage provider that `broker.storage.default` names. */
 export const DEFAULT_PROVIDER: Required<Derived> = {
   says: "broker.storage.default",
   of: (_near, root) => {
