@@ -1,15 +1,16 @@
 import type { Offset } from "./record.ts";
 
 /**
- * The offsets above its position that a reader has acknowledged, in run-length encoding. The
- * lengths start at the position and alternate between unacknowledged and acknowledged. For example,
- * `[1, 3]` at position 7 means that 8, 9 and 10 are acknowledged.
+ * The messages that a consumer has acknowledged out of order, in run-length encoding. The runs
+ * start at the consumer's position, which is its lowest unacknowledged offset. They alternate
+ * between unacknowledged and acknowledged offsets. For example, `[1, 3]` at position 7 means that 7
+ * is not acknowledged, but 8, 9 and 10 are.
  */
 export type AcknowledgedRanges = readonly number[];
 
 /**
- * The maximum number of acknowledged ranges stored with one position. Records in later ranges may
- * be delivered again.
+ * The maximum number of ranges of out-of-order acknowledgements that are stored for one consumer.
+ * Further ranges are not stored, so their messages may be delivered again.
  */
 export const MOST_STRETCHES = 4_096;
 
@@ -21,7 +22,10 @@ export function rangesEnd(
   return acknowledgedRanges?.reduce((end, length) => end + length, position) ?? position;
 }
 
-/** Encodes the ranges for a database column. Returns null if there are none. */
+/**
+ * Encodes the acknowledged offset ranges as text for a database column. Returns null if there are
+ * no ranges.
+ */
 export function rangesText(acknowledgedRanges: AcknowledgedRanges | undefined): string | null {
   return acknowledgedRanges === undefined || acknowledgedRanges.length === 0
     ? null
@@ -29,8 +33,8 @@ export function rangesText(acknowledgedRanges: AcknowledgedRanges | undefined): 
 }
 
 /**
- * Returns an object to spread into a position or session. It omits `acknowledgedRanges` if there
- * are no ranges.
+ * Returns `{ acknowledgedRanges }`, or an empty object if there are no ranges. Callers spread the
+ * result into another object, so that an empty list adds no field.
  */
 export function rangesField(
   acknowledgedRanges: AcknowledgedRanges | undefined,
@@ -41,8 +45,8 @@ export function rangesField(
 }
 
 /**
- * Decodes the ranges from a database column. A damaged value is treated as no ranges, so records
- * are delivered again and none is lost.
+ * Decodes the acknowledged offset ranges from a database column. A damaged value is treated as an
+ * empty list, so messages may be delivered again but none is lost.
  */
 export function readRanges(text: unknown): { readonly acknowledgedRanges?: AcknowledgedRanges } {
   const lengths = typeof text === "string" ? text.split(" ").map(Number) : [];

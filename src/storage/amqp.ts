@@ -1,15 +1,15 @@
 /**
  * The storage interface for durable AMQP state: exchanges, queues, bindings, and persistent
- * messages in durable queues. The provider only stores rows. Ordering, expiry and routing are done
- * by the AMQP listener. Memory providers do not implement this interface.
+ * messages in durable queues. The database only stores rows. The broker's AMQP code does the
+ * ordering, expiry and routing. In-memory storage does not implement this interface.
  */
 import type { Nanoseconds } from "../platform/clock.ts";
 
 /** A message in one durable queue. */
 export interface AmqpCopy extends StoredAmqpMessage {
   /**
-   * The queue's id. If the queue no longer exists, this copy is skipped and the rest of the publish
-   * is stored.
+   * The id of the queue that receives the message. If that queue no longer exists, it is skipped,
+   * and the message is still stored in its other queues.
    */
   readonly queue: number;
   /** The message's effective priority in this queue, from 0 to 255. */
@@ -19,21 +19,33 @@ export interface AmqpCopy extends StoredAmqpMessage {
    * expires.
    */
   readonly ttlMs: number | undefined;
-  /** The time when the message was enqueued, or `0n` if it never expires. */
+  /**
+   * The time when the message was enqueued. The time is needed only to compute expiry, so it is
+   * `0n` for a message without a time to live.
+   */
   readonly enqueuedAt: Nanoseconds;
 }
 
-/** Adds a message to an AMQP queue, in the same transaction as the other rows of the publish. */
+/**
+ * A write that adds a message to an AMQP queue. It is committed in one transaction with all other
+ * writes of the same publish.
+ */
 export interface AmqpCopyRow extends AmqpCopy {
   readonly kind: "amqp-copy";
-  /** Always 0, because AMQP rows get no offset. */
+  /**
+   * Always 0. Every write of a publish has this field, but only messages in channels get an offset
+   * (a sequence number), and AMQP messages do not.
+   */
   offset: number;
 }
 
 /** Removes a message from an AMQP queue, atomically with the publishes of the same `tx.commit`. */
 export interface AmqpDropRow extends AmqpPosition {
   readonly kind: "amqp-drop";
-  /** Always 0, because AMQP rows get no offset. */
+  /**
+   * Always 0. Every write of a publish has this field, but only messages in channels get an offset
+   * (a sequence number), and AMQP messages do not.
+   */
   offset: number;
 }
 
@@ -47,8 +59,8 @@ export interface StoredExchange {
   /** The arguments as an encoded AMQP field table. All `args` fields use this encoding. */
   readonly args: Uint8Array;
   /**
-   * The user who declared the exchange. Like `boundBy` and a queue's `declaredBy`, it is null in
-   * rows written by version 1 of the tables.
+   * The user who declared the exchange. It is null in rows from version 1 of the AMQP tables, which
+   * stored no user for exchanges, queues or bindings.
    */
   readonly declaredBy: string | null;
 }
@@ -63,10 +75,13 @@ export interface StoredAmqpQueue {
   readonly dropped: number;
 }
 
-/** A stored binding. All fields except `boundBy` together form its key. */
+/**
+ * A stored AMQP binding. It is identified by its exchange, destination, routing key and arguments,
+ * but not by the user who created it.
+ */
 export interface StoredBinding {
   readonly exchange: string;
-  /** The id of a queue, or the name of an exchange. */
+  /** The destination of the binding: a queue id (a number) or an exchange name (a string). */
   readonly destination: number | string;
   readonly routingKey: string;
   readonly args: Uint8Array;
@@ -86,9 +101,16 @@ export interface StoredAmqpObjects {
 }
 
 /**
- * Message metadata for recovery at startup. Each message has seven numbers: queue id, sequence
- * number, body size in bytes, priority, `ttlMs` or -1, `enqueuedAt` in milliseconds, and the number
- * of returned deliveries.
+ * The metadata of stored AMQP messages, used to rebuild the queues at startup. Each message has
+ * seven numbers, in this order:
+ *
+ * - the queue id
+ * - the sequence number
+ * - the body size in bytes
+ * - the priority
+ * - the time to live in milliseconds, or -1
+ * - the enqueue time in milliseconds
+ * - how often the message was requeued
  */
 export type StoredMessageIndex = Float64Array;
 export const INDEX_NUMBERS = 7;
@@ -118,52 +140,62 @@ export interface StoredAmqpMessage {
  */
 export type AmqpChange =
   | { readonly change: "declare-exchange"; readonly exchange: StoredExchange }
-  /** Also deletes the bindings from and to the exchange. */
+  /** Deletes an exchange, and the bindings from and to that exchange. */
   | { readonly change: "delete-exchange"; readonly name: string }
   /**
-   * Stores a queue. An existing row with the same name but another id remains from a failed delete
-   * and is removed. A row with the same id gets the new `declaredBy`.
+   * Stores a queue. If the queue id is already stored, only the declaring user is updated. A stored
+   * queue with the same name but another id was left by a failed deletion, and is removed.
    */
   | { readonly change: "declare-queue"; readonly queue: Omit<StoredAmqpQueue, "dropped"> }
-  /** Also deletes the queue's bindings and its remaining messages. */
+  /** Deletes a queue with its bindings and its remaining messages. */
   | { readonly change: "delete-queue"; readonly id: number }
-  /** Stores a binding. If it exists already, only `boundBy` is updated. */
+  /**
+   * Stores a binding. If the binding exists already, only the name of the user who created it is
+   * updated.
+   */
   | { readonly change: "bind"; readonly binding: StoredBinding }
   | { readonly change: "unbind"; readonly binding: StoredBinding };
 
-/** An atomic batch of outcomes for stored messages. Messages that no longer exist are ignored. */
+/**
+ * A batch of updates to stored AMQP messages, written in one transaction. Each message is removed,
+ * or is kept with a new delivery count. Messages that no longer exist are ignored.
+ */
 export interface AmqpSettlement {
   /**
-   * Parallel arrays: `queues[i]` and `seqs[i]` identify a message, and `fates[i]` is its outcome.
+   * The queue id of each message to update. At the same index, `seqs` has the message's sequence
+   * number, and `fates` says whether to remove or keep the message.
    */
   readonly queues: readonly number[];
   readonly seqs: readonly number[];
   readonly fates: readonly Fate[];
   /**
-   * The dead letters made from these messages. They are written last, because the removals free
-   * space for them.
+   * The dead letters to store for the messages that this batch removes. They are written after the
+   * removals, which free space for them.
    */
   readonly copies: readonly AmqpCopy[];
 }
 
 /**
- * The outcome for a stored message: `REMOVED`, `DROPPED` or a positive number. A positive number
- * keeps the message and sets its count of returned deliveries.
+ * What happens to a stored AMQP message: `REMOVED` (0) and `DROPPED` (-1) delete it. A positive
+ * number keeps the message, and is stored as the number of times that it was requeued.
  */
 export type Fate = number;
 export const REMOVED: Fate = 0;
-/** Removes the message and increments its queue's `dropped` counter. */
+/**
+ * The outcome for a message that was dropped because its queue was full. The message is deleted,
+ * and the queue's count of dropped messages is incremented.
+ */
 export const DROPPED: Fate = -1;
 
 /**
- * The maximum number of messages that one write removes. It limits the delay for other writes in
- * the same transaction.
+ * The maximum number of messages that one write removes. The limit keeps a large removal from
+ * delaying other writes in the same transaction.
  */
 export const MESSAGES_PER_REMOVAL = 1000;
 
 /** Stores durable AMQP state. Every method rejects with a StorageFailure if it fails. */
 export interface AmqpStore {
-  /** Loads all exchanges, queues and bindings. Call it once, after `open`. */
+  /** Loads all exchanges, queues and bindings. Call it once, after the database has been opened. */
   load(): Promise<StoredAmqpObjects>;
   /**
    * Returns the metadata of up to `max` messages after `after`, ordered by queue id and then by
@@ -172,7 +204,8 @@ export interface AmqpStore {
   index(after: AmqpPosition, max: number): Promise<StoredMessageIndex>;
   change(change: AmqpChange): Promise<void>;
   /**
-   * Stores the outcomes of up to `MESSAGES_PER_REMOVAL` messages. It may use reserved space.
+   * Deletes stored messages or updates their delivery counts, for up to `MESSAGES_PER_REMOVAL`
+   * messages. This write may use the reserved space of a full database.
    * @param awaited true if a reply to a client waits for this write
    */
   settle(settlement: AmqpSettlement, awaited: boolean): Promise<void>;
@@ -187,8 +220,9 @@ export interface AmqpStore {
    */
   read(queue: number, seqs: readonly number[]): Promise<readonly StoredAmqpMessage[]>;
   /**
-   * Tests whether publishes can be stored again, by writing and deleting `bytes` bytes without
-   * using reserved space. Rejects if they cannot.
+   * Tests whether the database has space for publishes again, by writing and then deleting `bytes`
+   * bytes. Like a publish, the test may not use the space reserved for cleanup. The promise rejects
+   * if the write fails.
    */
   probe(bytes: number): Promise<void>;
 }

@@ -1,14 +1,17 @@
 /**
- * The interface between the broker and its storage providers. There are three implementations:
- * `memory/`, `sqlite/` and `postgresql/`. The same conformance tests run against all of them.
+ * The interface between the broker and its storage providers (storage backends). There are three
+ * implementations: `memory/`, `sqlite/` and `postgresql/`. The same conformance tests run against
+ * all of them.
  *
  * A provider contains one store for each channel. A store is a log (`AppendStore`), a map from
  * topic to current value (`LatestStore`) or a work queue (`QueueStore`). Each stored message is a
- * record with an offset. The floor of a store is the lowest offset that can still be read.
+ * record with an offset, which is its sequence number. The floor of a store is the lowest offset
+ * that can still be read.
  *
- * When a write has completed, its data is as durable as the provider promises. The counters
- * (`next`, `floor`, `bytes`, `depth`) are cached on the event loop, so reading them never waits or
- * fails. They are loaded when the provider opens, and change only when a commit's reply is handled.
+ * When a write has completed, its data is as durable as the provider promises. Each store's
+ * counters (next offset, floor, bytes and number of entries) are cached in memory, so reading them
+ * never waits or fails. The counters are loaded when the provider opens, and change only when the
+ * result of a commit is handled.
  */
 import type { ClockStep } from "../platform/stepping_clock.ts";
 import type { Nanoseconds } from "../platform/clock.ts";
@@ -40,12 +43,15 @@ export class StorageFailure extends Error {
 }
 
 /**
- * Another broker may have taken over the provider, or its data has changed unexpectedly. This
- * broker must stop serving clients.
+ * The error for storage that another broker may have taken over, or whose data has changed
+ * unexpectedly. After this error, the broker must stop serving clients.
  */
 export class OwnershipLost extends StorageFailure {}
 
-/** The file system or the database server has no space left. No configured limit was reached. */
+/**
+ * The error for a file system or database server that has no space left. It is not used when a
+ * configured size limit is reached.
+ */
 export class DiskFull extends StorageFailure {
   constructor(message: string, options?: { cause?: unknown }) {
     super("full", message, options);
@@ -53,14 +59,17 @@ export class DiskFull extends StorageFailure {
 }
 
 /**
- * Returns true if a write failed because it reached a configured `max_bytes`. Only this failure
- * allows the broker to drop a message.
+ * Returns true if a write failed because the configured size limit `max_bytes` was reached. The
+ * broker may drop a message after such a failure, but not after any other storage error.
  */
 export function isAtBound(error: unknown): boolean {
   return error instanceof StorageFailure && error.kind === "full" && !(error instanceof DiskFull);
 }
 
-/** The write contains a text or key that this provider can never store. Other writes still work. */
+/**
+ * The error for a write that contains a text or key which the database can never store. Other
+ * writes still work.
+ */
 export class Unstorable extends StorageFailure {}
 
 /** Returns true if the storage itself has failed or its disk is full. */
@@ -69,8 +78,8 @@ export function isOutage(failure: StorageFailure): boolean {
 }
 
 /**
- * The result of a read whose start offset has already been removed. It differs from an empty page:
- * the reader has missed records.
+ * The result of a read that starts at an offset which has already been deleted, for example by
+ * retention. Unlike an empty result, it tells the reader that it has missed records.
  */
 export interface BelowFloor {
   readonly belowFloor: true;
@@ -78,7 +87,8 @@ export interface BelowFloor {
 }
 
 /**
- * A page of records in ascending offset order. `floor` was read in the same snapshot of the store.
+ * A page of records in ascending offset order, together with the lowest offset that is still
+ * stored. Both come from the same consistent read.
  */
 export interface RecordPage {
   readonly belowFloor: false;
@@ -95,28 +105,27 @@ export interface Selection extends RecordPage {
 // ---------------------------------------------------------------------------- the publish path
 
 /**
- * One write within a `PublishEntry`. `offset` starts as 0. When the entry succeeds, it is set to
- * the offset of the stored record. It stays 0 for rows that get no offset.
+ * One of the writes that store a publish. When the write is committed, its `offset` field is set to
+ * the sequence number of the stored message. For the last four items below, `offset` stays 0.
  *
- * - `append` adds a record to the end of a log.
+ * - `append` adds a message to the end of a log.
  * - `set` replaces the current value of a topic. An empty payload stores a deletion marker with its
  *   own offset, or nothing if the topic has no value.
- * - `retain` is like `set`, for the retained store. An empty payload removes the value without a
+ * - `retain` replaces the retained message of a topic. An empty payload removes it and leaves no
  *   marker.
- * - `enqueue` adds a job to a queue.
- * - `hold` stores a QoS 2 publish from PUBREC until PUBREL. It gets no offset.
- * - `release` deletes a held QoS 2 publish. It gets no offset.
- * - `amqp-copy` and `amqp-drop` add and remove messages of AMQP queues (`amqp.ts`). They get no
- *   offset.
- * - `ingest` adds a row to an ingest table (`ingest.ts`). It gets no offset.
+ * - `enqueue` adds a message to a work queue.
+ * - `hold` stores a QoS 2 publish from PUBREC until PUBREL.
+ * - `release` deletes that QoS 2 publish on PUBREL.
+ * - `amqp-copy` and `amqp-drop` add and remove messages of AMQP queues.
+ * - `ingest` adds a row to an SQL table of ingested messages.
  */
 export type PublishRow = RecordRow | ReleaseRow | ExtensionRow;
 
 /**
- * Deletes a held QoS 2 publish on PUBREL. It must be the first row of the entry that stores the
- * message for delivery. The entry fails if the publish is not held. The PUBREC promised that the
- * message would be stored, so the entry may use reserved space and does not wait for the commit
- * interval.
+ * A write that deletes a waiting QoS 2 publish when its PUBREL arrives. It must be the first of the
+ * writes that store the message for delivery. All these writes fail if the waiting publish does not
+ * exist. The PUBREC promised that the message would be stored. These writes may therefore use
+ * reserved space, and they do not wait for the commit interval.
  */
 export interface ReleaseRow {
   readonly kind: "release";
@@ -127,8 +136,8 @@ export interface ReleaseRow {
 }
 
 /**
- * Rows for the AMQP and ingest tables. They get no offset and do not count against a channel's
- * limit.
+ * A write to an AMQP queue or to an SQL table of ingested messages. Such a write belongs to no
+ * channel, so it gets no offset and counts against no channel's size limit.
  */
 export type ExtensionRow = AmqpRow | IngestRow;
 
@@ -155,26 +164,26 @@ export type RecordRow =
   | { readonly kind: "hold"; readonly store: HoldStore; readonly hold: Hold; offset: Offset };
 
 /**
- * Everything that one publish writes to one provider. Its rows are stored atomically. Entries that
- * are submitted during a commit are batched into the next transaction.
+ * All writes that one publish makes to one storage provider. They are stored atomically. Publishes
+ * that arrive while a commit is running are batched into the next transaction.
  */
 export interface PublishEntry {
   readonly rows: readonly PublishRow[];
   /**
-   * The sum of `recordSize` over the rows. The provider uses it to limit the bytes that wait for a
-   * commit.
+   * The total size in bytes of the messages that this publish stores. It is used to limit the bytes
+   * that wait for a commit.
    */
   readonly bytes: number;
   /**
-   * The approximate number of sessions that `settled` delivers to, or undefined if there are few.
-   * The provider uses it to spread large fan-outs over several event-loop turns.
+   * The approximate number of sessions that receive the message after the commit, or undefined if
+   * there are few. It is used to spread large fan-outs over several event-loop turns.
    */
   readonly reach?: number;
   /**
-   * Called exactly once: with undefined after the commit, or with the failure if nothing was
-   * stored. A provider settles entries in commit order. It settles all entries of a commit in one
-   * event-loop turn, unless their total `reach` is very large. The memory provider calls this
-   * before `submit` returns.
+   * Called exactly once with the result of the write: undefined after the commit, or the failure if
+   * nothing was stored. The calls are made in commit order. All calls for one commit happen in one
+   * event-loop turn, unless the messages have very many subscribers. In-memory storage makes the
+   * call synchronously, while the publish is submitted.
    */
   settled(failure: StorageFailure | undefined): void;
 }
@@ -182,20 +191,23 @@ export interface PublishEntry {
 // ------------------------------------------------------------------------------------ the stores
 
 /**
- * The stored read position of a consumer in one append channel. `reader` is `mqtt:<client id>`,
- * `bridge:<rule>` or `group:<name>`.
+ * The stored read position of one consumer in a message log (an append channel). The consumer is
+ * named `mqtt:<client id>`, `bridge:<rule>` or `group:<name>`.
  */
 export interface Position {
   readonly reader: string;
   /** The lowest offset that the reader has not acknowledged. */
   readonly offset: Offset;
   readonly acknowledgedRanges?: AcknowledgedRanges;
-  /** The session expiry in seconds, capped at the configured maximum. It is 0 for a bridge. */
+  /**
+   * The consumer's Session Expiry Interval in seconds, capped at the configured maximum. It is 0 if
+   * the consumer is a bridge.
+   */
   readonly expiry: number;
   readonly lastSeen: Nanoseconds;
 }
 
-/** Returns the reader name under which a session's positions are stored. */
+/** Returns the name under which a session's read positions are stored: `mqtt:<client id>`. */
 export function sessionReader(clientId: string): string {
   return "mqtt:" + clientId;
 }
@@ -210,17 +222,23 @@ export interface Hold {
 
 /** Access to the QoS 2 publishes that wait for PUBREL. Every store implements it. */
 export interface HoldStore {
-  /** Returns a held message without deleting it, or undefined if there is none. */
+  /**
+   * Returns the message of a QoS 2 publish that waits for PUBREL, or undefined if there is none.
+   * The message is not deleted.
+   */
   held(clientId: string, packetId: number): Promise<Message | undefined>;
   /**
-   * Deletes a held publish without delivering it. Returns false if it was already released or
-   * deleted.
+   * Deletes a QoS 2 publish that waits for PUBREL, without delivering it. Returns false if no such
+   * publish is stored.
    */
   abandonHold(clientId: string, packetId: number, priority: Priority): Promise<boolean>;
 }
 
 export interface RecordStore extends HoldStore {
-  /** The channel name, or a reserved name such as `$saguin/broadcast` or `$saguin/retained`. */
+  /**
+   * The name of the channel whose messages this store holds. The broker's internal stores have
+   * reserved names, such as `$saguin/retained`.
+   */
   readonly channel: string;
   /** Returns the offset that the next record will get. */
   next(): Offset;
@@ -236,7 +254,7 @@ export interface Removed {
 
 export interface AppendStore extends RecordStore {
   readonly kind: "append";
-  /** Returns the sum of `recordSize` over all stored records. */
+  /** Returns the total size in bytes of all stored records, as counted against the size limit. */
   bytes(): number;
   /**
    * Sets the channel's size limit, or removes it if `bytes` is undefined. A publish that would
@@ -249,9 +267,9 @@ export interface AppendStore extends RecordStore {
    */
   readFrom(offset: Offset, max: number, maxBytes: number): Promise<RecordPage | BelowFloor>;
   /**
-   * Like `readFrom`, but returns only records that match one of `filters` (at most `MOST_FILTERS`).
-   * An index is used to skip the other records. The work per call is limited, so an empty page does
-   * not mean that the end was reached.
+   * Reads the records that match one of the topic filters, starting at an offset. An index is used
+   * to skip the other records. The work per call is limited, so an empty page does not mean that
+   * the end was reached. The caller may pass at most `MOST_FILTERS` filters.
    */
   readMatching(
     offset: Offset,
@@ -268,28 +286,30 @@ export interface AppendStore extends RecordStore {
     from?: Offset,
   ): Promise<{ readonly offset: Offset; readonly found: boolean }>;
   /**
-   * Applies retention. Removes the first record for as long as it is older than `before` or the
-   * store exceeds `maxBytes`, and raises the floor. A `before` of 0n means no age limit.
+   * Applies retention: deletes the oldest records while they are older than `before` or the store
+   * is larger than `maxBytes`. The lowest readable offset rises accordingly. A `before` of 0n means
+   * no age limit.
    */
   trim(before: Nanoseconds, maxBytes: number | undefined): Promise<Removed>;
   /**
-   * Removes the records at these offsets, anywhere in the log. The floor becomes the lowest
-   * remaining offset.
+   * Deletes the records at `offsets`, which may be anywhere in the log. Afterwards, reading can
+   * start at the lowest offset that remains.
    */
   removeMany(offsets: readonly Offset[]): Promise<Removed>;
   /**
-   * Sets the callback that receives the offsets which a full provider evicts to make space. Only
-   * the broadcast log has evictions.
+   * Sets a callback that receives the offsets of messages that were deleted to make space in full
+   * storage. Only the broadcast log (the stored messages for offline sessions) loses messages in
+   * this way.
    */
   onEviction(listener: (offsets: readonly Offset[]) => void): void;
   /**
-   * Replaces these records with empty placeholders (see `erased.ts`) in one transaction. The floor
-   * does not change.
+   * Replaces the records at `offsets` with empty placeholders, in one transaction. The offsets stay
+   * in use, so the log gets no gaps and its lowest offset does not change.
    */
   erase(offsets: readonly Offset[]): Promise<void>;
   /**
-   * Returns the lowest stored reader position, or 0 if there is none. The `GROUP_START` marker is
-   * ignored.
+   * Returns the lowest stored read position of all consumers, or 0 if there is none. The marker
+   * `group:$start` is stored like a position, but is no consumer and is ignored.
    */
   lowestPosition(): Offset;
   /** Returns the number of readers that have a stored position. */
@@ -305,8 +325,8 @@ export interface AppendStore extends RecordStore {
 }
 
 /**
- * Pages through the values of a latest store. Values that are set during the scan may or may not
- * appear.
+ * Pages through the values of a store that keeps the latest message of each topic. Values that are
+ * set during the scan may or may not appear.
  */
 export interface Scan {
   /**
@@ -315,7 +335,7 @@ export interface Scan {
   next(max: number): Promise<readonly StoredRecord[]>;
 }
 
-/** Like `Scan`, but returns only the topic names. */
+/** Pages through the topic names of a store that keeps the latest message of each topic. */
 export interface TopicScan {
   /** Returns the next page of topics. An empty page marks the end. */
   next(max: number): Promise<readonly string[]>;
@@ -323,33 +343,36 @@ export interface TopicScan {
 
 export interface LatestStore extends RecordStore {
   readonly kind: "latest";
-  /** Returns the number of topics that have a value or a deletion marker. */
+  /**
+   * Returns the number of stored topics. It includes topics whose value was deleted, as long as
+   * their deletion marker (tombstone) is stored.
+   */
   size(): number;
   /**
-   * Returns a topic's current value. A deletion marker is returned as a record with an empty
-   * payload.
+   * Returns a topic's current value. If the value was deleted, the result may be a deletion marker:
+   * a record with an empty payload.
    */
   get(topic: string): Promise<StoredRecord | undefined>;
   /**
    * Scans the values that match `filter` and have an offset of at least `from`. Deletion markers
-   * are included only if `deletions` is true.
+   * (tombstones of deleted values) are included only if `deletions` is true.
    */
   scan(filter: string, from: Offset, deletions: boolean): Scan;
   /**
-   * Scans the topics that have a value and match none of the filters in `outside`. Deletion markers
-   * are skipped.
+   * Scans the topics that have a value and match none of the topic filters in `outside`. Topics
+   * whose value was deleted are skipped.
    */
   topics(outside: readonly string[]): TopicScan;
   /**
-   * Removes values older than `valuesBefore` and deletion markers older than `deletionsBefore`. A
-   * cutoff of 0n removes nothing.
+   * Applies retention: removes values older than `valuesBefore`, and deletion markers (tombstones)
+   * older than `deletionsBefore`. A time of 0n removes nothing.
    */
   trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds): Promise<Removed>;
   /** Removes the values whose Message Expiry Interval has run out. */
   removeExpired(now: Nanoseconds): Promise<Removed>;
   /**
-   * Removes the values of these topics, except those that were replaced and now have a different
-   * offset.
+   * Removes the given values, each identified by topic and offset. If a topic has since received a
+   * newer value, with another offset, the newer value is kept.
    */
   removeMany(values: readonly { topic: string; offset: Offset }[]): Promise<Removed>;
 }
@@ -358,12 +381,15 @@ export type Backoff =
   | { readonly kind: "none" }
   | { readonly kind: "linear" | "exponential"; readonly baseMs: number };
 
-/** Identifies one delivery of a job to a worker. Leases are kept in memory only. */
+/**
+ * Identifies one delivery of a job (a message in a work queue) to a worker. Leases are kept in
+ * memory only.
+ */
 export interface Lease {
   readonly offset: Offset;
   /**
-   * Distinguishes the deliveries of one job. A lease becomes stale when its job is made available
-   * again. Compare epochs for equality only.
+   * A number that differs for each delivery of a job. It is used to recognize a late reply to an
+   * earlier delivery, after the job was requeued. Compare epochs for equality only.
    */
   readonly epoch: number;
 }
@@ -388,82 +414,93 @@ export interface JobSketch {
   readonly topic: string;
   /** The time when the broker received the job. */
   readonly storedAt: Nanoseconds;
-  /** The number of deliveries that counted as attempts. */
+  /**
+   * The number of delivery attempts so far. It is compared with the queue's maximum number of
+   * attempts.
+   */
   readonly attempts: number;
   /** The time of the last delivery, or 0n if the job was never delivered. */
   readonly lastDelivered: Nanoseconds;
 }
 
 /**
- * A work queue. Each job moves through these states:
+ * A work queue, which gives each job (message) to one worker at a time. The diagram shows the
+ * states of a job. Each arrow is labelled with the method that changes the state.
  *
  * ```
- * available --offer--> delivering --lease--> leased --resolve--> gone
+ * available --offer--> delivering --lease--> leased --resolve--> deleted
  *     ^                    |                   |
  *     +---- release -------+-------------------+
  * ```
  *
- * `lease` counts the attempt when the worker's PUBACK arrives. A worker's reply that arrives before
- * the PUBACK counts it too. Deadlines and retry delays use the monotonic clock and are not stored,
- * so every job is available immediately after a restart.
+ * A delivery counts as an attempt when the worker's PUBACK or reply arrives, whichever is first.
+ * Deadlines and retry delays use the monotonic clock and are not stored, so every job is available
+ * immediately after a restart.
  */
 export interface QueueStore extends RecordStore {
   readonly kind: "queue";
   bytes(): number;
-  /** Returns the number of unresolved jobs, including those that a worker is processing. */
+  /** Returns the number of jobs in the queue, including those that a worker is processing. */
   depth(): number;
   setMaxBytes(bytes: number | undefined): void;
   setBackoff(backoff: Backoff): void;
   setMaxAttempts(attempts: number): void;
   /**
-   * Takes the available job with the lowest offset and marks it as being delivered. Returns
-   * undefined if no job is available at `now` (monotonic ms). Jobs with no attempts left are never
-   * offered. `overdue` lists them.
+   * Chooses the next job to send to a worker: the available job with the lowest offset. The job is
+   * marked as being delivered. Returns undefined if no job is available at `now` (monotonic ms). A
+   * job that has used all its delivery attempts is never chosen.
    */
   offer(now: number): Promise<Offer | undefined>;
-  /** Counts the attempt. Returns false if the lease is no longer current. */
+  /**
+   * Records that a worker has received a job, which counts as one delivery attempt. Returns false
+   * if that delivery (`lease`) has already ended.
+   */
   lease(lease: Lease, at: Nanoseconds): Promise<boolean>;
   /**
-   * Deletes a completed job. Returns false if the lease is stale or the job already waits to be
-   * dead-lettered.
+   * Deletes a job that a worker has completed. Returns false if that delivery (`lease`) has already
+   * ended, or if the job already waits to be dead-lettered.
    */
   resolve(lease: Lease): Promise<boolean>;
   /**
-   * Makes a job available again after its retry delay, which starts at `gapFrom` (monotonic ms). If
-   * `spend` is true, this delivery is counted as an attempt unless it was counted already.
-   * @return `stale` if the lease is no longer current, or `spent` if no attempts are left. A spent
-   *   job stays unavailable until it is dead-lettered or discarded.
+   * Requeues a job that a worker did not complete. The job is available again after its retry
+   * delay, which starts at `gapFrom` (monotonic ms). If `spend` is true, this delivery counts as an
+   * attempt, but never twice.
+   * @return `stale` if this delivery has already ended, or `spent` if the job has no attempts left.
+   *   A job without attempts stays unavailable until it is dead-lettered or discarded.
    */
   release(
     lease: Lease,
     options: { readonly spend: boolean; readonly at: Nanoseconds; readonly gapFrom: number },
   ): Promise<"available" | "spent" | "stale">;
   /**
-   * Returns up to `max` unresolved jobs, ordered by most attempts and then by lowest offset. It
-   * examines every job, but reads no payloads and changes no state.
+   * Returns up to `max` jobs with the most delivery attempts. Jobs with equal attempts are ordered
+   * by offset. It examines every job in the queue, but reads no payloads and changes no state.
    */
   worst(max: number): Promise<readonly JobSketch[]>;
   /**
-   * Reads up to `max` jobs and about `maxBytes` bytes, starting at `from` and including leased
-   * jobs. It returns at least one job if there is one.
+   * Reads up to `max` jobs and about `maxBytes` bytes, starting at offset `from`. Jobs that workers
+   * are processing are included. It returns at least one job if there is one.
    */
   read(from: Offset, max: number, maxBytes: number): Promise<readonly Job[]>;
   /**
    * Deletes a job without creating a dead letter. Returns false if the job does not exist or a
-   * worker has it.
+   * worker is processing it.
    */
   discard(offset: Offset): Promise<boolean>;
-  /** Returns the job of a lease, or undefined if the lease is stale. */
+  /**
+   * Returns the job that the delivery `lease` refers to, or undefined if that delivery has already
+   * ended.
+   */
   job(lease: Lease): Promise<Job | undefined>;
   /**
-   * Returns up to `max` jobs that were received before `before` or have no attempts left. Jobs that
-   * a worker has are skipped.
+   * Returns up to `max` jobs that should leave the queue: those received before `before`, and those
+   * with no delivery attempts left. Jobs that a worker is processing are skipped.
    */
   overdue(before: Nanoseconds, max: number): Promise<readonly Job[]>;
   /**
-   * Atomically deletes a job and appends `deadLetter` to the channel `into`. It may use reserved
-   * space. Returns undefined if the job no longer exists, or if a worker has it under a different
-   * lease.
+   * Moves a job to the dead-letter channel `into`, atomically. This write may use the reserved
+   * space of full storage. Returns undefined if the job no longer exists, or if a worker is
+   * processing it in a delivery other than `lease`.
    */
   deadLetter(
     offset: Offset,
@@ -476,8 +513,9 @@ export interface QueueStore extends RecordStore {
 // -------------------------------------------------------------------------------------- providers
 
 /**
- * The channel names of the broker's own stores. The broadcast log holds messages on ordinary topics
- * until offline or slow sessions have received them. The retained store holds retained messages.
+ * The names of the broker's two internal stores. The broadcast log keeps messages that belong to no
+ * channel, until offline or slow sessions have received them. The retained store keeps the retained
+ * messages.
  */
 export const BROADCAST_LOG = "$saguin/broadcast";
 export const RETAINED = "$saguin/retained";
@@ -485,8 +523,8 @@ export const RETAINED = "$saguin/retained";
 export type StoreKind = "append" | "latest" | "queue";
 
 /**
- * Describes a store that the provider must open: a channel, a dead-letter channel, the broadcast
- * log or the retained store.
+ * The name and kind of a message store that a storage provider must open. There is one store for
+ * each channel, and a few internal ones such as the store for retained messages.
  */
 export interface StoreSpec {
   readonly channel: string;
@@ -494,20 +532,24 @@ export interface StoreSpec {
 }
 
 /**
- * Why a batch of publishes was committed: it was full (`records`), the commit interval ended
- * (`interval`), the writer became free (`commit`), or batching is off (`unbatched`).
+ * The reason why a batch of publishes was committed:
+ *
+ * - `records`: the batch was full.
+ * - `interval`: the commit interval ended.
+ * - `commit`: the database had finished the previous commit.
+ * - `unbatched`: batching is off.
  */
 export type ClosedBy = "records" | "interval" | "commit" | "unbatched";
 
-/** Statistics that only database providers have. */
+/** Statistics that SQLite and PostgreSQL storage have, but in-memory storage does not. */
 export interface FileStatistics {
   /**
-   * The number of publish transactions since startup, by the reason for the commit.
-   * `publishRecords` is the number of entries that they stored.
+   * The number of transactions that have stored publishes since startup, counted by the reason for
+   * the commit. The next field, `publishRecords`, counts the publishes in those transactions.
    */
   readonly publishCommits: Readonly<Record<ClosedBy, number>>;
   readonly publishRecords: number;
-  /** The maximum number of entries in one publish transaction, or 0 if batching is off. */
+  /** The maximum number of publishes in one transaction, or 0 if batching is off. */
   readonly publishMost: number;
   /**
    * The age in milliseconds of the oldest commit that is not yet flushed to disk, or 0 if all are
@@ -516,14 +558,20 @@ export interface FileStatistics {
   readonly unflushedMs: number;
   /** True if the most recent flush to disk failed. */
   readonly flushFailing: boolean;
-  /** The number of worker threads that the provider runs. */
+  /** The number of worker threads that the storage provider runs. */
   readonly workers: number;
 }
 
 export interface ProviderStatistics {
-  /** The bytes counted against `max_bytes` for a memory provider, or the size of the database. */
+  /**
+   * The storage size in bytes. For a database, it is the size of the database. For in-memory
+   * storage, it is the size that counts against `max_bytes`.
+   */
   readonly bytes: number;
-  /** For a memory provider: `bytes` plus the estimated overhead of its message objects. */
+  /**
+   * The estimated memory use in bytes: the stored data plus the overhead of the message objects.
+   * Only in-memory storage sets it.
+   */
   readonly estimatedMemory?: number;
   /**
    * The number of transactions, reads and flushes that have failed since startup. Writes refused
@@ -533,46 +581,52 @@ export interface ProviderStatistics {
   /** The database statistics. Undefined for a memory provider. */
   readonly file: FileStatistics | undefined;
   /**
-   * The number of publish entries that are submitted but not yet settled. `waitingBytes` is their
-   * size.
+   * The number of publishes that were passed to storage and still wait for their result. The next
+   * field, `waitingBytes`, is their total size.
    */
   readonly waitingEntries: number;
   readonly waitingBytes: number;
   /**
-   * The number of transactions committed since startup. `entries` is the number of publish entries
-   * in them.
+   * The number of transactions committed since startup. The next field, `entries`, counts the
+   * publishes in those transactions.
    */
   readonly commits: number;
   readonly entries: number;
 }
 
 /**
- * A named storage backend that holds channels. There is one object for each configured provider
- * that is in use.
+ * A storage provider: a named storage backend (memory, SQLite or PostgreSQL) that holds the
+ * messages of channels. There is one object for each configured provider that is in use.
  */
 export interface Provider {
   readonly name: string;
   readonly kind: "memory" | "sqlite" | "postgresql";
   /**
-   * Waits until no other broker is using the provider. Call it before `open`.
+   * Waits until no other broker is using this storage. Call it before opening the storage.
    * @throws if `stop` is aborted
    */
   standBy?(stop: AbortSignal): Promise<void>;
-  /** True if this broker's ownership lease has expired, so another broker may have taken over. */
+  /**
+   * True if this broker has not renewed its lock on the database in time. Another broker may then
+   * have taken over the database.
+   */
   readonly unconfirmed?: boolean;
   /**
-   * Called at shutdown, so that the provider does not wait forever for an unresponsive database.
+   * Tells the storage provider that the broker is shutting down, so it must not wait forever for an
+   * unresponsive database.
    */
   stopWaiting?(): void;
   /**
-   * Locks the provider, opens or creates its data, and loads the counters of `stores`.
+   * Locks the storage against other brokers, opens or creates its data, and loads the offsets and
+   * sizes of `stores`.
    * @throws StorageFailure with one sentence that names the problem and its location. In that case
    *   the lock is not held and no new files remain.
    */
   open(stores: readonly StoreSpec[]): Promise<void>;
   /**
-   * `append`, `latest` and `queue` return a store that was listed in `open`. A channel name always
-   * gives the same object.
+   * Returns the message log of a channel. The channel must have been listed when the storage was
+   * opened, and always gives the same object. The next two methods do the same for the other kinds
+   * of channel.
    */
   append(channel: string): AppendStore;
   latest(channel: string): LatestStore;
@@ -584,27 +638,32 @@ export interface Provider {
    * with AMQP tables.
    */
   amqp(): AmqpStore;
-  /** Returns the ingest tables. Call it only on a database provider that was created with them. */
+  /**
+   * Returns the store for the SQL tables of ingested messages. Call it only on a database that was
+   * configured with such tables.
+   */
   ingest(): IngestStore;
   /**
-   * Queues a publish entry for writing. It never throws: the result is passed to `entry.settled`.
+   * Queues a publish for writing. It never throws: success or failure is passed to the callback
+   * `entry.settled`.
    */
   submit(entry: PublishEntry): void;
   /**
-   * Commits the waiting entries now. It is defined only if entries wait for
-   * `publish_commit_interval`.
+   * Commits the waiting publishes now, without waiting for the end of `publish_commit_interval`. It
+   * is undefined if this storage has no such interval.
    */
   readonly hurry?: () => void;
   /**
-   * False while too many entries wait to be written. The broker then applies backpressure: it stops
-   * reading from connections that have a publish waiting on this provider.
+   * False while too many publishes wait to be written. The broker then applies backpressure: it
+   * stops reading from connections whose publish waits for this storage.
    */
   readonly accepting: boolean;
-  /** Calls `resume` once, as soon as `accepting` is true again. */
+  /** Calls `resume` once, as soon as the storage accepts more publishes after backpressure. */
   onceAccepting(resume: () => void): void;
   /**
-   * Deletes the positions of expired sessions and returns how many it deleted. Sessions for which
-   * `held` returns true are skipped. Each stored expiry is capped at `maxExpiry` seconds.
+   * Deletes the stored read positions of expired sessions, and returns how many it deleted. The
+   * callback `held` returns true for a session that still exists, whose positions are kept. Each
+   * stored session expiry is capped at `maxExpiry` seconds.
    */
   sweepPositions(
     held: (clientId: string) => boolean,
@@ -622,17 +681,20 @@ export interface Provider {
     readonly abandoned: number;
   }>;
   /**
-   * Corrects the timestamps stored during this run after the wall clock has jumped. Once it
-   * resolves, the provider stores and compares timestamps as `adjustForClockStep` returns them.
-   * Callers must still apply `adjustForClockStep` to the timestamps that they read.
+   * Corrects the timestamps stored since the broker started, after the system clock has jumped by
+   * `step`. When the promise has resolved, the storage writes and compares corrected timestamps.
+   * Callers must still correct the timestamps that they read, with `adjustForClockStep`.
    */
   restamp(step: ClockStep): Promise<void>;
   statistics(): ProviderStatistics;
-  /** Finishes the queued writes, writes a checkpoint or snapshots, and then releases the lock. */
+  /**
+   * Closes the storage. It finishes the queued writes, writes a database checkpoint or the snapshot
+   * files, and then releases the lock.
+   */
   close(): Promise<void>;
   /**
-   * Closes the provider when startup fails after `open`. Unlike `close`, it does not overwrite the
-   * snapshots.
+   * Closes the storage when the broker's startup has failed. Unlike a normal close, it does not
+   * overwrite the snapshot files of in-memory storage.
    */
   abandon(): Promise<void>;
 }

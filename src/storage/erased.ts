@@ -1,13 +1,13 @@
 /**
- * The placeholder for a log record that an operator has deleted. It keeps the record's offset and
- * timestamp. This way no reader's position falls below the floor, and a gap in a log always means
- * corruption.
+ * Builds the empty placeholder that replaces a message which an operator has deleted from a log.
+ * The placeholder keeps the message's offset and timestamp. Consumers therefore never see the
+ * deletion as lost messages, and a gap in a log always means corruption.
  */
 import { type Message, NO_HEADERS, NO_PROPERTIES } from "./record.ts";
 
 /**
- * The topic of a placeholder. No wildcard filter matches it, and a placeholder is never larger than
- * the record that it replaces.
+ * The topic of the empty placeholder that replaces a deleted message. No wildcard filter matches
+ * this topic. It has one byte, so the placeholder is never larger than the message.
  */
 export const ERASED_TOPIC = "$";
 export const ERASED_SIZE = ERASED_TOPIC.length;

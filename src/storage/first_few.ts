@@ -1,4 +1,7 @@
-/** Collects the first `most` items in sort order, without storing or sorting the other items. */
+/**
+ * Keeps only the smallest items of all that are added, up to a fixed number. This avoids storing
+ * and sorting all items.
+ */
 export class FirstFew<T> {
   readonly #kept: T[] = [];
 

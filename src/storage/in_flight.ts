@@ -1,11 +1,14 @@
 /**
- * The source of an in-flight delivery. Databases and snapshots store it as one string:
+ * Encodes where an unacknowledged message came from, as one string for databases and snapshots. A
+ * message comes from a channel or from the broadcast log, which stores messages on ordinary topics
+ * for offline sessions.
  *
  * ```
+ * Stored string                 Where the message came from
  * (empty)                       the broadcast log
- * $share/g/f                    the broadcast log, through a shared group
- * $channel/events               a channel
- * $channel/events/$share/g/f    a channel, through a consumer group
+ * $share/g/f                    the broadcast log, through a shared subscription
+ * $channel/events               the channel "events"
+ * $channel/events/$share/g/f    the channel "events", through a shared subscription
  * ```
  */
 import type { InFlight } from "./contract/sessions.ts";
@@ -15,7 +18,8 @@ type InFlightOrigin = Pick<InFlight, "channel" | "group">;
 const CHANNEL = "$channel/";
 
 /**
- * An SQL condition that selects the rows of `session_inflight` that refer to the broadcast log. It
+ * An SQL condition for the table of unacknowledged deliveries. It selects the messages that came
+ * from the broadcast log (the stored messages for offline sessions) and not from a channel. It
  * works in SQLite and PostgreSQL.
  */
 export const IN_BROADCAST_LOG = `coalesce(share_group, '') NOT LIKE '${CHANNEL}%'`;

@@ -1,7 +1,7 @@
 /**
  * The storage interface for ingest tables, which store publishes as SQL rows. The database only
- * stores and finds rows. `src/ingest` computes time buckets and aggregates, and decodes binary
- * payloads.
+ * stores and finds rows. The code in `src/ingest` computes time buckets and aggregates, and decodes
+ * binary payloads.
  */
 import type { IngestTable } from "../config/ingest_table.ts";
 import type { Message } from "./record.ts";
@@ -9,14 +9,20 @@ import type { Figures } from "./tables/figures.ts";
 
 export type { ColumnType, IngestTable } from "../config/ingest_table.ts";
 
-/** Adds a publish to an ingest table, in the same transaction as the other rows of the publish. */
+/**
+ * A write that stores a published message as a row of an SQL table. It is committed in one
+ * transaction with all other writes of the same publish.
+ */
 export interface IngestRow {
   readonly kind: "ingest";
   readonly store: IngestStore;
-  /** The table's index in `IngestStore.tables`. */
+  /** The index of the target table in the list of configured ingest tables. */
   readonly table: number;
   readonly message: Message;
-  /** Always 0, because ingest rows get no offset. */
+  /**
+   * Always 0. Every write of a publish has this field, but only messages in channels get an offset
+   * (a sequence number), and SQL table rows do not.
+   */
   offset: number;
 }
 
@@ -43,7 +49,7 @@ export interface IngestQuery {
   /** The range of receipt times in Unix milliseconds. `from` is inclusive and `to` is exclusive. */
   readonly from?: number;
   readonly to?: number;
-  /** The paging cursor. Only rows older than it are returned. */
+  /** The row at which the previous page ended. Only older rows are returned. */
   readonly before?: IngestPlace;
   /** Conditions on the table's configured columns. */
   readonly conditions: readonly IngestCondition[];
@@ -57,7 +63,10 @@ export interface IngestedRow {
   readonly receivedAt: number;
   readonly messageId: string | null;
   readonly doc: string;
-  /** False if another program wrote a `doc` that is not valid JSON. */
+  /**
+   * False if the row's document column does not contain valid JSON. That happens only if another
+   * program wrote the row.
+   */
   readonly isJson: boolean;
 }
 
@@ -79,7 +88,7 @@ export type Cell = string | number | null;
 
 export const LONGEST_CELL = 4096;
 
-/** Selects the rows that meet all of these conditions. */
+/** A set of conditions for table rows. A row is selected if it meets all of them. */
 export interface RowChoice {
   /** A topic filter that the `_topic` column must match. */
   readonly filter?: string;
@@ -92,8 +101,8 @@ export interface IngestScan extends RowChoice {
   /** The name of an ingest table or of a rollup. */
   readonly table: string;
   /**
-   * The numeric column whose value must be at least `from` and less than `to`. If it is `_id`, rows
-   * are returned in `_id` order.
+   * The name of the numeric column that limits the scan: its value must be at least `from` and less
+   * than `to`. If this column is `_id`, rows are returned in `_id` order.
    */
   readonly time: string;
   readonly from?: number;
@@ -101,11 +110,11 @@ export interface IngestScan extends RowChoice {
   readonly columns: readonly string[];
   /** Selects rows to exclude from the scan. */
   readonly except?: RowChoice;
-  /** The name of a column that must not be NULL. */
+  /** The name of a column. The scan skips rows in which that column is NULL. */
   readonly present?: string;
   /**
-   * A hint that the caller needs only the newest rows of each group, grouped by these columns. The
-   * scan may still return other rows.
+   * The columns to group rows by, as a hint that the caller needs only the newest rows of each
+   * group. The scan may still return older rows.
    */
   readonly newestBy?: readonly string[];
 }
@@ -115,13 +124,13 @@ export type ScannedRow = readonly [id: number, time: number, ...cells: Cell[]];
 
 export interface RollupState {
   /**
-   * The highest `_id` that the rollup's aggregates include. Rows become visible in the order of
-   * their ids.
+   * The highest row id of the source table that the rollup (a table of aggregates) has processed.
+   * No lower id can appear later, because rows become visible in id order.
    */
   readonly upTo: number;
   /**
-   * Retention has removed the buckets that begin before this time. Undefined if retention has never
-   * run.
+   * The time before which retention has deleted the aggregated time buckets. Undefined if retention
+   * has never run.
    */
   readonly since: number | undefined;
 }
@@ -129,20 +138,23 @@ export interface RollupState {
 export interface RollupRow {
   readonly bucket: number;
   /**
-   * The group's key, in the order of the rollup's `by` columns. `figures` follows the order of its
-   * `values` columns.
+   * The values of the grouping columns for this row, in the configured order. The next field,
+   * `figures`, has the aggregates of each value column, also in the configured order.
    */
   readonly group: readonly Cell[];
   readonly figures: readonly (Figures | undefined)[];
 }
 
-/** An atomic update of a rollup's table and state. */
+/**
+ * An atomic update of a rollup (a table of aggregates per time bucket). It changes the rows and
+ * records how far the source table has been processed.
+ */
 export interface RollupChange {
   readonly rollup: string;
   readonly rows: readonly RollupRow[];
   /**
-   * If true, `rows` replace the stored rows with the same bucket and group. Otherwise they are
-   * merged into them.
+   * If true, the new rows replace the stored rows with the same time bucket and group. If false,
+   * their aggregates are merged into the stored rows.
    */
   readonly replace: boolean;
   readonly state: RollupState;
@@ -151,7 +163,7 @@ export interface RollupChange {
 export interface IndexProgress {
   readonly table: string;
   readonly index: string;
-  /** The progress from 0 to 1. At 1 the index is in use. */
+  /** The progress of building the index, from 0 to 1. At 1 the index is in use. */
   readonly done: number;
 }
 
@@ -159,27 +171,30 @@ export interface IndexProgress {
 export interface IngestStore {
   readonly tables: readonly IngestTable[];
   /**
-   * Deletes one batch of the oldest rows received before `before` (Unix ms). It also deletes rows
-   * from earlier runs whose timestamp is later than `after`. Returns the number deleted, which is 0
-   * when none remain.
+   * Applies retention: deletes one batch of the oldest rows received before `before` (Unix ms).
+   * Rows stored before the broker's last start are also deleted if their timestamp is later than
+   * `after`. Returns the number deleted, which is 0 when no such rows remain.
    */
   trim(table: number, before: number, after?: number): Promise<number>;
   /** Runs a query in small steps, so that it does not block other reads for long. */
   query(query: IngestQuery): Promise<IngestAnswer>;
   /**
-   * Yields the selected rows in any order, in batches of at most a few thousand. It reads on
-   * connections that do not serve clients. The work per batch is limited, so a batch may be empty.
-   * The caller may stop after any batch.
+   * Yields the selected rows in any order, in batches of at most a few thousand. The scan uses
+   * separate database connections, so it does not delay reads for clients. The work per batch is
+   * limited, so a batch may be empty. The caller may stop after any batch.
    */
   scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]>;
   /**
-   * Deletes rows of an ingest table or a rollup in one transaction. Returns the number of rows
-   * deleted.
+   * Deletes the rows with the given ids from a table of ingested messages or aggregates, in one
+   * transaction. Returns the number of rows deleted.
    */
   remove(table: string, ids: readonly number[]): Promise<number>;
   rollupState(rollup: string): Promise<RollupState>;
   changeRollup(change: RollupChange): Promise<void>;
-  /** True if a new column has no values yet in older rows. `buildIndexes` fills them in. */
+  /**
+   * True if a newly configured column has no values yet in the existing rows. The values are filled
+   * in later, while the indexes are built.
+   */
   readonly unfilled?: boolean;
   /**
    * Does one step of the index building that was deferred at startup. Returns undefined when no

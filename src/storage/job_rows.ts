@@ -3,11 +3,12 @@ import type { AppendStore, Job, JobSketch, RecordStore } from "./contract.ts";
 import type { Message, Offset, StoredRecord } from "./record.ts";
 
 /**
- * The stored rows of a queue. Leases are tracked separately, by `QueueLeases`. Each write is atomic
- * and may use reserved space.
+ * The stored jobs (messages) of a work queue. Which jobs are being delivered is tracked elsewhere,
+ * in memory. Each write is atomic and may use the reserved space of full storage.
  *
- * A queue's floor never moves, because jobs are removed in any order and no consumer reads them by
- * offset. Resolving a job is therefore a single deletion that updates no counter row.
+ * Unlike a log, a queue does not track its lowest stored offset, because jobs are removed in any
+ * order and no consumer reads them by offset. Completing a job is therefore a single deletion that
+ * updates no counter row.
  */
 export interface JobRows extends RecordStore {
   bytes(): number;
@@ -19,9 +20,9 @@ export interface JobRows extends RecordStore {
    */
   read(from: Offset, max: number, maxBytes: number): Promise<readonly Job[]>;
   /**
-   * Returns up to `max` jobs in offset order, starting at `from`, that were received before
-   * `before` or have at least `spentAttempts` attempts. A job without a timestamp is never too old.
-   * A `before` of `0n` means no age limit.
+   * Finds the jobs that were received before `before`, or that have at least `spentAttempts`
+   * delivery attempts. It returns up to `max` of them in offset order, starting at `from`. A job
+   * without a timestamp is never too old. A `before` of `0n` means no age limit.
    */
   overdue(
     before: Nanoseconds,
@@ -29,18 +30,24 @@ export interface JobRows extends RecordStore {
     from: Offset,
     max: number,
   ): Promise<readonly Job[]>;
-  /** Returns up to `max` jobs, ordered by most attempts. See `QueueStore.worst`. */
+  /**
+   * Returns up to `max` jobs with the most delivery attempts. Jobs with equal attempts are ordered
+   * by offset.
+   */
   worst(max: number): Promise<readonly JobSketch[]>;
   /**
-   * Stores a job's attempt count and last delivery time. It sets `firstDelivered` only if it is not
-   * set yet.
+   * Stores a job's number of delivery attempts, and `at` as its last delivery time. If the job has
+   * no first delivery time yet, `at` is stored as that too.
    */
   recordAttempt(offset: Offset, attempts: number, at: Nanoseconds): Promise<void>;
-  /** Deletes a job and updates `bytes` and `depth`. Returns false if the job did not exist. */
+  /**
+   * Deletes a job, and updates the queue's size in bytes and its job count. Returns false if the
+   * job did not exist.
+   */
   remove(offset: Offset): Promise<boolean>;
   /**
-   * Atomically deletes a job and appends its dead letter to `into`. Returns undefined if the job
-   * does not exist.
+   * Moves a job to the dead-letter channel `into`, atomically. Returns undefined if the job does
+   * not exist.
    */
   deadLetter(
     offset: Offset,

@@ -12,11 +12,11 @@ const SQLITE_CANTOPEN = 14;
 const SQLITE_NOTADB = 26;
 
 /**
- * Ensures that only one broker at a time uses a provider's files. The lock file is a small SQLite
- * database that is locked exclusively. The kernel releases the lock when the process ends, even
- * after a crash.
+ * A file lock which ensures that only one broker at a time uses a database file or snapshot
+ * directory. The lock file is a small SQLite database that is locked exclusively. The kernel
+ * releases the lock when the process ends, even after a crash.
  *
- * The lock does not stop other programs from reading or writing the provider's own files.
+ * The lock does not stop other programs from reading or writing the data files.
  */
 export class ProviderLock {
   #database: DatabaseSync | undefined;
@@ -30,18 +30,18 @@ export class ProviderLock {
   }
 
   /**
-   * Takes the lock file at `path`. Call it before accessing any of the provider's files. It blocks
-   * for one small write, so it is called before the listeners open.
+   * Acquires the lock file at `path`. Call it before accessing any data file of the storage
+   * provider. It blocks the event loop for one small write, so call it before accepting clients.
    *
    * @throws StorageFailure if another broker holds the lock or the file cannot be written. A lock
-   *   file that this call created is removed again, unless another broker holds it.
+   *   file that this call created is then removed, unless another broker holds it.
    */
   static take(path: string, provider: string): ProviderLock {
     return ProviderLock.takeFor(path, `storage provider "${provider}"`);
   }
 
   /**
-   * Like `take`, but waits while another broker holds the lock.
+   * Acquires the lock file at `path`, and waits for as long as another broker holds it.
    * @throws if `stop` is aborted
    */
   static async whenFree(path: string, provider: string, stop: AbortSignal): Promise<ProviderLock> {
@@ -55,8 +55,9 @@ export class ProviderLock {
   }
 
   /**
-   * Like `take`, for files that do not belong to a named provider.
-   * @param guarded describes the locked files at the start of error messages
+   * Acquires the lock file at `path`, for data files that need not belong to a configured storage
+   * provider.
+   * @param guarded a description of the locked files, with which error messages begin
    */
   static takeFor(path: string, guarded: string): ProviderLock {
     const refused = (why: string, cause?: unknown) =>
@@ -91,8 +92,9 @@ export class ProviderLock {
   }
 
   /**
-   * Like `takeFor`, for callers that only read. Returns undefined on a read-only file system, where
-   * no lock can be written. It still detects a broker that holds the lock through another mount.
+   * Acquires the lock file at `path` for a caller that only reads the data. On a read-only file
+   * system no lock can be written, so it returns undefined. It still throws if a broker holds the
+   * lock through another mount.
    */
   static takeToRead(path: string, guarded: string): ProviderLock | undefined {
     try {
@@ -117,8 +119,8 @@ export class ProviderLock {
 }
 
 /**
- * Takes the exclusive SQLite lock by writing a row. The write must be unconditional. Otherwise an
- * existing file would get only a shared lock, and two brokers could start.
+ * Acquires an exclusive lock on the SQLite database by writing a row. The row is always written:
+ * without a write, an existing file would get only a shared lock, and two brokers could start.
  *
  * If the disk is full, an exclusive transaction is left open instead. The broker must be able to
  * start on a full disk, because only a running broker can delete messages.

@@ -1,8 +1,8 @@
 import type { Login } from "./contract.ts";
 
 /**
- * Parses a session's login from the JSON text that all providers store. Returns undefined if the
- * text is invalid.
+ * Parses the stored JSON that describes how a session's client logged in (user, listener and so
+ * on). Returns undefined if the text is invalid.
  */
 export function parseLogin(text: string): Login | undefined {
   let login: Login | null;

@@ -1,13 +1,14 @@
 /**
- * Notes are small JSON values that the broker stores for its own use in a reserved `latest` store.
+ * Stores small JSON values, called notes, that the broker keeps for its own use. Each note is the
+ * value of one topic in an internal key-value store.
  */
 import type { Nanoseconds } from "../platform/clock.ts";
 import type { LatestStore, Provider, RecordRow } from "./contract.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "./record.ts";
 
 /**
- * The name of the store that holds the dashboard's history and the dead letters that an operator
- * has resolved.
+ * The name of the internal store for the dashboard's data. It holds the history of the metrics, and
+ * which dead letters an operator has already handled.
  */
 export const OPERATIONS_NOTES = "$saguin/operations";
 
@@ -40,7 +41,10 @@ export function noteRow(
   return { kind: "set", store, message: retainedText(topic, JSON.stringify(value), at), offset: 0 };
 }
 
-/** Parses the value that `noteRow` stored. Returns undefined if the payload is not valid JSON. */
+/**
+ * Parses the JSON payload of a note, a small value that the broker stored for its own use. Returns
+ * undefined if the payload is not valid JSON.
+ */
 export function noted({ payload }: Message): unknown {
   try {
     return JSON.parse(new TextDecoder().decode(payload));
@@ -50,7 +54,7 @@ export function noted({ payload }: Message): unknown {
 }
 
 /**
- * Stores the rows atomically.
+ * Stores messages in one transaction, and resolves after the commit.
  * @throws StorageFailure
  */
 export function storeRows(provider: Provider, rows: readonly MessageRecordRow[]): Promise<void> {

@@ -22,38 +22,44 @@ const READ_JOBS = 64;
 const READ_BYTES = 64 * 1024;
 
 /**
- * The page size when searching for overdue jobs. It limits how many payloads one read loads into
- * memory.
+ * The number of jobs per read when searching for jobs that are too old or have no attempts left. It
+ * limits how many payloads are in memory at once.
  */
 const OVERDUE_READ_JOBS = 32;
 
 /**
- * The state of a job that must not be offered: a worker has it, it has no attempts left (`spent`),
- * or it is being removed (`moving`).
+ * The state of a job that is not available for delivery. Either a worker has the job, or it has no
+ * attempts left (state `spent`), or it is being removed (state `moving`).
  */
 interface LeaseState {
   readonly epoch: number;
   state: "delivering" | "leased" | "spent" | "moving";
   attempts: number;
   /**
-   * The time when this delivery was counted as an attempt, or 0n if it was not counted yet. For a
-   * `spent` job, the attempt is stored only with its dead letter.
+   * The time when this delivery was counted as an attempt, or 0n if it was not counted yet. The
+   * last allowed attempt of a job is written to storage only together with the job's dead letter.
    */
   countedAt: Nanoseconds;
   /** Resolves when the job's current write has finished, whether it succeeded or failed. */
   writing: Promise<void> | undefined;
 }
 
-/** A buffer of prefetched jobs that have not been considered for an offer yet. */
+/**
+ * A buffer of jobs that were read from storage in advance and have not been considered for delivery
+ * yet.
+ */
 interface Ahead {
   readonly jobs: readonly Job[];
-  /** The index of the next job in `jobs`. */
+  /** The index of the next prefetched job to consider for delivery. */
   at: number;
-  /** The next offset to consider. No job is stored between it and the next job in `jobs`. */
+  /**
+   * The next offset to consider for delivery. The queue has no job between this offset and the next
+   * prefetched job.
+   */
   from: Offset;
   /**
-   * The offsets of jobs whose lease ended after the read began. The prefetched copies of these jobs
-   * may be out of date.
+   * The offsets of jobs whose delivery ended after the prefetch began. The prefetched copies of
+   * these jobs may be out of date.
    */
   readonly ended: Set<Offset>;
 }
@@ -69,21 +75,24 @@ function moving(epoch: number): LeaseState {
 }
 
 /**
- * The in-memory state of a queue, used by all providers. It tracks which jobs are being delivered
- * and which job to offer next. None of this is stored, so every job is available after a restart.
+ * Tracks which jobs (messages) of a work queue are being delivered, and chooses the next job. This
+ * state is kept in memory only, so every job is available again after a restart. The diagram shows
+ * the states of a job. Each arrow is labelled with the method that changes the state.
  *
  * ```
- *            offer               lease (attempt counted)        resolve
- * available -------> delivering -------------------------> leased ------> gone
- *     ^                  |  resolve -> gone                   |
+ *            offer               lease (counts an attempt)      resolve
+ * available -------> delivering -------------------------> leased ------> deleted
+ *     ^                  |  resolve -> deleted                |
  *     +---- release -----+------------------------------------+
- *                        +-- release, no attempt left --> spent --deadLetter--> gone
+ *                        +-- release, no attempt left --> spent --deadLetter--> deleted
  * ```
  *
- * Operations on one job are serialized. An operation waits for the job's running write and then
- * checks the state again. A failed write leaves the state unchanged.
+ * `offer` chooses a job for a worker, and `lease` records that the worker has received it.
+ * `resolve` completes the job, and `release` requeues it. A `spent` job has no attempts left.
  *
- * Workers, Delivery IDs and message expiry at delivery are handled by the broker, not here.
+ * Operations on one job run one at a time. An operation waits for the job's running write and then
+ * checks the state again. A failed write leaves the state unchanged. The caller manages the
+ * workers, the Delivery IDs and message expiry at delivery.
  */
 export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   readonly kind = "queue";
@@ -92,27 +101,28 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   #out = new TurnoverMap<Offset, LeaseState>();
   #returned = new ReturnedJobs();
   /**
-   * The offset at which the search for new jobs continues. Every job below it is leased, returned,
-   * spent or deleted.
+   * The offset at which the search for the next job to deliver continues. Every job below this
+   * offset is being delivered, was requeued, has no attempts left or was deleted.
    */
   #scanFrom: Offset = 0;
   #epoch = 0;
   #maxAttempts = Infinity;
   #backoff: Backoff = { kind: "none" };
-  /** Serializes the calls of `offer`. */
+  /** Runs the searches for the next job to deliver one at a time. */
   readonly #scans = new Serial();
   /**
-   * The number of jobs in `#out` that are being deleted. `depth()` may or may not still count them.
+   * The number of jobs whose deletion is being written. The stored job count may or may not still
+   * include them.
    */
   #leaving = 0;
   /**
-   * One set for each running or buffered read. It collects the jobs whose lease has ended since
-   * that read began.
+   * Detects outdated read results. Each running or buffered read has one set, which collects the
+   * offsets of the jobs whose delivery has ended since that read began.
    */
   #reads = new Set<Set<Offset>>();
   /**
-   * The jobs prefetched from `#scanFrom`. Offers run one at a time, so a database read for each
-   * offer would limit throughput.
+   * The prefetched jobs. Jobs are chosen for delivery one at a time, so a database read for each
+   * job would limit throughput.
    */
   #ahead: Ahead | undefined;
 
@@ -154,8 +164,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Offers the next available job. Calls run one at a time, so that two calls never choose the same
-   * job.
+   * Chooses the next available job for delivery to a worker. Calls run one at a time, so that two
+   * calls never choose the same job.
    */
   offer(now: number): Promise<Offer | undefined> {
     return this.#scans.run(async () => {
@@ -187,8 +197,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Returns the jobs from `#scanFrom` on. It reuses the prefetch buffer if the buffer continues at
-   * that offset.
+   * Returns the next jobs to consider for delivery. They come from the prefetch buffer if it
+   * continues at the current search offset, and otherwise from storage.
    */
   async #readOn(): Promise<Ahead> {
     const ahead = this.#ahead;
@@ -214,7 +224,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
     this.#ahead = undefined;
   }
 
-  /** Offers the first available job in `read`, if there is one. */
+  /** Chooses the first available job in `read` for delivery. Returns undefined if there is none. */
   #chooseOf(read: Ahead, now: number): Offer | undefined {
     while (read.at < read.jobs.length) {
       const job = read.jobs[read.at];
@@ -237,9 +247,9 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Marks `job` as being delivered and returns the offer. Returns undefined if the job is already
-   * being delivered, waits for its retry delay, or has no attempts left.
-   * @param readFrom the offset at which the read that found the job started
+   * Marks `job` as being delivered and returns the details of the delivery. Returns undefined if
+   * the job is already being delivered, waits for its retry delay, or has no attempts left.
+   * @param readFrom the start offset of the read that found the job
    */
   #choose(job: Job, readFrom: Offset, now: number): Offer | undefined {
     const { offset } = job;
@@ -300,9 +310,11 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Makes a job available again. `gapFrom` is -Infinity for a delivery that was never sent, so the
-   * job is available immediately. The last attempt is not written here but with the dead letter, so
-   * a failed dead-letter write leaves the stored attempts unchanged.
+   * Requeues a job, which is available again after its retry delay. The delay starts at `gapFrom`,
+   * which is -Infinity for a job that was never sent and needs no delay.
+   *
+   * A job's last allowed attempt is written later, together with its dead letter. If that write
+   * fails, the stored number of attempts is therefore unchanged.
    */
   async release(
     lease: Lease,
@@ -397,8 +409,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Runs `write`, which removes a job. Returns undefined without writing if a worker has the job
-   * under a different lease.
+   * Removes a job from the queue by running the callback `write`. Returns undefined without writing
+   * if a worker is processing the job in a delivery other than `lease`.
    */
   async #takeOut<T>(
     offset: Offset,
@@ -438,8 +450,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Returns the state of a lease, or undefined if the lease is stale. The job may have a write in
-   * progress.
+   * Returns the state of the delivery `lease`, or undefined if that delivery has ended. A write for
+   * the job may still be in progress.
    */
   #current(lease: Lease): LeaseState | undefined {
     const out = this.#out.get(lease.offset);
@@ -447,8 +459,8 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   }
 
   /**
-   * Runs `write` and marks the job as busy until it finishes. `done` or `failed` updates the state
-   * before any waiting operation resumes.
+   * Runs a storage write for a job, and makes other operations on that job wait until the write
+   * ends. The callback `done` or `failed` updates the job's state before those operations resume.
    */
   async #write<T>(
     out: LeaseState,

@@ -12,9 +12,10 @@ import type { Offset } from "./record.ts";
 const SESSION_PREFIX = sessionReader("");
 
 /**
- * Returns true if a position belongs to an expired session and can be deleted. That is the case if
- * no session exists for the client id and the expiry has passed since `lastSeen`. A session with
- * expiry 0 ends with its connection. Positions of bridges and groups never expire here.
+ * Returns true if a stored read position belongs to an expired session and can be deleted. A
+ * session has expired if it no longer exists and its expiry interval has passed since it was last
+ * seen. A session with expiry 0 ends with its connection. For bridges and shared subscriptions, the
+ * result is always false.
  * @param maxExpiry the current maximum expiry in seconds, which may be lower than the stored expiry
  */
 export function readerEnded(
@@ -31,22 +32,28 @@ export function readerEnded(
 }
 
 /**
- * Returns the reader name under which the positions of `$share/<ShareName>/<filter>` are stored.
+ * Returns the name under which the read positions of a shared subscription are stored.
+ * `$share/<ShareName>/<filter>` becomes `group:<ShareName>/<filter>`.
  */
 export function groupReader(group: string): string {
   return "group:" + group.slice("$share/".length);
 }
 
 /**
- * The name of a marker position: new groups of the channel do not start below it. The oldest
- * storage format has no positions for groups of clean sessions, so an upgrade must assume that
- * every stored record was delivered. No real group has this name, because it contains no filter.
+ * The name of a special read position that sets the lowest offset at which a new shared
+ * subscription may start in a channel.
+ *
+ * The position is written when data in the oldest storage format is upgraded. That format stored no
+ * position for shared subscriptions of clean sessions, so the upgrade assumes that they had
+ * received every stored message. No real shared subscription has this name, because it contains no
+ * topic filter.
  */
 export const GROUP_START = "group:$start";
 
 /**
- * Returns the `GROUP_START` marker for a channel that is upgraded from the oldest format. The list
- * is empty unless it is an append channel with records.
+ * Returns a marker position that keeps new shared subscriptions from receiving a channel's existing
+ * messages again. It is needed when data in the oldest storage format is upgraded. The list is
+ * empty unless the channel is an `append` channel with messages.
  */
 export function groupStartMark(
   { name, kind, next, floor }: { name: string; kind: StoreKind; next: Offset; floor: Offset },
@@ -56,7 +63,8 @@ export function groupStartMark(
 }
 
 /**
- * Returns the shared group that a reader name refers to, or undefined if the reader is not a group.
+ * Converts the name of a stored read position to its shared subscription (`$share/...`). Returns
+ * undefined if the position belongs to another kind of consumer.
  */
 export function groupOfReader(reader: string): string | undefined {
   if (reader === GROUP_START) return undefined;
@@ -64,15 +72,17 @@ export function groupOfReader(reader: string): string | undefined {
 }
 
 /**
- * Returns the client id that a reader name refers to, or undefined if the reader is not a session.
+ * Extracts the client id from the name of a stored read position (`mqtt:<client id>`). Returns
+ * undefined if the position does not belong to a session.
  */
 export function clientOfReader(reader: string): string | undefined {
   return reader.startsWith(SESSION_PREFIX) ? reader.slice(SESSION_PREFIX.length) : undefined;
 }
 
 /**
- * Adds the sessions' cursors to the positions of the broadcast log, which is how snapshots and
- * databases store them. Other channels are returned unchanged.
+ * Adds each session's read position to the broadcast log (the stored messages for offline
+ * sessions). Snapshots and databases store these positions with the log, and not with the sessions.
+ * Any other channel is returned unchanged.
  */
 export function withSessionCursors<Channel extends ChannelImage>(
   channel: Channel,
@@ -89,7 +99,10 @@ export function withSessionCursors<Channel extends ChannelImage>(
   return { ...channel, positions: [...channel.positions, ...cursors] };
 }
 
-/** Removes the sessions' cursors from the broadcast log. Any other channel is returned as it is. */
+/**
+ * Returns the broadcast log (the stored messages for offline sessions) without the sessions' read
+ * positions. Any other channel is returned unchanged.
+ */
 export function withoutSessionCursors<Channel extends ChannelImage>(channel: Channel): Channel {
   if (channel.name !== BROADCAST_LOG) return channel;
   const positions = channel.positions.filter(({ reader }) => !reader.startsWith(SESSION_PREFIX));

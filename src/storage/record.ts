@@ -21,7 +21,10 @@ export interface PublishProperties {
   readonly correlationData?: Uint8Array;
   /** The Payload Format Indicator: 0 for bytes, 1 for UTF-8 (MQTT 5 3.3.2.3.2). */
   readonly payloadFormat?: 0 | 1;
-  /** The Message Expiry Interval in seconds as published. It counts from `Message.timestamp`. */
+  /**
+   * The Message Expiry Interval in seconds, as published. It counts from the time when the broker
+   * received the message.
+   */
   readonly messageExpiry?: number;
 }
 
@@ -34,7 +37,10 @@ export const NO_HEADERS: Headers = Object.freeze([]);
 
 /** An immutable published message. A stored record is a message plus its offset. */
 export interface Message {
-  /** The `saguin-id` property that the publisher sent, or a UUIDv7 that the broker generated. */
+  /**
+   * The unique id of the message: the User Property `saguin-id` if the publisher sent it, or else a
+   * UUIDv7 that the broker generated.
+   */
   readonly messageId: string;
   /** The topic name, exactly as it was published. */
   readonly topic: string;
@@ -43,8 +49,8 @@ export interface Message {
   readonly headers: Headers;
   readonly properties: PublishProperties;
   /**
-   * The payload. It may be a view of a socket read buffer, so call `ownedMessage` before keeping
-   * the message after its write has completed.
+   * The payload. It may share memory with a socket read buffer. To keep the message after it has
+   * been stored, copy it with `ownedMessage`.
    */
   readonly payload: Uint8Array;
   /** The publisher's RETAIN flag. It is stored only to support Retain As Published. */
@@ -58,13 +64,14 @@ export interface Message {
   readonly clientId: string;
   readonly qos: QoS;
   /**
-   * True if this broadcast log message is a copy of a channel record, made for shared groups that
-   * subscribe to the channel.
+   * True if the message is an extra copy of a message that is stored in a channel. The copy is made
+   * for shared subscriptions, and is stored with the messages that wait for sessions (the broadcast
+   * log).
    */
   readonly groupCopy: boolean;
   /**
-   * The client id of the only session that must receive this broadcast log message, or an empty
-   * string.
+   * The client id of the only session that may receive this stored message. It is an empty string
+   * if the message is for all matching subscribers.
    */
   readonly onlyFor: string;
 }

@@ -1,22 +1,24 @@
 import type { Offset } from "./record.ts";
 
 /**
- * The maximum number of returned jobs that one queue tracks. Each takes about 150 bytes, so the
- * total is at most 10 MB. Above this limit, the retry delay that ends soonest is cut short.
+ * The maximum number of requeued jobs whose retry delay one queue tracks. Each takes about 150
+ * bytes, so the total is at most 10 MB. Above this limit, the job whose delay ends soonest becomes
+ * available immediately.
  */
 export const MOST_RETURNED_JOBS = 65_536;
 
-/** A job that a worker returned and that has not been offered again yet. */
+/** A job (queue message) that a worker did not complete, and that waits to be delivered again. */
 export interface ReturnedJob {
   readonly offset: Offset;
-  /** The earliest time at which the job may be offered, in monotonic milliseconds. */
+  /** The earliest time at which the job may be delivered again, in monotonic milliseconds. */
   readonly readyAt: number;
 }
 
 interface ReturnedJobSlot extends ReturnedJob {
   due: boolean;
   /**
-   * The index in the heap that holds this slot: `#ready` if `due` is true, otherwise `#waiting`.
+   * The index of this job in the heap array that holds it. That is the heap of ready jobs if `due`
+   * is true, and otherwise the heap of waiting jobs.
    */
   index: number;
 }
@@ -24,7 +26,7 @@ interface ReturnedJobSlot extends ReturnedJob {
 type Before = (a: ReturnedJobSlot, b: ReturnedJobSlot) => boolean;
 
 /**
- * Tracks the returned jobs of one queue in two heaps. Jobs that wait for their retry delay are
+ * Tracks the requeued jobs of one work queue in two heaps. Jobs that wait for their retry delay are
  * ordered by the end of the delay. Jobs that are ready are ordered by offset.
  */
 export class ReturnedJobs {
@@ -41,8 +43,8 @@ export class ReturnedJobs {
   }
 
   /**
-   * Adds a job. If that exceeds `MOST_RETURNED_JOBS`, it evicts the job whose delay ends soonest
-   * and returns that job.
+   * Adds a requeued job. If too many jobs are then tracked, it removes the job whose retry delay
+   * ends soonest and returns that job.
    */
   add(job: ReturnedJob): ReturnedJob | undefined {
     const slot: ReturnedJobSlot = { ...job, due: false, index: 0 };

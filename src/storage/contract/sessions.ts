@@ -13,11 +13,14 @@ export interface StoredSubscription {
   readonly retainHandling: 0 | 1 | 2;
   readonly identifier?: number;
   /**
-   * The partitions that the subscriber asked for: the total number, and the indices that it
-   * receives.
+   * The part of a partitioned subscription that this subscriber receives. Topics are divided into
+   * `count` partitions, and the subscriber gets those listed in `indices`.
    */
   readonly partitions?: { readonly count: number; readonly indices: readonly number[] };
-  /** The next offset of the broadcast log at the time when the subscription was made. */
+  /**
+   * Marks when the subscription was made. It is the offset that the next message would have got in
+   * the broadcast log (the stored messages for offline sessions).
+   */
   readonly logOffset: Offset;
 }
 
@@ -58,44 +61,58 @@ export interface SessionRecord {
   /** The time when the client disconnected, or 0n while it is connected. */
   readonly awaySince: Nanoseconds;
   readonly subscriptions: readonly StoredSubscription[];
-  /** The last login. It is absent in sessions that were stored in the oldest format. */
+  /**
+   * The user and listener of the session's last connection. It is absent in sessions from the
+   * oldest storage format, which did not store them.
+   */
   readonly login?: Login;
   readonly will: StoredWill | undefined;
   /** The time when a delayed Will must be published, or 0n if no Will is pending. */
   readonly willDue: Nanoseconds;
-  /** The client's Receive Maximum, which limits the number of in-flight rows. */
+  /**
+   * The client's Receive Maximum, which limits how many unacknowledged deliveries are stored for
+   * the session.
+   */
   readonly window: number;
 }
 
 /**
- * An unacknowledged delivery to a session. It refers to a message of the broadcast log or a record
- * of a channel.
+ * An unacknowledged delivery to a session. It does not contain the message, but refers to the
+ * stored message by its offset.
  */
 export interface InFlight {
   readonly packetId: number;
   readonly offset: Offset;
   readonly qos: 1 | 2;
   /**
-   * `sent` means that the broker waits for PUBACK or PUBREC. `received` means that PUBREC has
-   * arrived, so PUBREL is sent and not the PUBLISH.
+   * The stage of the delivery. With `sent`, the broker waits for PUBACK or PUBREC. With `received`,
+   * PUBREC has arrived, so a retry sends PUBREL and not the PUBLISH.
    */
   readonly state: "sent" | "received";
-  /** The shared group through which the message was delivered, or an empty string. */
+  /**
+   * The shared subscription (`$share/...`) through which the message was delivered, or an empty
+   * string.
+   */
   readonly group: string;
   /**
-   * The channel that `offset` refers to; absent for the broadcast log. Another provider may hold that
-   * channel, so the session store does not check the offset. Offset 0 refers to no record.
+   * The channel that stores the message. It is absent for a message in the broadcast log (the
+   * stored messages for offline sessions). A channel may be in another database, so the session
+   * store does not check the message's offset. Offset 0 refers to no message.
    */
   readonly channel?: string;
 }
 
 export interface SessionImage {
   readonly record: SessionRecord;
-  /** The lowest offset of the broadcast log that the session has not acknowledged. */
+  /**
+   * The session's read position in the broadcast log (the stored messages for offline sessions). It
+   * is the lowest offset that the session has not acknowledged.
+   */
   readonly cursor: Offset;
   /**
-   * The offset ranges above the cursor that were already sent. Within these ranges, only the
-   * messages in `inFlight` must be sent again.
+   * The ranges of message offsets above the session's read position that were already sent. After a
+   * reconnect, messages in these ranges are not sent again, unless they are still in flight
+   * (unacknowledged).
    */
   readonly acknowledgedRanges?: AcknowledgedRanges;
   readonly inFlight: readonly InFlight[];
@@ -107,22 +124,37 @@ export interface GroupImage {
   readonly returned: readonly Offset[];
 }
 
-/** An atomic update of one session's in-flight deliveries and cursors. */
+/** An atomic update of one session's unacknowledged deliveries and read positions. */
 export interface WindowChange {
   readonly clientId: string;
-  /** The in-flight rows to add. A row replaces an existing row with the same packet id. */
+  /**
+   * The unacknowledged deliveries to store. Each replaces a stored delivery with the same packet
+   * id.
+   */
   readonly put: readonly InFlight[];
-  /** The in-flight rows to delete. Both the packet id and the offset must match. */
+  /**
+   * The stored deliveries to delete. A delivery is deleted only if both its packet id and its
+   * message offset match.
+   */
   readonly drop: readonly { readonly packetId: number; readonly offset: Offset }[];
-  /** The session's new cursor in the broadcast log, or undefined to leave it unchanged. */
+  /**
+   * The session's new read position in the broadcast log (the stored messages for offline
+   * sessions). Undefined leaves the position unchanged.
+   */
   readonly cursor?: Offset;
-  /** Replaces `SessionImage.acknowledgedRanges` whenever `cursor` is given. */
+  /**
+   * The ranges of message offsets above the new read position that were already sent. They replace
+   * the stored ranges whenever the update sets a read position.
+   */
   readonly acknowledgedRanges?: AcknowledgedRanges;
-  /** The new cursors of the shared groups whose messages this update assigns to the session. */
+  /**
+   * The new read positions of shared subscription groups. A group's position advances when one of
+   * its messages is assigned to this session.
+   */
   readonly groups?: readonly { readonly name: string; readonly cursor: Offset }[];
   /**
-   * Requeued messages of shared groups that this update assigns to the session. They are removed
-   * from `GroupImage.returned`.
+   * Requeued messages of shared subscriptions that are now assigned to this session. They are
+   * removed from their group's list of requeued messages.
    */
   readonly taken?: readonly { readonly group: string; readonly offset: Offset }[];
 }
@@ -133,25 +165,30 @@ export interface SubscriptionChange {
   /** The subscriptions to add. Each replaces an existing subscription with the same filter. */
   readonly put: readonly StoredSubscription[];
   readonly drop: readonly string[];
-  /** The shared groups to create. `end` names the groups to delete. */
+  /**
+   * The shared subscription groups to create. The next field, `end`, names the groups to delete.
+   */
   readonly found: readonly GroupImage[];
   readonly end: readonly string[];
 }
 
-/** Stores MQTT sessions in the provider that `broker.session.storage` names. */
+/**
+ * Stores MQTT sessions. The setting `broker.session.storage` chooses the storage provider for them.
+ */
 export interface SessionStore {
   /**
-   * Loads all sessions and shared groups, and repairs any state that a crash left incomplete. Call
-   * it once, after `open`.
+   * Loads all sessions and shared subscription groups, and repairs any state that a crash left
+   * incomplete. Call it once, after the storage has been opened.
    */
   load(): Promise<{
     readonly sessions: readonly SessionImage[];
     readonly groups: readonly GroupImage[];
   }>;
   /**
-   * Stores a new session and creates the shared groups in `groups`. The same transaction deletes
-   * any previous session with this client id: its record, in-flight rows and cursor, and the groups
-   * in which it was the last member.
+   * Stores a new session and creates the shared subscription groups in `groups`. The same
+   * transaction deletes any previous session with this client id, including its unacknowledged
+   * deliveries and read position. It also deletes the groups in which the previous session was the
+   * last member.
    */
   begin(
     record: SessionRecord,
@@ -159,7 +196,10 @@ export interface SessionStore {
     priority: Priority,
     groups?: readonly GroupImage[],
   ): Promise<void>;
-  /** Replaces the record of an existing session. Its in-flight rows and cursor do not change. */
+  /**
+   * Replaces the stored settings and subscriptions of an existing session. The session's
+   * unacknowledged deliveries and read position do not change.
+   */
   save(
     record: SessionRecord,
     priority: Priority,
@@ -171,8 +211,9 @@ export interface SessionStore {
    */
   resubscribe(change: SubscriptionChange, priority: Priority): Promise<void>;
   /**
-   * Deletes a session's record, in-flight rows and cursor. The same transaction deletes the shared
-   * groups in `groups.end` and requeues the messages in `groups.returned`.
+   * Deletes a session with its unacknowledged deliveries and read position. The same transaction
+   * deletes the shared subscription groups in `groups.end` and requeues the messages in
+   * `groups.returned`.
    */
   end(
     clientId: string,
@@ -183,13 +224,13 @@ export interface SessionStore {
     },
   ): Promise<void>;
   /**
-   * Updates a session's in-flight rows and cursors. It may use reserved space, so that
-   * acknowledgements can be stored in a full provider.
+   * Updates a session's unacknowledged deliveries and read positions. This write may use reserved
+   * space, so that acknowledgements can be stored even when the storage is full.
    */
   change(change: WindowChange, priority: Priority): Promise<void>;
   /**
-   * Raises this client's queued and future writes to the `answering` priority until `unmark` is
-   * called. Use it while a packet of the client waits for the store. Calls can be nested.
+   * Gives the highest priority to a client's queued and future writes, until `unmark` is called.
+   * Use it while the reply to one of the client's packets waits for storage. Calls can be nested.
    */
   mark(clientId: string): void;
   unmark(clientId: string): void;

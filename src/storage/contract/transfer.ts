@@ -1,6 +1,6 @@
 /**
- * Interfaces for exporting and importing the contents of a stopped provider. All stored data uses
- * one representation, whether it comes from snapshots, a SQLite file or another broker.
+ * Interfaces for migrating the stored data of a stopped broker. The data has the same
+ * representation whether it comes from snapshot files, a SQLite file or another broker.
  */
 import type { Hold, Job, Position, StoreKind } from "../contract.ts";
 import type { Offset, StoredRecord } from "../record.ts";
@@ -12,21 +12,21 @@ export interface Listed<T> extends Iterable<T> {
 }
 
 /**
- * The contents of a channel, the retained store or the broadcast log. Lists that do not apply to
- * its kind are empty.
+ * The exported contents of one message store, such as a channel or the retained messages. Lists
+ * that do not apply to the kind of store are empty.
  */
 export interface ChannelImage {
   readonly name: string;
   readonly kind: StoreKind;
   readonly next: Offset;
   readonly floor: Offset;
-  /** Records or values, in ascending order of offset. */
+  /** The stored messages of an `append` or `latest` channel, in ascending order of offset. */
   readonly records: Listed<StoredRecord>;
-  /** Jobs, in ascending order of offset. */
+  /** The messages of a work queue, in ascending order of offset. */
   readonly jobs: Listed<Job>;
   /**
-   * The readers' positions. A session's cursor in the broadcast log is in its `SessionImage`
-   * instead.
+   * The read positions of the channel's consumers. Positions in the broadcast log (the stored
+   * messages for offline sessions) are not listed here, but exported with each session.
    */
   readonly positions: readonly Position[];
   /** QoS 2 publishes that were answered with PUBREC and wait for PUBREL. */
@@ -34,34 +34,49 @@ export interface ChannelImage {
 }
 
 /**
- * Data that must be imported atomically: a channel, a queue with its dead letters, or the broadcast
- * log with the sessions and shared groups. The log holds each message once, and the sessions'
- * cursors and in-flight rows refer to it by offset.
+ * A unit of exported data that must be imported atomically. It is one of these:
+ *
+ * - a channel
+ * - a queue with its dead letters
+ * - all sessions and shared subscription groups, with the broadcast log that stores their pending
+ *   messages
+ *
+ * The broadcast log stores each message once, and the sessions refer to the message by its offset.
  */
 export interface StorageImage {
   readonly channels: readonly ChannelImage[];
   /**
-   * The stored sessions. This list and `groups` are empty unless `channels` contains the broadcast
-   * log.
+   * The stored sessions. Sessions and shared subscription groups are exported together with the
+   * broadcast log, which stores their pending messages. In every other unit of the export, both
+   * lists are empty.
    */
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
 }
 
-/** Reads a stopped provider, one image at a time, and does not change it. */
+/**
+ * Reads the stored data of a stopped broker without changing it. The data is read in units, such as
+ * one channel or all sessions.
+ */
 export interface StorageExport {
-  /** The names of the images. Each image has the name of its snapshot file. */
+  /**
+   * The names of the units of data that can be read, such as one channel. Each name is the file
+   * name that the unit has in a snapshot directory.
+   */
   readonly names: readonly string[];
   /**
-   * Reads one image.
-   * @throws Error if the image is damaged. Iterating over its lists may also throw.
+   * Reads one unit of exported data, such as a channel.
+   * @throws Error if the data is damaged. Iterating over the returned lists may also throw.
    */
   read(name: string): Promise<StorageImage>;
 }
 
-/** Imports data into a new provider. It creates no files before the first write. */
+/** Imports data into new, empty storage. It creates no files before the first write. */
 export interface StorageImport {
-  /** Stores an image atomically. If it throws, other images can still be written. */
+  /**
+   * Stores one unit of imported data, such as a channel, atomically. If this call throws, other
+   * units can still be written.
+   */
   write(image: StorageImage): Promise<void>;
   /**
    * Makes the written data durable. If no write succeeded, it removes the files that it created.

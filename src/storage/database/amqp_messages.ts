@@ -16,7 +16,10 @@ export type AmqpRead =
     readonly seqs: readonly number[];
   };
 
-/** Returns true if a write frees space, which allows it to use reserved space. */
+/**
+ * Returns true if an AMQP write frees space. Such a write may use the reserved space of a full
+ * database.
+ */
 export function amqpWriteRelieves(write: AmqpWrite): boolean {
   switch (write.change) {
     case "settle":
@@ -30,7 +33,10 @@ export function amqpWriteRelieves(write: AmqpWrite): boolean {
   }
 }
 
-/** AMQP messages as a read worker returns them, with all contents concatenated in one buffer. */
+/**
+ * AMQP messages as a database read returns them. The properties and bodies of all messages are
+ * concatenated in one buffer.
+ */
 export interface AmqpMessagesAnswer {
   /**
    * Three numbers per message: the sequence number, the size of the properties, and the size of
@@ -39,8 +45,8 @@ export interface AmqpMessagesAnswer {
   readonly numbers: readonly number[];
   readonly addresses: readonly string[];
   /**
-   * The contents. The field is named `records` so that `worker.ts` transfers the buffer instead of
-   * copying it.
+   * The properties and bodies of all messages. The worker thread transfers the buffer of a field
+   * named `records` instead of copying it, so the field must have this name.
    */
   readonly records: { readonly buffer: ArrayBuffer };
 }
@@ -70,7 +76,10 @@ export function packMessages(taken: readonly AmqpMessageRow[]): AmqpMessagesAnsw
   return { numbers, addresses, records: { buffer } };
 }
 
-/** Unpacks the messages of a read. Their contents are views of the answer's buffer. */
+/**
+ * Converts the result of a database read to AMQP messages. Their contents are not copied, but share
+ * the buffer of `answer`.
+ */
 export function unpackMessages(answer: AmqpMessagesAnswer): StoredAmqpMessage[] {
   const { numbers, addresses, records } = answer;
   const messages: StoredAmqpMessage[] = [];

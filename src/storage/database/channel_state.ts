@@ -3,8 +3,8 @@ import type { Offset } from "../record.ts";
 import { COUNTERS, type Eviction, type StoreCounters } from "./messages.ts";
 
 /**
- * The counters of one store, cached on the event loop. They are loaded when the provider opens, and
- * afterwards change only when the writer reports a commit.
+ * The offsets, size and message count of one channel, cached in memory. They are loaded when the
+ * database is opened, and afterwards change only when the database reports a commit.
  */
 export class ChannelState {
   next: Offset = 1;
@@ -13,9 +13,15 @@ export class ChannelState {
   depth = 0;
   /** The channel's size limit in bytes, or undefined if it has none. */
   maxBytes: number | undefined;
-  /** The size of the records in batches that the writer has not answered yet. */
+  /**
+   * The size in bytes of the messages that are being written but are not committed yet. They
+   * already count against the channel's size limit.
+   */
   formingBytes = 0;
-  /** The callback for evicted records. Only the broadcast log sets it. */
+  /**
+   * The callback that receives the offsets of messages deleted to make space in a full database.
+   * Only the broadcast log (the stored messages for offline sessions) has one.
+   */
   evicted: ((offsets: readonly Offset[]) => void) | undefined;
 
   constructor(readonly index: number, readonly channel: string, readonly kind: StoreKind) {}
@@ -26,12 +32,18 @@ export class ChannelState {
   }
 }
 
-/** Notifies the broadcast log of the messages that the writer evicted to make space. */
+/**
+ * Passes the offsets of the messages that the database deleted to make space to the eviction
+ * callback. Only the broadcast log (the stored messages for offline sessions) has such a callback.
+ */
 export function reportEviction(states: readonly ChannelState[], { evicted }: Eviction): void {
   if (evicted !== undefined) { for (const state of states) state.evicted?.(evicted); }
 }
 
-/** Updates the cached counters from the writer's reply. */
+/**
+ * Updates the cached offsets, sizes and message counts of the channels with the values that the
+ * database returned after a commit.
+ */
 export function applyCounters(states: readonly ChannelState[], counters: StoreCounters): void {
   for (let i = 0; i < counters.length; i += COUNTERS) {
     const state = states[counters[i]];

@@ -2,30 +2,35 @@ import type { Timer, Timers } from "../../platform/timers.ts";
 import type { PublishEntry } from "../contract.ts";
 
 /**
- * A client that publishes within this many milliseconds of an acknowledgement is assumed to have
- * waited for it. The value allows for a delayed TCP ACK of 40 ms.
+ * The time limit for detecting a client that sends one publish at a time. If a publish follows an
+ * acknowledgement within this many milliseconds, the client is assumed to have waited for that
+ * acknowledgement. The value allows for a delayed TCP ACK of 40 ms.
  */
 const PROMPT_MS = 150;
 
 /**
- * Implements `publish_commit_interval`: the time that a transaction waits for more publishes.
+ * Implements the setting `publish_commit_interval`: the time that a transaction waits to collect
+ * more publishes.
  *
  * The wait is skipped for a client that sends retained messages one at a time and waits for each
- * acknowledgement. Zigbee2MQTT does this at startup. Waiting would collect nothing more from it,
- * and a thousand entities would take a thousand intervals.
+ * acknowledgement. Zigbee2MQTT does this at startup. Waiting would collect nothing more from such a
+ * client, and a thousand messages would take a thousand intervals.
  */
 export class CommitInterval {
   #timer: Timer | undefined;
   #over = false;
   /**
-   * The number of retained QoS 1 and 2 publishes per client in the next transaction. `#answered`
-   * has the same counts for the last one.
+   * The number of retained QoS 1 and 2 publishes that each client has in the next transaction. The
+   * next field has the same counts for the previous transaction.
    */
   #announced = new Map<string, number>();
   #answered: Map<string, number> | undefined;
   #forget: Timer | undefined;
 
-  /** @param ended called when the interval has passed */
+  /**
+   * Creates the timer that delays a commit in order to collect more publishes.
+   * @param ended called when the delay has passed
+   */
   constructor(
     private readonly intervalMs: number,
     private readonly timers: Timers,
@@ -54,7 +59,10 @@ export class CommitInterval {
     this.ended();
   }
 
-  /** Resets the interval when a transaction starts. Returns a function to call after the commit. */
+  /**
+   * Resets the commit interval when a transaction starts. Returns a function that the caller must
+   * call after the commit, to remember which clients were just acknowledged.
+   */
   next(): () => void {
     this.#timer?.cancel();
     this.#timer = undefined;

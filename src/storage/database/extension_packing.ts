@@ -7,14 +7,21 @@ import type { Packer, RowFields } from "./packing.ts";
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * Adds an AMQP or ingest row to a pack by reusing the fields of a message row.
+ * Adds a write for an AMQP queue or an ingest table to a batch for the database's writer. The batch
+ * format has only the fields of an MQTT message, so these fields are reused:
  *
- * For an AMQP row, `tag` is the queue id, `extra` the size of the properties, `heldAt` the sequence
- * number and `size` the priority. The message id and topic hold the exchange and routing key. The
- * client id holds the time to live, which may exceed 32 bits. For an ingest row, `tag` is the table
- * index.
+ * ```
+ * Field       Value for an AMQP write
+ * tag         queue id (for an ingest write: the table index)
+ * extra       size of the properties
+ * heldAt      sequence number
+ * size        priority
+ * messageId   exchange
+ * topic       routing key
+ * clientId    time to live, as text because it may exceed 32 bits
+ * ```
  *
- * @param first `FIRST_OF_ENTRY`, or 0
+ * @param first the flag `FIRST_OF_ENTRY` for the first write of a publish, or 0
  */
 export function packExtensionRow(packer: Packer, row: ExtensionRow, first: number): void {
   switch (row.kind) {
@@ -36,7 +43,9 @@ export function packExtensionRow(packer: Packer, row: ExtensionRow, first: numbe
   }
 }
 
-/** Decodes an AMQP message from a row that `packExtensionRow` packed. */
+/**
+ * Decodes an AMQP message from a serialized batch, in which it uses the fields of an MQTT message.
+ */
 export function amqpCopyOf(row: RowFields): AmqpCopy {
   return {
     queue: row.tag,
@@ -55,7 +64,10 @@ function seqOf({ seq }: { readonly seq: number }): bigint {
   return BigInt(seq);
 }
 
-/** Builds a dummy message that carries the fields of another kind of row through a pack. */
+/**
+ * Builds a dummy MQTT message whose fields carry other data, such as an AMQP message. It is needed
+ * because batches for the database's writer can contain only MQTT messages.
+ */
 export function carrier(
   messageId: string,
   topic: string,

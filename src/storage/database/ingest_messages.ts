@@ -7,24 +7,30 @@ import type { IngestedRow, IngestPlace, IngestQuery, IngestScan, RollupChange } 
 export interface IngestRead extends Omit<IngestQuery, "table"> {
   readonly table: string;
   /**
-   * The candidate indexes, keyed by their comma-separated columns. They are tried in the first step
-   * only, so the map is empty in later steps.
+   * The names of the indexes that the query may use, keyed by their comma-separated columns. A
+   * query runs in steps and tries indexes only in the first step, so the map is empty in later
+   * steps.
    */
   readonly indexes: ReadonlyMap<string, string>;
   /** The maximum number of rows to examine, newest first. */
   readonly scan: number;
   /**
-   * The maximum total length of the returned documents, in characters. The first document is always
-   * returned.
+   * The maximum total length of the JSON documents in the returned rows, in characters. The first
+   * row is returned even if it is longer.
    */
   readonly room: number;
 }
 
 export interface IngestPiece {
   readonly rows: readonly IngestedRow[];
-  /** The cursor for the next step, or undefined at the end of the table. */
+  /**
+   * The row after which the next step of the query continues, or undefined at the end of the table.
+   */
   readonly next: IngestPlace | undefined;
-  /** True if the step stopped because it reached `limit` or `room`. */
+  /**
+   * True if this step of the query stopped because it reached the maximum number of rows or the
+   * maximum result size.
+   */
   readonly full: boolean;
 }
 

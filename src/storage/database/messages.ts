@@ -20,13 +20,13 @@ import type { Unclaimed } from "./unclaimed.ts";
 import type { Pack, RecordPack } from "./packing.ts";
 
 /**
- * The requests and replies between a provider's stores and its database connections. A connection
- * sends exactly one reply per request, in request order, so requests need no ids.
+ * The requests that the storage code sends to its database connections, and their replies. A
+ * connection sends exactly one reply per request, in request order, so requests need no ids.
  */
 
 /**
- * The values for the `kind` of a packed publish row. In channel rows, `tag` is the store index and
- * `extra` is a packet id.
+ * The numeric code for each kind of write in a serialized batch of publishes. For a write to a
+ * channel, the batch's `tag` field is the channel's index, and its `extra` field is a packet id.
  */
 export const RowKind = {
   Append: 0,
@@ -40,10 +40,13 @@ export const RowKind = {
   Release: 8,
 } as const;
 
-/** A flag that is combined with a `RowKind` to mark the first row of a publish entry. */
+/**
+ * A bit flag that marks the first write of each publish in a serialized batch. It is added to the
+ * code for the kind of write.
+ */
 export const FIRST_OF_ENTRY = 16;
 
-/** A request to write a batch of publish entries in one transaction. */
+/** A request to write a batch of publishes in one transaction. */
 export interface PackedPublishes {
   readonly ask: "publish";
   readonly pack: Pack;
@@ -55,8 +58,8 @@ export interface PackedPublishes {
 }
 
 /**
- * A request to run several writes in one transaction, each with its own result. If `yields` is
- * true, the writer may stop early when publishes are waiting.
+ * A request to run several writes in one transaction, each with its own result. If its field
+ * `yields` is true, the database may skip the remaining writes when publishes are waiting.
  */
 export interface WriteGroup {
   readonly ask: "write";
@@ -86,8 +89,8 @@ export type Write =
     readonly store: number;
     readonly offset: Offset;
     /**
-     * The dead letter as a pack of one row. Its `tag` is the index of the dead-letter channel, and
-     * `size` is its record size.
+     * The dead letter, serialized as a batch of one message. In that batch, the `tag` field is the
+     * index of the dead-letter channel, and the `size` field is the message size.
      */
     readonly deadLetter: Pack;
   }
@@ -149,7 +152,10 @@ export interface StoredHold extends Omit<Hold, "message"> {
   readonly channel: string;
 }
 
-/** A read operation. It runs on a read worker, or on the writer if `read_connections` is 0. */
+/**
+ * A database read. It runs on a read connection, or on the write connection if the setting
+ * `read_connections` is 0.
+ */
 export type Read =
   | {
     readonly op: "window";
@@ -183,17 +189,26 @@ export type Read =
     readonly max: number;
   }
   | {
-    /** Lists the topics that have a value and match none of the filters in `outside`. */
+    /**
+     * Lists the topics that have a stored value, except those that match one of the topic filters
+     * in the field `outside`.
+     */
     readonly op: "topics";
     readonly store: number;
     readonly outside: readonly string[];
-    /** The last topic examined, or an empty string in the first request. */
+    /**
+     * The topic after which the listing continues: the last topic of the previous request, or an
+     * empty string in the first request.
+     */
     readonly after: string;
     readonly max: number;
   }
   | { readonly op: "dueValues" } & ValueScanStep & RemovalCutoffs
   | {
-    /** Finds the topic ranges that may hold the wanted values. Only the writer can answer this. */
+    /**
+     * Finds the topic ranges that may contain the values that a scan wants. It must run on the
+     * write connection, which holds the index for this search.
+     */
     readonly op: "valueRanges";
     readonly store: number;
     readonly range: TopicRange;
@@ -227,7 +242,10 @@ export type Read =
     readonly op: "holds";
     readonly after: readonly [channel: string, clientId: string, packetId: number];
   }
-  /** Used only with a database server. SQLite reports its file size with each commit. */
+  /**
+   * Asks a database server for the size of the stored data. SQLite does not need this request,
+   * because it reports its file size with each commit.
+   */
   | { readonly op: "bytesOnDisk" }
   | { readonly op: "amqp"; readonly read: AmqpRead }
   | TableRead;
@@ -241,11 +259,11 @@ export type WindowAnswer = { readonly floor: Offset; readonly records?: RecordPa
 
 export interface MatchingAnswer {
   readonly floor: Offset;
-  /** The records found by the reads that were answered, concatenated in request order. */
+  /** The records that a batch of reads found, concatenated in the order of the reads. */
   readonly records: RecordPack;
   /**
-   * The number of records for each answered read. `nexts` has the offset at which each read
-   * continues.
+   * The number of records that each read of the batch found. The next field, `nexts`, has the
+   * offset at which each read continues.
    */
   readonly counts: readonly number[];
   readonly nexts: readonly Offset[];
@@ -257,8 +275,8 @@ export interface MatchingAnswer {
 export type TimeAnswer = { readonly offset: Offset; readonly found: boolean };
 
 /**
- * One step of a scan over a latest store. The step stops in the first range that has more than
- * `rows` values.
+ * One step of a scan over the latest value of each topic. The step reads the topic ranges in order,
+ * and stops in the first range that has more than `rows` values.
  */
 export interface ValueScanStep {
   readonly store: number;
@@ -267,8 +285,8 @@ export interface ValueScanStep {
 }
 
 /**
- * The values that a scan of a latest store looks for: those that match a filter, or those due for
- * removal.
+ * Describes which topic values a scan looks for: either those that match a topic filter, or those
+ * that are old enough to be removed.
  */
 export type Sought = { readonly filter: string; readonly from: Offset } | RemovalCutoffs;
 
@@ -279,7 +297,9 @@ export interface RangesAnswer {
 
 export interface ValuesAnswer {
   readonly records: RecordPack;
-  /** The topic ranges that this step did not reach. */
+  /**
+   * The topic ranges that this step of the scan did not reach, and that the next step must read.
+   */
   readonly left: readonly TopicRange[];
 }
 
@@ -310,8 +330,8 @@ export type WriteRequest = PackedPublishes | WriteGroup | ResetLog;
 /** A connection to the database, in a worker thread or over a socket. */
 export interface Link<Request> {
   /**
-   * Sends a request and calls `answered` as soon as the reply arrives. If the connection ends
-   * first, `answered` is called with the error in `death` and no reply.
+   * Sends a request, and calls the callback `answered` as soon as the reply arrives. If the
+   * connection ends first, the callback gets no reply, but the error as its second argument.
    */
   ask<WorkerReply>(
     request: Request,
@@ -325,25 +345,31 @@ export interface Link<Request> {
 export interface Failure {
   readonly kind: FailureKind;
   readonly text: string;
-  /** True if the write was rejected by its own checks. The database itself is working. */
+  /**
+   * True if the write failed a check of the storage code, such as a size limit. The database itself
+   * is working.
+   */
   readonly decided?: true;
   readonly unstorable?: true;
-  /** Set with the kind `full` if the disk has no space, as opposed to `max_bytes` being reached. */
+  /**
+   * True if the write failed because the disk has no space. It is absent if the write only reached
+   * the configured limit `max_bytes`.
+   */
   readonly diskFull?: true;
 }
 
 /**
- * The new counter values of the stores that a transaction changed. Each store has five numbers: its
- * index, `next`, `floor`, `bytes` and `depth`.
+ * The new counters of the channels that a transaction changed. Each channel has five numbers: its
+ * index, its next offset, its lowest stored offset, its size in bytes and its number of entries.
  */
 export type StoreCounters = readonly number[];
 export const COUNTERS = 5;
 
-/** The state that a provider loads from its database when it opens. */
+/** The state that is loaded into memory when a database is opened. */
 export interface OpenedContents {
-  /** The counters of each requested store, in request order. */
+  /** The offsets, size and number of entries of each requested channel, in request order. */
   readonly counters: StoreCounters;
-  /** The reader positions of each append store, by store index. */
+  /** The stored read positions of the consumers: one list for each channel, by channel index. */
   readonly positions: readonly (readonly (readonly [reader: string, offset: Offset])[])[];
   readonly unclaimed: readonly Unclaimed[];
 }
@@ -355,7 +381,10 @@ export interface Sizes {
   readonly logFrames: number;
 }
 
-/** The part of a reply that lists the broadcast log messages evicted to make space. */
+/**
+ * The part of a database reply that lists the messages deleted to make space. Only messages that
+ * wait for offline or slow sessions are deleted in this way.
+ */
 export interface Eviction {
   /** The offsets of the messages that were removed. It is absent when none were. */
   readonly evicted?: readonly Offset[];
@@ -363,14 +392,15 @@ export interface Eviction {
 
 export interface PublishAnswer extends Eviction {
   /**
-   * The offset of each row, or 0 for a row that gets none. It is absent if the transaction failed.
+   * The offset (sequence number) assigned to each write of the batch, or 0 for a write that adds no
+   * message to a channel. It is absent if the transaction failed.
    */
   readonly offsets?: Float64Array;
   readonly counters: StoreCounters;
   readonly failure?: Failure;
   /**
-   * The failures of individual entries, keyed by the index of their first row. It is set when the
-   * batch was run one entry at a time.
+   * The errors of individual publishes, keyed by the index of their first row in the batch. It is
+   * set only if the publishes of the batch were written one at a time.
    */
   readonly failures?: ReadonlyMap<number, Failure>;
   readonly sizes?: Sizes;
@@ -388,10 +418,10 @@ export interface WriteAnswer extends Eviction {
   readonly sizes?: Sizes;
 }
 
-/** The reply to a read or to a `resetLog` request. */
+/** The reply to a database read, or to a request to restart the write-ahead log. */
 export type WorkerReply = OperationOutcome;
 
-/** The result of the `loadSessions` write, in the form that `SessionStore.load` returns. */
+/** The sessions and shared subscription groups that were loaded from the database at startup. */
 export interface LoadedSessions {
   readonly sessions: {
     readonly record: SessionRecord;

@@ -3,20 +3,23 @@ import { DiskFull, type PublishEntry, StorageFailure, Unstorable } from "../cont
 import type { Failure } from "./messages.ts";
 
 /**
- * The total `PublishEntry.reach` to settle before yielding to sockets and timers. Delivering to
- * this many sessions takes about five milliseconds. The budget is a count and not a time, so that
- * ordinary batches settle in one event-loop turn on any machine.
+ * The number of deliveries to sessions after which the reporting of commit results yields to
+ * sockets and timers. This many deliveries take about five milliseconds. The limit is a count and
+ * not a time, so that an ordinary batch finishes in one event-loop turn on any machine.
  */
 const REACH_OF_TURN = 32 * 1024;
 
-/** The remaining work budget of the current event-loop turn. */
+/** The number of deliveries to sessions that may still be made in the current event-loop turn. */
 export interface SettleBudget {
   reach: number;
 }
 
-/** The result of one writer request, waiting to be reported to its callers. */
+/** The result of one database write request, waiting to be reported to its callers. */
 export interface PendingOutcome {
-  /** Runs the callbacks in order until the budget is used up. Returns false if some remain. */
+  /**
+   * Passes the result to the callers' callbacks in order, until the work limit of this event-loop
+   * turn is reached. Returns false if some callbacks have not run yet.
+   */
   tell(turn: SettleBudget): boolean;
 }
 
@@ -25,7 +28,10 @@ export function errorOf({ kind, text, unstorable, diskFull }: Failure): StorageF
   return unstorable ? new Unstorable(kind, text) : new StorageFailure(kind, text);
 }
 
-/** Subtracts a settled entry from the budget. Returns false if the budget is used up. */
+/**
+ * Subtracts the number of sessions that a publish was delivered to from the work limit of this
+ * event-loop turn. Returns false if the limit is reached.
+ */
 export function goesOn(turn: SettleBudget, { reach }: PublishEntry): boolean {
   if (reach !== undefined) turn.reach -= reach;
   return turn.reach > 0;
@@ -40,7 +46,10 @@ export class Outcomes {
   /** True while results are being reported or a later run is scheduled. */
   #hasTurn = false;
 
-  /** @param done called whenever all results have been reported */
+  /**
+   * Creates an empty queue of write results.
+   * @param done called whenever all queued results have been reported
+   */
   constructor(private readonly done: () => void) {}
 
   /** True if all results have been reported. */
@@ -53,7 +62,7 @@ export class Outcomes {
     if (!this.#hasTurn) this.#turn();
   }
 
-  /** Reports all remaining results now, ignoring the budget. */
+  /** Reports all remaining write results now, without yielding to the event loop. */
   finish(): void {
     while (!this.empty) this.#tell({ reach: Infinity });
   }

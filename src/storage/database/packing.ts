@@ -8,10 +8,11 @@ import { headersText, parseHeaders, parseProperties, propertiesText } from "./me
  * message objects would cost the event loop three times as much.
  *
  * ```
- * buffer   times     BigInt64[rows * 2]      receipt time, second time (when held)
- *          numbers   Int32[rows * NUMBERS]   see below
- *          payloads  bytes, one after another
- * text     id topic headers props bridge client onlyFor, for each row, one after another
+ * Field    Part       Contents for each message
+ * buffer   times      2 x BigInt64: receipt time, and the time when a QoS 2 publish began to wait
+ *          numbers    12 x Int32: flags, caller-defined values and the length of each field
+ *          payloads   the payload bytes
+ * text                id, topic, headers, properties, bridge, publisher and sole recipient
  * ```
  */
 export interface Pack {
@@ -29,8 +30,9 @@ const RETAIN = 1, QOS_SHIFT = 1, GROUP_COPY = 8;
 const USER_FLAGS_SHIFT = 4;
 
 /**
- * An SQL expression that combines a message's flags into one number, in the same layout as in a
- * pack. The parentheses are needed because all bit operators have the same precedence in SQLite.
+ * An SQL expression that combines a message's RETAIN flag and QoS into one number, in the layout
+ * used for transfer between threads. The parentheses are needed because all bit operators have the
+ * same precedence in SQLite.
  */
 export const FLAGS_SQL = "retain | (qos << 1)";
 export const RECORD_FLAGS_SQL = "retain | (qos << 1) | (group_copy << 3)";
@@ -40,17 +42,23 @@ function flagsOf(message: Message): number {
     (message.groupCopy ? GROUP_COPY : 0);
 }
 
-/** Collects rows and serializes them into a pack. It can be reused after `finish`. */
+/**
+ * Collects messages and serializes them into one batch for transfer to another thread. The object
+ * can be reused for the next batch.
+ */
 export class Packer {
   #messages: Message[] = [];
-  /** Four numbers per row: kind, tag, extra and size. */
+  /**
+   * The four numbers that the caller passed with each added message: `kind`, `tag`, `extra` and
+   * `size`.
+   */
   #numbers: number[] = [];
   #heldAt: bigint[] = [];
   #payloadBytes = 0;
   #client = "";
   /**
-   * The number of consecutive recent rows that came from the same client, including rows of earlier
-   * packs.
+   * How many of the most recently added messages came from the same client without interruption.
+   * The count continues across batches.
    */
   streak = 0;
 
@@ -59,7 +67,7 @@ export class Packer {
   }
 
   /**
-   * Adds a row to the pack.
+   * Adds a message to the batch, with numbers that are passed unchanged to the receiving thread.
    * @param kind a caller-defined value of up to 27 bits
    * @param tag a caller-defined 32-bit number
    * @param extra a second caller-defined 32-bit number
@@ -81,8 +89,8 @@ export class Packer {
   }
 
   /**
-   * Serializes the added rows and resets the packer. Payloads are copied, so their buffers can be
-   * reused afterwards.
+   * Serializes the added messages and starts a new, empty batch. Payloads are copied, so their
+   * buffers can be reused afterwards.
    */
   finish(): Pack {
     const messages = this.#messages;
@@ -127,15 +135,15 @@ export class Packer {
   }
 }
 
-/** The fields of one row of a pack. */
+/** The fields of one message in a batch that was serialized for transfer between threads. */
 export type RowFields = Omit<
   Unpacker,
   "rows" | "rewind" | "next" | "message" | "retain" | "qos" | "groupCopy"
 >;
 
 /**
- * Iterates over the rows of a pack in the receiving thread. The public fields hold the values of
- * the current row.
+ * Iterates over a serialized batch of messages in the receiving thread. The public fields hold the
+ * values of the current message.
  */
 export class Unpacker {
   kind = 0;
@@ -146,7 +154,10 @@ export class Unpacker {
   timestamp = 0n;
   messageId = "";
   topic = "";
-  /** This field and the next four are null when empty, like their database columns. */
+  /**
+   * The User Properties as JSON text, or null if there are none. The next four fields are also null
+   * when empty, like their database columns.
+   */
   headers: string | null = null;
   props: string | null = null;
   bridge: string | null = null;
@@ -217,7 +228,10 @@ export class Unpacker {
     return this.flags & GROUP_COPY ? 1 : 0;
   }
 
-  /** Returns the current row as a message. Its payload is a view of the pack's buffer. */
+  /**
+   * Returns the current row as a message object. The payload is not copied, but shares the buffer
+   * of the serialized batch.
+   */
   message(): Message {
     const { flags } = this;
     return {
@@ -247,15 +261,19 @@ export class Unpacker {
 }
 
 /**
- * Returns the SELECT column list for a `MessageRow`. The timestamp is split into two 32-bit halves,
- * because it does not fit a Number and reading all integer columns as BigInt would be slow.
+ * Returns the list of columns with which a SELECT reads a message. The timestamp is split into two
+ * 32-bit halves, because it does not fit a Number and reading all integer columns as BigInt would
+ * be slow.
  */
 export function messageColumns(flagsSql: string, client = "client", onlyFor = "NULL"): string {
   return `topic, message_id, timestamp >> 32, timestamp & 4294967295, headers, props, payload, ` +
     `${flagsSql}, bridge, ${client}, ${onlyFor}`;
 }
 
-/** A row selected as `offset, messageColumns(...)`. */
+/**
+ * A stored message as a SELECT returns it: an array with the offset first, and then the message's
+ * columns.
+ */
 export type MessageRow = [
   offset: Offset,
   topic: string,
@@ -275,12 +293,15 @@ export type MessageRow = [
 export const TOPIC_COLUMN = 1;
 export const PAYLOAD_COLUMN = 7;
 
-/** A pack of stored records that a worker thread sends to the event loop. */
+/**
+ * A serialized batch of stored messages with their offsets, which a worker thread sends to the
+ * event loop.
+ */
 export interface RecordPack extends Pack {
   readonly offsets: Float64Array;
 }
 
-/** Serializes selected database rows into a pack. */
+/** Serializes the rows of a SELECT into one batch for transfer to the event loop. */
 export function packRows(rows: readonly MessageRow[]): RecordPack {
   const count = rows.length;
   let payloadBytes = 0;
@@ -330,7 +351,7 @@ export function packRows(rows: readonly MessageRow[]): RecordPack {
 }
 
 /**
- * Deserializes the records of a pack.
+ * Deserializes a batch of stored messages that a worker thread sent.
  * @throws SyntaxError if the stored JSON of headers or properties is damaged
  */
 export function unpackRecords(pack: RecordPack): StoredRecord[] {

@@ -29,7 +29,7 @@ import { DatabaseLatest } from "./stores/latest.ts";
 import type { StoreDependencies } from "./stores/record_store.ts";
 import { DatabaseSessions } from "./stores/sessions.ts";
 
-/** The stores and queues that a database provider has while it is open. */
+/** The message stores and the read and write queues that exist while a database is open. */
 export interface OpenDatabase extends StoreDependencies {
   readonly stores: ReadonlyMap<string, AppendStore | LatestStore | QueueStore>;
   readonly restamping: Restamping;
@@ -72,7 +72,10 @@ export function makeStores(
   return { ...deps, stores, restamping, sessions, amqp, ingest };
 }
 
-/** The base class of the SQL providers. Subclasses supply the connections and SQL statements. */
+/**
+ * The base class of the SQLite and PostgreSQL storage providers. Subclasses supply the connections
+ * and SQL statements.
+ */
 export abstract class DatabaseProvider<Open extends OpenDatabase> implements Provider {
   abstract readonly kind: Provider["kind"];
   protected deps: Open | undefined;

@@ -13,7 +13,7 @@ import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "./messages.ts";
 import { errorOf, goesOn, type PendingOutcome, type SettleBudget } from "./outcomes.ts";
 import { type Pack, Packer } from "./packing.ts";
 
-/** A store of a database provider, which gives access to its cached counters. */
+/** A message store in a database that exposes its cached offsets and size. */
 export interface StateHolder {
   readonly state: ChannelState;
 }
@@ -26,36 +26,40 @@ interface GroupResult {
 }
 
 /**
- * A batch of publish entries that is written in one transaction. It is built synchronously when the
- * writer is free. An entry that would exceed its channel's `max_bytes` is rejected here, and the
- * other entries are still written.
+ * A batch of publishes that is written in one transaction. The batch is built synchronously when
+ * the database is ready for the next write. A publish that would exceed its channel's `max_bytes`
+ * is rejected at that point, and the other publishes are still written.
  */
 export class PublishGroup implements PendingOutcome {
   #entries: PublishEntry[] = [];
-  /** The failures of rejected entries, by index in `#entries`. */
+  /** The error of each rejected publish, keyed by the index of the publish in the batch. */
   #refused: Map<number, StorageFailure> | undefined;
-  /** The bytes that each record reserves in its channel until the writer replies. */
+  /**
+   * The bytes that each message of the batch has reserved against its channel's size limit. They
+   * stay reserved until the database replies.
+   */
   #forming: { state: ChannelState; size: number }[] = [];
   #decision: GroupResult | undefined;
   /**
-   * The number of entries settled so far. `#row` is the index of the next entry's first packed row.
+   * The number of publishes in the batch whose result has been reported. The next field, `#row`, is
+   * the index of the first database row of the next publish.
    */
   #told = 0;
   #row = 0;
 
   constructor(private readonly packer: Packer) {}
 
-  /** The number of entries in the batch, including rejected ones. */
+  /** The number of publishes in the batch, including rejected ones. */
   get length(): number {
     return this.#entries.length;
   }
 
-  /** The number of entries rejected because of a channel's size limit. */
+  /** The number of publishes that were rejected because of a channel's size limit. */
   get refused(): number {
     return this.#refused?.size ?? 0;
   }
 
-  /** The number of rows to write. It is 0 if every entry was rejected. */
+  /** The number of database rows to write. It is 0 if every publish in the batch was rejected. */
   get rows(): number {
     return this.packer.rows;
   }
@@ -88,8 +92,8 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Adds all rows of an entry or none. If one row does not fit, the bytes reserved for the others
-   * are released.
+   * Adds all rows of one publish to the batch, or none of them. If one row exceeds its channel's
+   * size limit, the bytes reserved for the other rows are released and the error is returned.
    */
   #addRows(rows: readonly PublishRow[]): StorageFailure | undefined {
     const before = this.#forming.length;
@@ -117,8 +121,9 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Reserves `size` bytes in the channel. Returns false if they do not fit. A held QoS 2 publish
-   * must fit but reserves nothing, because it counts only against the provider's limit.
+   * Reserves `size` bytes against the channel's size limit. Returns false if they do not fit. A QoS
+   * 2 publish that waits for PUBREL must also fit, but reserves nothing, because it is not in the
+   * channel yet.
    */
   #charge(row: RecordRow, state: ChannelState, size: number): boolean {
     if (!state.hasRoomFor(size)) return false;
@@ -144,8 +149,9 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Records the result of the transaction, which `tell` then reports to the entries.
-   * @param heard called for each entry just before its `settled` callback
+   * Stores the result of the transaction, so that it can later be reported to each publish in the
+   * batch.
+   * @param heard called for each publish just before the result is reported to it
    */
   decided(
     answer: PublishAnswer | undefined,
@@ -158,9 +164,10 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Sets the rows' offsets and calls `settled` on the entries in submission order. The store
-   * counters are already updated. If a callback throws, the error is reported and the other entries
-   * are still settled. Returns false if the budget ran out before the last entry.
+   * Reports the result of the transaction to each publish, in submission order, after setting its
+   * offsets. The cached sizes of the channels are already updated. If a callback throws, the error
+   * is reported and the other publishes still get their result. Returns false if the work limit of
+   * this event-loop turn was reached before the last publish.
    */
   tell(turn: SettleBudget): boolean {
     const { answer, failure, heard, thrown } = this.#decision!;
@@ -190,8 +197,8 @@ export class PublishGroup implements PendingOutcome {
   }
 
   /**
-   * Releases the reserved bytes once the writer has replied. Stored records are counted in their
-   * channel's `bytes` from then on.
+   * Releases the bytes that the batch reserved against the channels' size limits. Call it when the
+   * database has replied, because the stored messages then count in the size of their channel.
    */
   discharge(): void {
     for (const { state, size } of this.#forming) state.formingBytes -= size;
@@ -209,8 +216,8 @@ const KINDS = {
 } as const;
 
 /**
- * Returns true if a row stores a message in a channel. Other rows get no offset and count against
- * no channel.
+ * Returns true if a write stores a message in a channel. Only such writes get an offset and count
+ * against a channel's size limit.
  */
 function isRecord(row: PublishRow): row is RecordRow {
   return row.kind !== "amqp-copy" && row.kind !== "amqp-drop" && row.kind !== "ingest" &&
@@ -230,8 +237,8 @@ function stateOf(row: RecordRow | ReleaseRow): ChannelState {
 }
 
 /**
- * Returns true if a row must be checked against its channel's `max_bytes`. Latest stores have no
- * such limit.
+ * Returns true if a write must be checked against its channel's `max_bytes`. Stores that keep only
+ * the latest message of each topic have no such limit.
  */
 function bounded(row: RecordRow, state: ChannelState): boolean {
   return state.maxBytes !== undefined && row.kind !== "set" && row.kind !== "retain";

@@ -9,11 +9,17 @@ interface QueuedRead {
 }
 
 export interface ReadPoolOptions {
-  /** The name of the database in error messages. */
+  /** The name by which error messages refer to the database. */
   readonly place: string;
-  /** The maximum number of read workers. If it is 0, the writer runs all reads. */
+  /**
+   * The maximum number of read workers, each with its own database connection. If it is 0, all
+   * reads run on the write connection.
+   */
   readonly most: number;
-  /** The first read worker, already open. If it is undefined, the first read starts one. */
+  /**
+   * The connection of the first read worker, already open. If it is undefined, a worker is started
+   * for the first read.
+   */
   readonly reader: Link<ReadRequest> | undefined;
   /** Starts another read worker and opens its connection. */
   another(): Promise<Link<ReadRequest>>;
@@ -23,9 +29,9 @@ export interface ReadPoolOptions {
 }
 
 /**
- * Distributes reads over a pool of read workers, one read per worker at a time. Without read
- * workers, the writer runs each read after its current commit. Further workers start only when a
- * read has to wait, because each takes about 10 MB.
+ * Distributes database reads over a pool of read workers, one read per worker at a time. Each
+ * worker takes about 10 MB, so another is started only when a read has to wait. If the pool has no
+ * workers, each read runs on the write connection, after the current commit.
  */
 export class ReadPool {
   /** The number of reads that have failed since startup (see `saguin_storage_errors_total`). */
@@ -54,7 +60,7 @@ export class ReadPool {
   }
 
   /**
-   * Runs a read on the writer, for data that only the writer has.
+   * Runs a read on the write connection, for data that the read connections do not have.
    * @throws StorageFailure
    */
   askWriter<T>(read: Read): Promise<T> {
@@ -72,8 +78,8 @@ export class ReadPool {
   }
 
   /**
-   * Queues new reads until `resume`. Restarting the write-ahead log has to wait for all running
-   * reads.
+   * Stops starting reads: new reads are queued until `resume` is called. This allows a restart of
+   * the write-ahead log, which has to wait for all running reads.
    */
   pause(): void {
     this.#paused = true;

@@ -2,8 +2,9 @@ import { amqpWriteRelieves } from "./amqp_messages.ts";
 import type { Write } from "./messages.ts";
 
 /**
- * Returns true if a write may use the space that is reserved below `max_bytes`. These writes help
- * to empty a full provider.
+ * Returns true if a write may use the reserve, which is the last part of `max_bytes` that publishes
+ * cannot fill. The reserve is for writes that help to empty a full database, such as
+ * acknowledgements.
  */
 export function mayUseReserve(write: Write): boolean {
   switch (write.op) {
@@ -32,12 +33,16 @@ export function mayUseReserve(write: Write): boolean {
   }
 }
 
-/** How much of the disk reserve a write may use. */
+/**
+ * How much of the disk reserve a write may use. The disk reserve is space that is set aside so that
+ * a full disk can still be emptied.
+ */
 export type ReserveShare = "none" | "half" | "all";
 
 /**
- * Returns how much of the disk reserve a write may use. Removals and the writes that drain a session get all
- * of it. New sessions and subscriptions get only the top half, because clients can add any number of them.
+ * Returns how much of the disk reserve (space set aside for emptying a full disk) a write may use.
+ * Deletions, and writes that let a session receive its pending messages, may use all of it. New
+ * sessions and subscriptions may use only half, because clients can add any number of them.
  */
 export function diskReserveShare(write: Write): ReserveShare {
   switch (write.op) {

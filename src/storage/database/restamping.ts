@@ -30,7 +30,10 @@ export function withAdjustedTimestamps(write: Write): Write {
 
 /** Corrects the timestamps in a database after the wall clock has jumped. */
 export class Restamping {
-  /** The first offset that each log stored during this run. Earlier records are not examined. */
+  /**
+   * For each message log, the first offset written since the broker started. Older records need no
+   * clock correction and are not examined.
+   */
   readonly #firsts: readonly (readonly [ChannelState, Offset])[];
   #running: Promise<void> = Promise.resolve();
   #closing = false;
@@ -49,7 +52,8 @@ export class Restamping {
   }
 
   /**
-   * Waits for a running correction to finish. If it fails, the error goes to the caller of `run`.
+   * Waits until a running timestamp correction has finished. This method never throws: an error
+   * goes to the caller that started the correction.
    */
   async close(): Promise<void> {
     this.#closing = true;
@@ -69,8 +73,8 @@ export class Restamping {
   }
 
   /**
-   * Corrects one table in batches. It retries a failed batch, because retention could otherwise
-   * delete the uncorrected rows as too old.
+   * Corrects the timestamps of one table in batches. A failed batch is retried, because retention
+   * could otherwise delete the uncorrected rows as too old.
    */
   async #walk(what: Stamped, step: ClockStep, at: number | undefined): Promise<void> {
     while (at !== undefined) {

@@ -5,23 +5,31 @@ import type { OperationOutcome, Write } from "./messages.ts";
 /** The default maximum number of session writes in one transaction. */
 const WRITES_PER_GROUP = 8;
 /**
- * The number of consecutive batches that one priority may run before a lower priority gets a batch.
+ * The number of consecutive batches of writes that one priority may run before a lower priority
+ * gets a batch. It prevents starvation.
  */
 const TURNS_IN_A_ROW = 4;
 
 export interface QueuedWrite {
   readonly write: Write;
-  /** The client that the write belongs to, if a packet of that client may wait for it. */
+  /**
+   * The client whose session the write changes, or undefined if no client can be waiting for the
+   * write. It is used to raise the write's priority.
+   */
   readonly clientId: string | undefined;
-  /** Called once with the result, or with undefined if the writer has stopped. */
+  /**
+   * Called once with the result of the write, or with undefined if the database's write connection
+   * has stopped.
+   */
   answered(outcome: OperationOutcome | undefined): void;
   /** The priority at which the write is queued, or undefined while it runs. */
   waitsAs?: Priority;
 }
 
 /**
- * Queues session writes at three priorities and chooses the next batch. `mark` raises a client's
- * queued and future writes from `departed` or `connected` to `answering`.
+ * Queues the writes of session state at three priorities, and chooses the next batch to write.
+ * While a client waits for a reply, its queued and future writes can be raised to the highest
+ * priority.
  */
 export class SessionTurns {
   #lists: Record<Priority, Fifo<QueuedWrite>> = {
@@ -30,9 +38,15 @@ export class SessionTurns {
     connected: new Fifo(),
   };
   #counts: Record<Priority, number> = { answering: 0, departed: 0, connected: 0 };
-  /** The number of packets per client that wait for the store. */
+  /**
+   * For each client id, the number of packets whose reply waits for storage. The writes of these
+   * clients get the highest priority.
+   */
   #marks = new Map<string, number>();
-  /** The queued writes of each client that `mark` would raise to `answering`. */
+  /**
+   * For each client id, the queued writes that do not have the highest priority. They are raised to
+   * it when that client starts to wait for a reply.
+   */
   #movable = new Map<string, Set<QueuedWrite>>();
   #answeringInARow = 0;
   #departedInARow = 0;

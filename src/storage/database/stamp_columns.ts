@@ -1,9 +1,9 @@
 import type { ClockStep } from "../../platform/stepping_clock.ts";
 
 /**
- * The columns that hold wall-clock timestamps, except those of log records and ingest tables. The
- * order matters: held publishes and jobs can become records during a correction, so they are
- * corrected first and records last.
+ * The timestamp columns to correct after the system clock has jumped, by table. The message log and
+ * the ingest tables are not listed, and are corrected afterwards. That order matters: during the
+ * correction, a waiting QoS 2 publish or a queue job can move into the message log.
  */
 export const STAMP_COLUMNS = {
   held_publishes: ["held_at", "timestamp"],
@@ -17,8 +17,8 @@ export const STAMP_COLUMNS = {
 export type StampedTable = keyof typeof STAMP_COLUMNS;
 
 /**
- * The number of rows whose timestamps one transaction corrects. Publishes are written between these
- * transactions.
+ * The number of rows whose timestamps one transaction corrects after the system clock has jumped.
+ * Publishes are written between these transactions.
  */
 export const RESTAMP_ROWS = 1000;
 
@@ -28,14 +28,16 @@ export type Stamped =
   | { readonly op: "restampIngested"; readonly table: number };
 
 /**
- * A write that corrects the timestamps of one batch of rows. It returns the `at` of the next batch,
- * or undefined after the last one.
+ * A write that corrects the timestamps of one batch of rows after the system clock has jumped. `at`
+ * says where the batch starts. The write returns the start of the next batch, or undefined after
+ * the last batch.
  */
 export type Restamp = Stamped & { readonly step: ClockStep; readonly at: number };
 
 /**
- * Returns an UPDATE statement that does what `adjustForClockStep` does, for one clock step. The
- * caller can append more `AND` conditions.
+ * Returns an UPDATE statement that corrects one timestamp column after a jump of the system clock.
+ * It is the SQL version of the function `adjustForClockStep`. The caller can append more `AND`
+ * conditions.
  */
 export function restampSql(
   table: string,

@@ -7,17 +7,23 @@ import type { ChannelPosition, StoredHold } from "./messages.ts";
 import type { ReadPool } from "./read_pool.ts";
 import type { WriteQueue } from "./write_queue.ts";
 
-/** The maximum number of positions or held publishes that one transaction deletes. */
+/**
+ * The maximum number of rows that one transaction deletes during the cleanup at startup. The rows
+ * are read positions of expired sessions, or unfinished QoS 2 publishes.
+ */
 const ROWS_PER_DROP = 500;
 
-/** The parts of an open provider that the cleanup at startup needs. */
+/** The parts of an open database that the cleanup at startup needs. */
 export interface SweepDependencies {
   readonly reads: ReadPool;
   readonly writes: WriteQueue;
   readonly stores: ReadonlyMap<string, unknown>;
 }
 
-/** Deletes the positions of expired sessions, a page at a time. Returns the number deleted. */
+/**
+ * Deletes the stored read positions of expired sessions, a page at a time. Returns the number
+ * deleted.
+ */
 export async function sweepPositions(
   { reads, writes, stores }: SweepDependencies,
   held: (clientId: string) => boolean,
@@ -47,8 +53,8 @@ export async function sweepPositions(
 }
 
 /**
- * Loads the held QoS 2 publishes. It deletes a publish if its channel is not in this provider or
- * `keep` returns false.
+ * Loads the QoS 2 publishes that waited for PUBREL when the broker stopped. A publish is deleted if
+ * its channel is no longer in this database, or if the callback `keep` returns false.
  */
 export async function recoverHolds(
   { reads, writes, stores }: SweepDependencies,
@@ -75,8 +81,9 @@ export async function recoverHolds(
 }
 
 /**
- * Moves positions that are past the end of their channel back to the end. An edited or merged
- * database can contain such positions, and their readers would skip new records.
+ * Repairs consumers' read positions that are past the end of their channel, by moving them back to
+ * the end. An edited or merged database can contain such positions, and these consumers would skip
+ * new messages.
  */
 export async function pullBackPositions({ stores }: SweepDependencies, log: Log): Promise<void> {
   for (const [channel, store] of stores) {

@@ -1,13 +1,14 @@
 /**
- * The backpressure limits for publishes that wait to be written. The broker stops reading from
- * publishers at either limit, and resumes when both values have fallen to half.
+ * The backpressure limits for publishes that wait to be written: their number, and (in the next
+ * constant) their total bytes. The broker stops reading from publishers at either limit, and
+ * resumes when both values have fallen to half.
  */
 export const MOST_WAITING_ENTRIES = 16_384;
 export const MOST_WAITING_BYTES = 32 * 1024 * 1024;
 
 /**
- * Counts the publish entries that are submitted but not yet settled, and applies backpressure at
- * the limits.
+ * Counts the publishes that wait to be written, and their bytes. It applies backpressure when
+ * either count reaches its limit.
  */
 export class WaitingEntries {
   entries = 0;
@@ -24,8 +25,8 @@ export class WaitingEntries {
   }
 
   /**
-   * Removes an entry from the count. Call it before the entry's `settled` callback, so that the
-   * publisher can submit again from there.
+   * Removes a finished publish from the count. Call it before notifying the publisher, so that the
+   * publisher's callback can already submit the next publish.
    */
   settled(bytes: number): void {
     this.entries--;

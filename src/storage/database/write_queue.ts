@@ -23,70 +23,77 @@ import { withAdjustedTimestamps } from "./restamping.ts";
 import { WaitingEntries } from "./waiting_entries.ts";
 
 /**
- * The maximum number of publish entries per transaction if `publish_commit_max_records` is not set.
+ * The maximum number of publishes per transaction if the setting `publish_commit_max_records` is
+ * not used.
  */
 const ENTRIES_PER_GROUP = 256;
 /**
- * The maximum size of the records in one publish transaction. It limits how much is copied to the
- * writer at once.
+ * The maximum total size in bytes of the messages in one transaction. It limits how much is copied
+ * to the database's writer thread at once.
  */
 const BYTES_PER_GROUP = 8 * 1024 * 1024;
-/** The maximum number of `relief` writes in one transaction. */
+/**
+ * The maximum number of queue job updates and removals (the write class `relief`) in one
+ * transaction.
+ */
 const RELIEFS_PER_GROUP = 64;
 
 /**
- * How a write other than a publish is scheduled. Session writes are scheduled by their priority.
- * `relief` writes (job updates and removals) are batched, and each `maintenance` write runs alone.
- * Both of these alternate with the publishes.
+ * How a write other than a publish is scheduled. A session write has a `Priority`. Updates and
+ * removals of queue jobs have the class `relief`, and are batched. Each `maintenance` write runs in
+ * its own transaction. `relief` and `maintenance` writes alternate with the batches of publishes.
  */
 export type WriteClass = Priority | "relief" | "maintenance";
 
 export interface WriteQueueOptions {
-  /** The name of the database in error messages. */
+  /** The name by which error messages refer to the database. */
   readonly place: string;
   readonly writer: Link<WriteRequest>;
   readonly states: readonly ChannelState[];
   readonly publishCommit: PublishCommit;
   /**
-   * A flag in memory shared with the writer. It is nonzero while publishes or other non-session
-   * writes wait, so that the writer can end a session transaction early.
+   * A flag in memory that is shared with the database's writer thread. It is nonzero while
+   * publishes or other non-session writes are waiting. The thread then ends a transaction of
+   * session writes early.
    */
   readonly publishWaits?: Int32Array;
   /**
-   * Batch sizes for databases with expensive commits: the publish entries and the session writes
-   * per transaction.
+   * The batch sizes for a database whose commits are expensive. `entries` is the number of
+   * publishes per transaction, and `writes` is the number of session writes.
    */
   readonly groupSizes?: { readonly entries: number; readonly writes?: number };
   /**
-   * If true, a second batch of publishes may be sent while the writer commits the first, so the
-   * writer never waits for the event loop.
+   * If true, a second batch of publishes may be sent to the database while it commits the first
+   * batch. The database then never waits for the event loop.
    */
   readonly runsAhead?: boolean;
   readonly timers: Timers;
   /** Called when a transaction has committed, before any caller gets its result. */
   committed(): void;
   /**
-   * Delays the results of publishes: it calls `then` once all commits so far may be acknowledged,
-   * for example after a flush. If it is undefined, results are reported immediately.
+   * A hook that delays the acknowledgement of publishes, for example until their commit is flushed
+   * to disk. The hook calls `then` when all commits so far may be acknowledged. Without a hook,
+   * publishes are acknowledged right after the commit.
    */
   readonly answerable?: ((then: (failure: StorageFailure | undefined) => void) => void) | undefined;
   looked?(sizes: Sizes): void;
   /** Called once for each transaction that the database failed to commit. */
   failed(failure: Failure): void;
-  /** Called when an entry's `settled` callback throws. */
+  /** Called when the callback that receives the result of a publish throws an exception. */
   thrown(error: unknown): void;
 }
 
 /**
- * Schedules the writes of a database provider. This class runs on the event loop. The writer
- * executes one request at a time, and the writes that arrive during a commit form the next batch
- * (group commit). Publish turns and session turns alternate, so neither kind can starve the other.
+ * Queues and batches the writes to one database. This class runs on the event loop. The database's
+ * write connection executes one request at a time. The writes that arrive during a commit form the
+ * next batch (group commit). Session writes take turns with all other writes, so neither kind can
+ * starve the other.
  *
  * ```
- * submit ----> publishes --+
- * write  ----> ungrouped --+--> publish turn --+
- *                                              +--> writer (turns alternate)
- *              sessions -------> session turn -+
+ * Queue                    Turn
+ * publishes ----------+--> publish turn --+
+ * other writes -------+                   +--> write connection
+ * session writes --------> session turn --+
  * ```
  */
 export class WriteQueue {
@@ -94,7 +101,7 @@ export class WriteQueue {
   #ungrouped = new Fifo<QueuedWrite & { readonly alone: boolean }>();
   readonly sessions = new SessionTurns();
 
-  /** The number of requests that the writer has not answered yet. */
+  /** The number of requests that the database's write connection has not answered yet. */
   #running = 0;
   #lastAsked: WriteRequest["ask"] | undefined;
   #pumpIsDue = false;
@@ -102,14 +109,16 @@ export class WriteQueue {
   #lastTurn: "publish" | "session" = "session";
   #publishesRanLast = false;
   /**
-   * The number of queued entries that release a QoS 2 publish. They do not wait for the commit
-   * interval.
+   * The number of queued QoS 2 publishes whose PUBREL has arrived. They are committed without
+   * waiting for the commit interval.
    */
   #releases = 0;
   #resets: ((answer: WorkerReply | undefined) => void)[] = [];
   #packer = new Packer();
   #closed: StorageFailure | undefined;
-  /** While this is set, new writes are rejected with this failure. */
+  /**
+   * The error with which new writes are currently rejected, or undefined if writes are accepted.
+   */
   #refusing: StorageFailure | undefined;
   #onceIdle: (() => void) | undefined;
 
@@ -119,8 +128,8 @@ export class WriteQueue {
   commits = 0;
   entries = 0;
   /**
-   * The number of publish transactions by the reason for the commit. `publishRecords` counts the
-   * entries that they stored.
+   * The number of transactions that have stored publishes, counted by the reason for the commit.
+   * The field `publishRecords` counts the publishes in those transactions.
    */
   readonly publishCommits: Record<ClosedBy, number> = {
     records: 0,
@@ -145,7 +154,7 @@ export class WriteQueue {
     });
   }
 
-  /** The maximum number of entries in one publish transaction, or 0 if batching is off. */
+  /** The maximum number of publishes in one transaction, or 0 if batching is off. */
   get publishMost(): number {
     const { publishCommit } = this.options;
     if (publishCommit.kind === "each") return 0;
@@ -170,8 +179,8 @@ export class WriteQueue {
 
   /**
    * Queues a write and resolves with its result.
-   * @param heard called with the result as soon as the writer replies, before the promise resolves.
-   *   If it throws, the promise rejects with that error.
+   * @param heard a callback that gets the result as soon as the database replies, before the
+   *   promise resolves. If the callback throws, the promise rejects with that error.
    * @throws StorageFailure
    */
   write<T>(
@@ -202,7 +211,10 @@ export class WriteQueue {
     });
   }
 
-  /** Asks the writer to restart the write-ahead log before it runs any other queued write. */
+  /**
+   * Asks the database to restart its write-ahead log. This request runs before all other queued
+   * writes.
+   */
   resetLog(answered: (answer: WorkerReply | undefined) => void): void {
     if (this.#closed !== undefined) return answered(undefined);
     this.#resets.push(answered);
@@ -225,7 +237,8 @@ export class WriteQueue {
   }
 
   /**
-   * Rejects all queued and new writes with `failure`, until this is called again with undefined.
+   * Rejects all queued and new writes with `failure`. Calling it with undefined makes the queue
+   * accept writes again.
    */
   refuse(failure: StorageFailure | undefined): void {
     this.#refusing = failure;
@@ -234,7 +247,10 @@ export class WriteQueue {
     this.#signal();
   }
 
-  /** Closes the queue and rejects all queued writes, because the writer has stopped. */
+  /**
+   * Closes the queue and rejects all queued writes. It is called when the database's write
+   * connection has stopped.
+   */
   fail(failure: StorageFailure): void {
     this.#closed = failure;
     this.#interval?.stop();
@@ -244,7 +260,7 @@ export class WriteQueue {
     this.#onceIdle?.();
   }
 
-  /** Rejects every queued write that has not been sent to the writer. */
+  /** Rejects every queued write that has not been sent to the database yet. */
   #dismiss(failure: StorageFailure): void {
     const refused: OperationOutcome = { failure: { kind: failure.kind, text: failure.message } };
     for (let entry = this.#publishes.shift(); entry; entry = this.#publishes.shift()) {

@@ -1,20 +1,22 @@
 /**
- * Computes the value of an ingest column from a topic and a parsed document. A test checks that
- * SQLite's column expressions give the same results.
+ * Computes the value of an SQL table column from a message's topic and JSON payload. SQLite
+ * computes the same values with SQL expressions, and a test checks that both agree.
  */
 import type { Column, ColumnSource } from "../../config/ingest_table.ts";
 import { readMoment } from "../../platform/moment.ts";
 
 /**
- * Detects whether a numeric timestamp is in seconds, ms, µs or ns. Each entry has the exclusive
- * upper limit for that unit, and the multiplier and divisor that convert it to milliseconds.
+ * A table for guessing the unit of a numeric timestamp from its size: seconds, ms, µs or ns. Each
+ * entry has the exclusive upper limit for one unit, and then the multiplier and divisor that
+ * convert that unit to milliseconds.
  */
 export const EPOCH_UNITS = [[1e11, 1000, 1], [1e14, 1, 1], [1e17, 1, 1e3], [9e18, 1, 1e6]] as const;
 
 const NUMBER = /^[ \t-\r]*[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?[ \t-\r]*$/i;
 
 /**
- * Returns the topic level or JSON value that a column's source refers to, or null if there is none.
+ * Extracts the raw value for a table column from a message: the topic level or JSON field that
+ * `source` names. Returns null if the message has no such value.
  */
 export function foundAt(source: ColumnSource, topic: string, document: unknown): unknown {
   if ("level" in source) return topic.split("/", source.level)[source.level - 1] ?? null;

@@ -11,7 +11,7 @@ const DECODER = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** A payload converted to the JSON document that an ingest table stores. */
 export interface Document {
   readonly doc: string;
-  /** The parsed form of `doc`. Undefined for a binary payload. */
+  /** The stored JSON document as a JavaScript value. Undefined for a binary payload. */
   readonly parsed?: unknown;
   /**
    * The original payload text, set if JavaScript parsed it as JSON. If SQLite rejects that JSON,
@@ -21,8 +21,9 @@ export interface Document {
 }
 
 /**
- * Converts any payload to a JSON document. A JSON object keeps its original text. Other payloads
- * are wrapped in an object, under `payload` or, if they are binary, `payload_b64`.
+ * Converts any payload to the JSON object that is stored in an SQL table. A payload that is already
+ * a JSON object keeps its original text. Other text becomes `{"payload": ...}`, and binary data
+ * becomes `{"payload_b64": ...}`.
  */
 export function documentOf(payload: Uint8Array): Document {
   let text: string;
@@ -57,8 +58,8 @@ function parse(text: string): unknown {
 }
 
 /**
- * Returns true if brackets outside strings nest no deeper than `DEEPEST`. It is checked before the
- * text is parsed.
+ * Returns true if the nesting depth of JSON text is within the limit. It counts the brackets
+ * outside strings, so it can run before the text is parsed.
  */
 function isShallow(text: string): boolean {
   if (text.length <= DEEPEST) return true;

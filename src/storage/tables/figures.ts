@@ -17,14 +17,14 @@ export interface Figures {
 const FIELDS = ["count", "sum", "min", "max", "first", "first_at", "last", "last_at"] as const;
 
 /**
- * The name of the rollup table column that holds the start of a row's time bucket, in Unix
- * milliseconds.
+ * The name of the column that holds the start of a time bucket, in Unix milliseconds, in a table of
+ * aggregates (a rollup).
  */
 export const BUCKET = "_bucket";
 
 /**
- * Returns the aggregate columns that a rollup table has for these value columns, in the same order
- * as `figureCells`.
+ * Returns the columns in which the aggregates of each column in `values` are stored, such as
+ * `temp_count` and `temp_sum`. The order is the order of the cells in a stored row.
  */
 export function figureColumns(values: readonly string[]): { name: string; whole: boolean }[] {
   return values.flatMap((value) =>
@@ -33,8 +33,8 @@ export function figureColumns(values: readonly string[]): { name: string; whole:
 }
 
 /**
- * Flattens aggregates into the cells of a rollup row. An undefined entry means that the column had
- * no numbers in the bucket.
+ * Converts the aggregates of several columns to the flat list of values that is stored in one table
+ * row. An undefined item in `all` means that the column had no numbers in the time bucket.
  */
 export function figureCells(all: readonly (Figures | undefined)[]): (number | null)[] {
   return all.flatMap((figures) => FIELDS.map((field, i) => figures?.[field] ?? (i ? null : 0)));
@@ -54,8 +54,9 @@ export function figuresOf(n: number, at: number): Figures {
 }
 
 /**
- * Merges `later` into `into`, which it modifies. `later` must come from rows that were stored
- * later, because storage order decides `first` and `last` when timestamps are equal.
+ * Merges the aggregates `later` into `into`, which is modified. `later` must come from rows that
+ * were stored later. When timestamps are equal, storage order decides which value is the first and
+ * which is the last.
  */
 export function merged(into: Figures | undefined, later: Figures | undefined): Figures | undefined {
   if (into === undefined || later === undefined) return into ?? later;
@@ -75,8 +76,8 @@ export function merged(into: Figures | undefined, later: Figures | undefined): F
 }
 
 /**
- * Returns a rollup's definition as text. It is stored with the rollup, so that aggregates from
- * different definitions are never merged.
+ * Returns the definition of a rollup (a table of aggregates) as JSON text. The text is stored with
+ * the rollup, so that aggregates from different definitions are never merged.
  */
 export function definitionOf(table: string, { every, timeZone, time, by, values }: Rollup): string {
   return JSON.stringify({ of: table, every, time_zone: timeZone, time, by, values });

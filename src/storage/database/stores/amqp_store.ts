@@ -11,7 +11,9 @@ import { type AmqpMessagesAnswer, unpackMessages } from "../amqp_messages.ts";
 import type { ReadPool } from "../read_pool.ts";
 import type { WriteQueue } from "../write_queue.ts";
 
-/** Implements `AmqpStore` for a database provider. */
+/**
+ * Stores durable AMQP exchanges, queues, bindings and messages in a SQLite or PostgreSQL database.
+ */
 export class DatabaseAmqp implements AmqpStore {
   constructor(private readonly writes: WriteQueue, private readonly reads: ReadPool) {}
 

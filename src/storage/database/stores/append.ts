@@ -15,14 +15,22 @@ import { MatchingReads } from "./matching_reads.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { clientOfReader, GROUP_START } from "../../readers.ts";
 
-/** The maximum number of records that `removeMany` deletes in one transaction. */
+/**
+ * The maximum number of records that one transaction deletes when records are removed by offset.
+ */
 const OFFSETS_PER_REMOVAL = 500;
 
-/** An append channel, a dead-letter channel or the broadcast log in a database. */
+/**
+ * A message log in a database. It is used for `append` channels, for dead letters and for the
+ * messages that wait for offline sessions.
+ */
 export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   readonly kind = "append";
 
-  /** A cache of all stored positions, so that finding the lowest needs no database read. */
+  /**
+   * A cache of the stored read position of every consumer, so that finding the lowest position
+   * needs no database read.
+   */
   readonly positions = new Map<string, Offset>();
 
   readonly #matching = new MatchingReads((reads) => this.#readTogether(reads));

@@ -9,7 +9,8 @@ import { Packer } from "../packing.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 
 /**
- * The stored jobs of a queue in a database. `QueueLeases` tracks which jobs are being delivered.
+ * Stores the jobs (messages) of one work queue in a database. It does not track which jobs are
+ * being delivered.
  */
 export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
   readonly ages = new JobAges((from, end) =>

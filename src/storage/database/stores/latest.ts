@@ -10,10 +10,13 @@ import { ValueWalk } from "./value_walk.ts";
 
 const LITERAL_AFTER_WILDCARD = /\+\/(?![+#])/;
 
-/** The maximum number of values that `removeMany` deletes in one transaction. */
+/** The maximum number of topic values that one transaction deletes. */
 const VALUES_PER_REMOVAL = 500;
 
-/** A latest channel, or the retained store, in a database. */
+/**
+ * Stores the latest message of each topic in a database. It is used for `latest` channels and for
+ * retained messages.
+ */
 export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   readonly kind = "latest";
 
@@ -76,8 +79,8 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   }
 
   /**
-   * Finds the values to remove on a read worker, and then deletes those that have not been replaced
-   * since.
+   * Deletes the values that are too old or have expired. They are found on a read connection first,
+   * and a value that is replaced before the deletion is kept.
    */
   async #remove(due: RemovalCutoffs): Promise<Removed> {
     const { reads } = this.deps;

@@ -2,22 +2,26 @@ import { setImmediate } from "node:timers";
 import type { BelowFloor, Selection } from "../../contract.ts";
 import type { Wanted } from "../../index/selector.ts";
 
-/** The maximum number of reads in one request to a worker. */
+/** The maximum number of reads that are sent to a database worker thread in one request. */
 const MOST_TOGETHER = 128;
 
 type MatchingPage = Selection | BelowFloor;
 type Asked = PromiseWithResolvers<MatchingPage> & { readonly wanted: Wanted };
 
 /**
- * Batches the filtered reads of one channel. Reads that arrive during a request share the next
- * request. When many devices reconnect, each reads only a record or two, and the round trip to a
- * worker costs more than the search.
+ * Batches the reads that search one channel by topic filter. Reads that arrive while a request is
+ * running are sent together in the next request. This helps when many devices reconnect: each reads
+ * only a message or two, so the round trip to the worker thread costs more than the search.
  */
 export class MatchingReads {
   readonly #waiting: Asked[] = [];
   #running = false;
 
-  /** @param ask runs the first read, and as many of the following reads as fit its work limit */
+  /**
+   * Creates a batcher for reads.
+   * @param ask sends a batch of reads to the database. It returns the results of the first read and
+   *   of as many further reads as its work limit allows.
+   */
   constructor(
     private readonly ask: (reads: readonly Wanted[]) => Promise<readonly MatchingPage[]>,
   ) {}
@@ -38,8 +42,8 @@ export class MatchingReads {
   }
 
   /**
-   * Runs a batch of reads. The unanswered reads are split in half and sent again. This spreads slow
-   * reads over the workers and isolates a read that fails.
+   * Runs a batch of reads. If some reads get no result, they are split into two smaller batches and
+   * sent again. This spreads slow reads over the worker threads and isolates a read that fails.
    */
   async #together(group: Asked[]): Promise<void> {
     try {

@@ -6,7 +6,10 @@ import type { StateHolder } from "../publish_group.ts";
 import type { ReadPool } from "../read_pool.ts";
 import type { WriteQueue } from "../write_queue.ts";
 
-/** The dependencies that all stores of a database provider share. */
+/**
+ * The objects that all message stores of one database share, such as the write queue and the pool
+ * of read connections.
+ */
 export interface StoreDependencies {
   readonly place: string;
   readonly writes: WriteQueue;
@@ -14,8 +17,8 @@ export interface StoreDependencies {
 }
 
 /**
- * The base class of the append, latest and queue stores. It provides the counters and the held QoS
- * 2 publishes.
+ * The base class of all message stores in a database. It provides a store's offsets and size, and
+ * access to the QoS 2 publishes that wait for PUBREL.
  */
 export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
   constructor(protected readonly deps: StoreDependencies, readonly state: ChannelState) {}
@@ -57,7 +60,7 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
   }
 
   /**
-   * Deserializes the records in a worker's reply.
+   * Deserializes the records that a database read returned.
    * @throws StorageFailure if a stored record is damaged
    */
   protected unpack(pack: RecordPack): StoredRecord[] {

@@ -14,11 +14,12 @@ import type { DatabaseAppend } from "./append.ts";
 import type { LoadedSessions } from "../messages.ts";
 import type { WriteQueue } from "../write_queue.ts";
 
-/** Implements `SessionStore` for a database provider. */
+/** Stores MQTT sessions in a SQLite or PostgreSQL database. */
 export class DatabaseSessions implements SessionStore {
   /**
-   * @param broadcastLog the store that caches the sessions' cursors, or undefined if this provider
-   *   does not hold the broadcast log
+   * Creates the session store.
+   * @param broadcastLog the log of messages for offline sessions, which caches each session's read
+   *   position. It is undefined if this database does not hold that log.
    */
   constructor(
     private readonly writes: WriteQueue,

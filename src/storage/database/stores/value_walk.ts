@@ -3,26 +3,32 @@ import type { RangesAnswer, Sought, ValueScanStep } from "../messages.ts";
 import type { ReadPool } from "../read_pool.ts";
 
 /**
- * The number of values that the first step and each later step examine. Most scans finish in the
- * first step, without a request to the writer.
+ * The number of values that the first step of a scan examines. The next constant is the number for
+ * each later step. Most scans finish in the first step, so they never have to ask the write
+ * connection which topics to skip.
  */
 const FIRST_ROWS = 256;
 const LATER_ROWS = 1024;
 
 /**
- * Tracks the progress of a scan over a latest store. The writer finds the topic ranges that can be
- * skipped, and read workers read the other ranges. A failed read does not advance the scan.
+ * Tracks the progress of a scan over a store that keeps the latest message of each topic. The
+ * database's write connection has an index that shows which topic ranges can be skipped. The read
+ * connections read the other ranges. A failed read does not advance the scan.
  */
 export class ValueWalk {
   /** The topic ranges to read next. */
   #ranges: readonly TopicRange[];
-  /** The remaining topics after `#ranges`, which the writer has not narrowed down yet. */
+  /**
+   * The range of topics that is left after the current ranges. It has not yet been checked for
+   * parts that the scan can skip.
+   */
   #rest: TopicRange | undefined;
   #rows = FIRST_ROWS;
 
   /**
-   * @param sought describes the wanted values, or is undefined if nearly all values in the ranges
-   *   are wanted
+   * Starts a scan over the given topic ranges.
+   * @param sought describes the wanted values, so that ranges without them can be skipped. It is
+   *   undefined if nearly all values are wanted.
    */
   constructor(
     private readonly reads: ReadPool,
