@@ -205,8 +205,8 @@ class DatabaseCheck {
   }
 
   /**
-   * Reports rows whose channel is missing from the `channels` table, so that its offset counters
-   * are lost.
+   * Reports the rows of `table` that belong to a channel which is missing from the `channels`
+   * table. The next and lowest offsets of such a channel are lost.
    */
   #checkOwners(table: string): void {
     const findings = new CheckFindings(this.report, `table ${table}`);
@@ -232,8 +232,9 @@ class DatabaseCheck {
       for (const { offset, headers } of deadLetters) {
         const of = movedMessageOf(parseHeaders(headers));
         if (of === undefined) continue;
-        if (of >= next) findings.add("has dead letters of jobs that never were", `${offset} of ${of}`);
-        else if (job.get(name, of) !== undefined) {
+        if (of >= next) {
+          findings.add("has dead letters of jobs that never were", `${offset} of ${of}`);
+        } else if (job.get(name, of) !== undefined) {
           findings.add("has dead letters of jobs that are still queued", `${offset} of ${of}`);
         }
       }
@@ -246,7 +247,10 @@ interface EntryRow extends SizedRow {
   readonly offset: Offset;
   readonly props: string | null;
   readonly qos: number;
-  /** The number of delivery attempts. This field and the next two are selected only for jobs. */
+  /**
+   * The number of delivery attempts. This field and the next two are read only for the messages of
+   * a work queue.
+   */
   readonly attempts: number;
   readonly first: 0 | 1;
   readonly last: 0 | 1;

@@ -32,7 +32,9 @@ export async function checkSnapshots(
 class SnapshotCheck {
   #channels = 0;
   #entries = 0;
-  /** The files listed in the manifest of the last shutdown. */
+  /**
+   * The snapshot files that the last shutdown intended to write, according to its manifest file.
+   */
   #listed = new Set<string>();
   #log: ChannelSnapshot | undefined;
   #owners = new Map<string, string>();
@@ -69,8 +71,9 @@ class SnapshotCheck {
   }
 
   /**
-   * Reads the manifest and reports the listed files that are missing. Returns the time of the last
-   * shutdown, or undefined if the manifest is unreadable.
+   * Reads the manifest (the list of snapshot files of the last shutdown), and reports the listed
+   * files that are missing. Returns the time of that shutdown, or undefined if the manifest is
+   * unreadable.
    */
   async #manifest(files: readonly string[]): Promise<Nanoseconds | undefined> {
     const bytes = await this.directory.read(MANIFEST_FILE);

@@ -10,8 +10,8 @@ export interface CheckedChannel {
 }
 
 /**
- * Checks that the offsets of a channel's entries ascend and lie between its floor and its next
- * offset.
+ * Checks that the offsets of a channel's messages ascend. They must also lie within the channel's
+ * recorded range, from its lowest kept offset up to its next offset.
  */
 export class OffsetCheck {
   #last = 0;
@@ -41,8 +41,9 @@ export class OffsetCheck {
 }
 
 /**
- * Checks that an append channel has no gaps, since its records are removed only from the front. The
- * broadcast log may have gaps, but its floor must be its lowest offset.
+ * Checks that an `append` channel has no missing offsets, since its records are removed only from
+ * the front. The broadcast log (the stored messages for offline sessions) may have gaps. For that
+ * log, it checks only that the recorded lowest offset is correct.
  *
  * @param first the offset of the first of the `count` records
  */

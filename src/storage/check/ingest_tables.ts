@@ -5,10 +5,10 @@ import { CheckFindings, type CheckReport } from "./report.ts";
 import { type CountedBucket, RollupCheck, STORED_ROLLUPS } from "./rollups.ts";
 
 /**
- * Checks the ingest tables and their rollups. The checker reads no configuration, so it recognizes
- * these tables by their first columns. Each row must have a receipt time, a topic without
- * wildcards, and valid JSON, which the payload columns need. The broker always writes such rows,
- * but another program may not.
+ * Checks the SQL tables of ingested messages, and the aggregates computed from them. No
+ * configuration is read, so these tables are recognized by their first columns. Each row must have
+ * a receipt time, a topic without wildcards, and a valid JSON document. The broker always writes
+ * such rows, but another program may not.
  *
  * @return the number of rows checked
  */

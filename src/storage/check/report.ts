@@ -1,7 +1,7 @@
 /**
- * Callbacks that receive the results of a storage check. A finding is damage: a state that the
- * broker never writes, or one that prevents a start. A note is a problem that does not prevent a
- * start.
+ * Callbacks that receive the results of a storage check. `finding` reports damage: a state that the
+ * broker never writes, or one that prevents a start. `note` reports a problem that does not prevent
+ * a start.
  */
 export interface CheckReport {
   finding(sentence: string): void;
@@ -10,20 +10,23 @@ export interface CheckReport {
   progress(text: string): void;
 }
 
-/** The numbers of channels, entries and sessions that were checked. */
+/** The numbers of channels, stored messages and sessions that were checked. */
 export interface CheckedCounts {
   readonly channels: number;
-  /** The total number of records, values, jobs and rows of ingest tables. */
+  /** The total number of messages in all channels, plus the rows of all ingest tables. */
   readonly entries: number;
   readonly sessions: number;
 }
 
-/** The maximum number of findings of one kind that are reported individually. */
+/**
+ * The maximum number of problems of one kind that are reported individually. Further ones are only
+ * counted.
+ */
 const MOST_NAMED = 5;
 
 /**
- * Reports the findings about one object, such as a channel. It lists the first few of each kind and
- * only counts the rest.
+ * Reports the problems that a storage check finds in one object, such as a channel. It lists the
+ * first few problems of each kind and only counts the rest.
  */
 export class CheckFindings {
   #counts = new Map<string, number>();
@@ -31,8 +34,8 @@ export class CheckFindings {
   constructor(private readonly report: CheckReport, private readonly about: string) {}
 
   /**
-   * Reports a finding.
-   * @param kind describes the problem. Findings with the same `kind` are counted together.
+   * Reports a problem that the storage check has found.
+   * @param kind describes the problem. Problems with the same `kind` are counted together.
    */
   add(kind: string, detail: string): void {
     const count = (this.#counts.get(kind) ?? 0) + 1;
@@ -40,7 +43,7 @@ export class CheckFindings {
     if (count <= MOST_NAMED) this.report.finding(`${this.about} ${kind}: ${detail}`);
   }
 
-  /** Reports how many findings of each kind were not listed individually. */
+  /** Ends the report with the number of problems of each kind that were not listed individually. */
   end(): void {
     for (const [kind, count] of this.#counts) {
       if (count > MOST_NAMED) {

@@ -1,28 +1,31 @@
 /**
- * Compares a rollup with the rows that remain in its source table, in SQLite or PostgreSQL. A
- * rollup may count more rows than the table has, because it is kept longer. If it counts fewer, it
- * has missed rows.
+ * Checks a rollup (a table of aggregates) against the table that it aggregates, in SQLite or
+ * PostgreSQL. The rollup may count more rows than that table still has, because aggregates are kept
+ * longer. If the rollup counts fewer rows, it has missed some.
  */
 import { quoted } from "../../config/ingest_names.ts";
 import { Buckets, EARLIEST, LATEST, Zone } from "../../platform/buckets.ts";
 import { BUCKET } from "../tables/figures.ts";
 import type { CheckReport } from "./report.ts";
 
-/** Selects the stored rollups. Pass each row to `RollupCheck.of`. */
+/**
+ * The SQL query that lists the rollups (tables of aggregates) in a database, with their definitions
+ * and progress.
+ */
 export const STORED_ROLLUPS =
   "SELECT name, definition, up_to, since FROM saguin_rollups ORDER BY 1";
 
 /**
- * The number of characters by which group keys are compared. It is less than the length to which a
- * rollup truncates long text.
+ * The number of leading characters that are compared in the values of grouping columns. A table of
+ * aggregates stores long values truncated, so this number must be below the truncated length.
  */
 const COMPARED_CHARACTERS = 512;
 
 type Row = readonly unknown[];
 
 /**
- * The row counts of one time bucket. For each group and value column, it counts the rows that have
- * a number there.
+ * The row counts of one time bucket. For each group of rows and each aggregated column, it counts
+ * the rows that have a number in that column.
  */
 export interface CountedBucket {
   readonly start: number;
@@ -39,14 +42,15 @@ interface RollupDefinition {
 }
 
 /**
- * Checks one rollup. The caller passes each row of `rowsSql` to `count`, and each completed bucket
- * to `compare`.
+ * Checks that a rollup (a table of aggregates) has counted all rows of the table that it
+ * aggregates. The caller runs the SQL queries. It passes each source row to the method `count`, and
+ * each completed time bucket to the method `compare`.
  */
 export class RollupCheck {
   readonly #definition: RollupDefinition;
   readonly #buckets: Buckets;
   #current: CountedBucket | undefined;
-  /** The start time of the bucket that contains the table's oldest row. */
+  /** The start of the time bucket that contains the oldest row of the source table. */
   #oldest: number | undefined;
   #firstShort: number | undefined;
   #missing = 0;
@@ -62,8 +66,8 @@ export class RollupCheck {
   }
 
   /**
-   * Creates the check for a stored rollup. If its definition is damaged, it reports a note and
-   * returns undefined.
+   * Creates the check for one stored rollup (a table of aggregates). If the rollup's definition is
+   * damaged, it reports a warning and returns undefined.
    */
   static of([name, definition, upTo, since]: Row, report: CheckReport): RollupCheck | undefined {
     try {
@@ -79,8 +83,8 @@ export class RollupCheck {
   }
 
   /**
-   * Returns true if both tables have all the needed columns. A rollup that is no longer configured
-   * may have lost its table, its source table or a column.
+   * Returns true if the rollup (a table of aggregates) and its source table both have all the
+   * needed columns. If the rollup is no longer configured, a table or column may have been dropped.
    */
   canCompare(ofTable: readonly string[], ofRollup: readonly string[]): boolean {
     const { time, by, values } = this.#definition;
@@ -89,8 +93,8 @@ export class RollupCheck {
   }
 
   /**
-   * Returns SQL that selects the source rows that the rollup has already processed, ordered by
-   * time.
+   * Returns an SQL query for the rows of the source table that are already included in the
+   * aggregates, ordered by time.
    */
   rowsSql(readable = "true"): string {
     const { of, time, by, values } = this.#definition;
@@ -105,8 +109,8 @@ export class RollupCheck {
   }
 
   /**
-   * Counts a row. If the row starts a new bucket, it returns the previous bucket, which is now
-   * complete.
+   * Counts one row of the source table in its time bucket. If the row starts a new bucket, the
+   * previous bucket is complete and is returned.
    */
   count([time, ...cells]: Row): CountedBucket | undefined {
     const start = this.#buckets.start(Number(time));
@@ -118,15 +122,17 @@ export class RollupCheck {
   }
 
   /**
-   * The bucket of the last row. `count` never returns it, so the caller must compare it at the end.
+   * The time bucket of the last counted row. No later row completes this bucket, so the caller must
+   * check it after all rows are counted.
    */
   get last(): CountedBucket | undefined {
     return this.#current;
   }
 
   /**
-   * Compares a bucket's counts with the rollup's stored counts.
-   * @param stored the rows that `bucketSql` selected
+   * Compares the row counts of one time bucket in the source table with the counts in the table of
+   * aggregates.
+   * @param stored that bucket's rows from the table of aggregates
    */
   compare(bucket: CountedBucket, stored: readonly Row[]): void {
     for (const row of stored) this.#add(bucket, row, (count) => -Number(count));
@@ -135,7 +141,8 @@ export class RollupCheck {
   }
 
   /**
-   * Reports a note with repair instructions if the rollup has missed rows.
+   * Ends the check. If the table of aggregates has missed source rows, it reports a warning with
+   * the SQL that repairs the table.
    * @param schema the PostgreSQL schema to use in the suggested SQL
    */
   end(report: CheckReport, schema?: string): void {

@@ -6,8 +6,8 @@ import type { CheckedChannel } from "./entries.ts";
 import type { CheckFindings } from "./report.ts";
 
 /**
- * Checks a channel's stored topic index against its records. Missing segments at the end of the
- * channel are not an error.
+ * Checks a channel's stored topic index against its records. It is not an error if the newest
+ * records are not indexed yet.
  */
 export function checkSegments(
   database: DatabaseSync,

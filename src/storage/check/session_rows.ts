@@ -13,15 +13,16 @@ const FILTERS = "SELECT client, filter, json_valid(options) AS readable " +
   "FROM saguin_subscriptions JOIN sessions USING (client)";
 
 /**
- * Selects the filters in schema version 20, which stores all subscriptions of a session in one JSON
- * column.
+ * The SQL query that selects each session's topic filters in schema version 20. That version stores
+ * all subscriptions of a session in one JSON column.
  */
 const FILTERS_OF_20 =
   "SELECT client, value ->> 'filter' AS filter, json_valid(subscriptions) AS readable " +
   "FROM sessions, json_each(CASE WHEN json_valid(subscriptions) THEN subscriptions ELSE '[{}]' END)";
 
 /**
- * Checks the tables of sessions and shared groups against each other and against the broadcast log.
+ * Checks that the tables of sessions and shared subscription groups are consistent. They are also
+ * checked against the broadcast log, which stores the sessions' pending messages.
  *
  * @param next the next offset of the broadcast log, or undefined if this database has no broadcast
  *   log

@@ -3,13 +3,16 @@ import { Serial } from "../../platform/serial.ts";
 import type { Job } from "../contract.ts";
 import type { Offset } from "../record.ts";
 
-/** The maximum number of jobs that one summary covers. */
+/**
+ * The maximum number of queue jobs in one range of the index. The index keeps one summary for each
+ * range, with the oldest timestamp and the highest number of delivery attempts.
+ */
 export const SUMMARY_JOBS = 512;
 
 export interface JobSummary {
   readonly count: number;
   readonly last: Offset;
-  /** The earliest time at which one of the jobs was received. */
+  /** The time when the oldest job in the summarized range was received. */
   readonly oldest: Nanoseconds;
   readonly mostAttempts: number;
 }
@@ -18,39 +21,52 @@ interface JobRange {
   readonly from: Offset;
   end: Offset;
   summary: JobSummary | undefined;
-  /** True if a job in the range has changed since the summary was requested. */
+  /**
+   * True if the summary of this range of jobs must be computed again, because a job in the range
+   * has changed.
+   */
   stale: boolean;
 }
 
 const OPEN_END = Number.MAX_SAFE_INTEGER;
 
 /**
- * An index for finding overdue jobs. It splits a queue into offset ranges and keeps a summary of
- * each, so a search reads only the ranges that contain an overdue job.
+ * An index for finding the jobs of a queue that are too old or have no delivery attempts left. It
+ * splits the queue into offset ranges and keeps a summary of each. A search then reads only the
+ * ranges that contain such a job.
  */
 export class JobAges {
   readonly #stretches: JobRange[] = [{ from: 0, end: OPEN_END, summary: undefined, stale: true }];
   readonly #searches = new Serial();
 
-  /** @param summarize returns a summary of the first `SUMMARY_JOBS` jobs in an offset range */
+  /**
+   * Creates an empty index.
+   * @param summarize returns the count, oldest timestamp and highest number of attempts for the
+   *   first `SUMMARY_JOBS` jobs in an offset range
+   */
   constructor(private readonly summarize: (from: Offset, end: Offset) => Promise<JobSummary>) {}
 
   /**
-   * Invalidates the summary of a job's range after the job was attempted or removed. The linear
-   * search is short, because workers take the lowest offsets first.
+   * Marks the summary of the range that contains `offset` as outdated. Call it after that job was
+   * delivered or removed. The linear search for the range is short, because workers take the lowest
+   * offsets first.
    */
   changed(offset: Offset): void {
     this.#stretches.find(({ end }) => offset < end)!.stale = true;
   }
 
-  /** Invalidates all summaries after the wall clock has jumped. */
+  /**
+   * Marks the summaries of all job ranges as outdated, because their timestamps are wrong after the
+   * system clock has jumped.
+   */
   restamp(): void {
     for (const stretch of this.#stretches) stretch.stale = true;
   }
 
   /**
-   * Finds overdue jobs as `JobRows.overdue` describes.
-   * @param read returns the overdue jobs of one offset range
+   * Returns up to `max` jobs that were received before `before` or have at least `spentAttempts`
+   * delivery attempts.
+   * @param read returns such jobs from one offset range
    */
   overdue(
     { before, spentAttempts, from, max }: {

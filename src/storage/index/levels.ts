@@ -1,6 +1,6 @@
 /**
- * Hashes the levels of topics and filters. The hashes are stored in index segments, so the hash
- * function must never change.
+ * Hashes the levels of topics and topic filters for the topic index. The hashes are stored in the
+ * database, so the hash function must never change.
  */
 
 /**

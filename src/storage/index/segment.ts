@@ -2,12 +2,12 @@ import type { Offset } from "../record.ts";
 import { HASHED_LEVELS, hashLevels, type Literal } from "./levels.ts";
 
 /**
- * The number of offsets that one index segment covers. Stored segment numbers depend on it, so it
- * must never change.
+ * The number of consecutive records that one segment (part) of a log's topic index covers. Stored
+ * segment numbers depend on this value, so it must never change.
  */
 export const SEGMENT_RECORDS = 2048;
 
-/** Returns the number of the segment that contains `offset`. */
+/** Returns the number of the topic index segment that covers the record at `offset`. */
 export function segmentOf(offset: Offset): number {
   return Math.floor(offset / SEGMENT_RECORDS);
 }
@@ -22,7 +22,7 @@ const hashes = new Int32Array(HASHED_LEVELS);
  */
 export class Segment {
   readonly first: Offset;
-  /** The offset up to which records have been added, exclusive. */
+  /** The offset after the last record that has been added to this index segment. */
   end: Offset;
   readonly #columns: (Uint16Array | number)[] = [];
 
@@ -54,8 +54,8 @@ export class Segment {
   }
 
   /**
-   * Returns true if the hashes stored for `offset` agree with `topic`, so that every matching
-   * filter finds the record.
+   * Returns true if the hashes indexed for the record at `offset` agree with `topic`. If they do
+   * not, a search by topic filter may miss the record.
    */
   has(offset: Offset, topic: string): boolean {
     return hashes.subarray(0, hashLevels(topic, hashes)).every((hash, level) => {
@@ -66,8 +66,9 @@ export class Segment {
   }
 
   /**
-   * Sets `marks[i]` for each index `i`, starting at `from`, whose topic may contain all of
-   * `literals`. Returns false if there is no such index.
+   * Finds the records of this segment that may match a topic filter, whose non-wildcard levels are
+   * `literals`. For each such record, from position `from` on, it sets `marks[position]` to 1.
+   * Returns false if there is no such record.
    */
   mark(literals: readonly Literal[], from: number, marks: Uint8Array): boolean {
     const varying: [column: Uint16Array, hash: number][] = [];
@@ -96,8 +97,9 @@ export class Segment {
   }
 
   /**
-   * Serializes the segment. Each level is written as a count followed by that many hashes. All
-   * values are 16-bit little-endian, which is the byte order of every supported platform.
+   * Serializes the index segment. Each topic level is written as a count followed by that many
+   * hashes. All values are 16-bit little-endian, which is the byte order of every supported
+   * platform.
    */
   encode(): Uint8Array {
     const columns = this.#columns.map((column) => typeof column === "number" ? [column] : column);
@@ -112,8 +114,7 @@ export class Segment {
   }
 
   /**
-   * Deserializes a complete segment that `encode` wrote. Returns undefined if the bytes are
-   * invalid.
+   * Deserializes a complete segment of the topic index. Returns undefined if the bytes are invalid.
    */
   static decode(number: number, bytes: Uint8Array): Segment | undefined {
     if (bytes.byteLength % 2 !== 0) return undefined;

@@ -4,20 +4,20 @@ import { literalsOf } from "./levels.ts";
 import { type Segment, SEGMENT_RECORDS, segmentOf } from "./segment.ts";
 
 /**
- * The maximum number of filters in an indexed read. With more filters, reading every record is
- * cheaper.
+ * The maximum number of topic filters in a read that uses the topic index. With more filters,
+ * reading every record is cheaper.
  */
 export const MOST_FILTERS = 1024;
 
 /**
- * The work limit of one read, which takes a few milliseconds. One unit is a search of one segment
- * for one filter.
+ * The maximum amount of work in one read by topic filter, chosen so that a read takes a few
+ * milliseconds. One unit of work is a search of one index segment for one filter.
  */
 export const WORK_A_READ = 4096;
 
 /**
- * Up to this many records are checked directly, without the index. A small channel therefore never
- * builds a segment.
+ * If a read has at most this many records to search, they are checked directly, without the topic
+ * index. A small channel therefore never builds an index.
  */
 const FEW_RECORDS = 16;
 
@@ -26,12 +26,13 @@ export interface IndexedLog<Row> {
   /** The offset after the log's newest record. */
   readonly end: Offset;
   /**
-   * Returns a segment that covers all its records below `end`, and the number of records read to
-   * build it.
+   * Returns the segment of the topic index with the given number, after indexing its records below
+   * offset `end`. It also returns how many records had to be read for that.
    */
   segment(number: number, end: Offset): { readonly segment: Segment; readonly read: number };
   /**
-   * Calls `visit` with each record from `from` up to but excluding `end`, until it returns false.
+   * Calls the callback `visit` with each record from offset `from` up to but excluding `end`. It
+   * stops when `visit` returns false.
    */
   walk(
     from: Offset,
@@ -54,8 +55,8 @@ export function matchesAny(filters: readonly string[], topic: string): boolean {
 }
 
 /**
- * Uses the topic index to find the records that match the filters. It implements
- * `AppendStore.readMatching`.
+ * Reads one page of the records in a log that match a set of topic filters. It uses the topic index
+ * to skip the other records.
  */
 export function select<Row>(
   log: IndexedLog<Row>,

@@ -2,13 +2,16 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 import type { Offset } from "../record.ts";
 import { HASHED_LEVELS, hashLevels, type Literal } from "./levels.ts";
 
-/** The number of values that one summary covers. */
+/** The number of topic values in one block. Each block has a summary that lets a scan skip it. */
 export const SUMMARY_VALUES = 128;
 
 /** A timestamp that is later than every real time. */
 export const NEVER: Nanoseconds = 2n ** 63n - 1n;
 
-/** The cutoff times for removing values from a latest store. A cutoff of 0n removes nothing. */
+/**
+ * The cutoff times for removing old values from a store that keeps the latest message of each
+ * topic. A cutoff of 0n removes nothing.
+ */
 export interface RemovalCutoffs {
   readonly valuesBefore: Nanoseconds;
   readonly deletionsBefore: Nanoseconds;
@@ -34,9 +37,9 @@ export function expiryOf(time: Nanoseconds, seconds: number | undefined): Nanose
 }
 
 /**
- * Summarizes a block of values in a latest store, so that scans can skip the block without reading
- * it. It can give false positives, because replaced, removed or rolled-back values stay in it. It
- * never gives false negatives.
+ * Summarizes the topics, offsets and times of a block of stored topic values, so that a scan can
+ * skip the block without reading it. The summary can give false positives, because it still covers
+ * values that were replaced, removed or rolled back. It never gives false negatives.
  */
 export class ValueSummary {
   highestOffset: Offset = 0;
@@ -65,8 +68,8 @@ export class ValueSummary {
   }
 
   /**
-   * Returns true if the block may contain a value whose offset is at least `from` and whose topic
-   * has all of `literals`.
+   * Returns true if the block may contain a value with an offset of at least `from` that matches a
+   * topic filter. `literals` are the non-wildcard levels of that filter.
    */
   mayHave(literals: readonly Literal[], from: Offset): boolean {
     if (this.highestOffset < from) return false;

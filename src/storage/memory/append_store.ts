@@ -33,10 +33,16 @@ import { ENTRIES_A_TURN, nextTurn } from "./turns.ts";
 
 const encoded = new ByteWriter();
 
-/** An in-memory log. It is used for append channels, dead-letter channels and the broadcast log. */
+/**
+ * A message log in memory. It is used for `append` channels, for dead letters and for the messages
+ * that wait for offline sessions.
+ */
 export class MemoryAppendStore extends MemoryStore implements AppendStore {
   readonly kind = "append";
-  /** The older records, encoded as bytes. Every record in `#records` has a higher offset. */
+  /**
+   * The older records of the log, encoded as bytes to save memory. Any records that are kept as
+   * objects have higher offsets.
+   */
   #packed = PackedRecords.none();
   #records = new RecordList<StoredRecord>();
   #index = this.#newIndex();
@@ -45,8 +51,8 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   #positions = new Map<string, Position>();
 
   /**
-   * True for the broadcast log. Its records are removed in any order, so they are kept as objects
-   * and not packed.
+   * True if this store is the broadcast log, which holds the messages for offline sessions. Those
+   * messages are removed in any order, so they are kept as objects and not encoded as bytes.
    */
   readonly #isLog = this.channel === BROADCAST_LOG;
   /** The first offset stored since the broker started. */
@@ -210,7 +216,10 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return bytes;
   }
 
-  /** Subtracts a removed record from the provider's byte count and returns its size. */
+  /**
+   * Subtracts a removed record from the bytes counted against the memory limit, and returns the
+   * record's size.
+   */
   #discharge({ message }: StoredRecord): number {
     const bytes = recordSize(message);
     this.count.adjust(-bytes);
@@ -259,15 +268,18 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     this.#evicted = listener;
   }
 
-  /** Evicts records to make space for another write, and notifies the eviction callback. */
+  /**
+   * Deletes records to make space for another write, and passes their offsets to the eviction
+   * callback.
+   */
   evict(offsets: readonly Offset[]): void {
     this.take(offsets);
     this.#evicted?.(offsets);
   }
 
   /**
-   * Chooses the oldest records to evict from the broadcast log in order to free `bytes` bytes. It
-   * skips records for which `spared` returns true. Returns undefined if not enough can be freed.
+   * Chooses the oldest records to delete in order to free `bytes` bytes, and returns their offsets.
+   * It skips records for which `spared` returns true. Returns undefined if not enough can be freed.
    */
   oldest(bytes: number, spared: (offset: Offset) => boolean): readonly Offset[] | undefined {
     const offsets: Offset[] = [];
@@ -282,8 +294,8 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   }
 
   /**
-   * Converts the packed records to objects, because packed records can be removed only from the
-   * front.
+   * Converts the records that are encoded as bytes to objects. This allows the removal of any
+   * record, because encoded records can be removed only from the front.
    */
   #unpack(): void {
     const records = new RecordList<StoredRecord>();
@@ -351,7 +363,8 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   }
 
   /**
-   * Synchronously deletes the positions for which `ended` returns true. Returns the number deleted.
+   * Synchronously deletes the consumers' read positions for which the callback `ended` returns
+   * true. Returns the number deleted.
    */
   sweepPositions(ended: (position: Position) => boolean): number {
     let dropped = 0;

@@ -2,8 +2,8 @@ import type { Message } from "../record.ts";
 import { messageOverhead } from "./message_overhead.ts";
 
 /**
- * Counts the bytes in all stores of a memory provider against its `max_bytes`. `charge` checks and
- * adds in one synchronous step, so two stores never get the same free bytes.
+ * Counts the bytes of all channels and sessions in in-memory storage against the limit `max_bytes`.
+ * Checking and adding are one synchronous step, so two writes never get the same free bytes.
  */
 export class ByteCount {
   #used = 0;
@@ -25,7 +25,10 @@ export class ByteCount {
     return this.#used;
   }
 
-  /** The charged bytes plus the overhead of message objects, which `max_bytes` does not count. */
+  /**
+   * The estimated memory use in bytes. It is the bytes counted against `max_bytes`, plus the
+   * overhead of message objects, which that limit does not count.
+   */
   get estimatedMemory(): number {
     return this.#used + this.#overhead;
   }
@@ -37,9 +40,10 @@ export class ByteCount {
   }
 
   /**
-   * Adds `bytes` to the count, or returns false if they do not fit below the reserve. A write that
-   * replaces `freed` bytes may use the reserve, and the caller must subtract those bytes next. A
-   * write that does not increase the total always fits.
+   * Adds `bytes` to the used bytes, or returns false if they do not fit. The last part of the size
+   * limit is reserved, and ordinary writes may not use it. A write that replaces `freed` bytes of
+   * stored data may use that part, and the caller must then subtract the freed bytes. A write that
+   * does not increase the total always fits.
    */
   charge(bytes: number, freed = 0): boolean {
     if (bytes > freed && this.maxBytes !== undefined) {

@@ -18,7 +18,8 @@ import { ValueBlocks } from "./value_blocks.ts";
 const WILDCARD = /[+#]/;
 
 /**
- * Stores one value per topic in memory. It is used for `latest` channels and the retained store.
+ * Stores the latest message of each topic in memory. It is used for `latest` channels and for
+ * retained messages.
  */
 export class MemoryLatestStore extends MemoryStore implements LatestStore {
   readonly kind = "latest";
@@ -28,7 +29,10 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return this.#values.size;
   }
 
-  /** Never refuses a write, because a latest store has no size limit of its own. */
+  /**
+   * Checks a write against the store's own size limit. It always returns undefined (no error),
+   * because this kind of store has no limit of its own.
+   */
   refusal(): StorageFailure | undefined {
     return undefined;
   }
@@ -57,8 +61,8 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   }
 
   /**
-   * Removes a topic's value without storing a deletion marker. The caller must update the byte
-   * count.
+   * Removes a topic's value without leaving a deletion marker (tombstone). The caller must update
+   * the count of used bytes.
    */
   erase(topic: string): void {
     this.count.track(undefined, this.#values.get(topic)?.message);
@@ -99,8 +103,8 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
   }
 
   /**
-   * Rebuilds the block summaries after the wall clock has jumped, because they contain uncorrected
-   * timestamps.
+   * Rebuilds the summaries that scans use to skip blocks of values. Their timestamps are wrong
+   * after the system clock has jumped.
    */
   restamp(): void {
     for (const block of this.#values.blocks(() => true)) block.summarize();

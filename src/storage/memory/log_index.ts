@@ -3,23 +3,26 @@ import { Segment, segmentOf } from "../index/segment.ts";
 import type { Offset } from "../record.ts";
 
 /**
- * Calls `visit` with the offset, time and topic of each record starting at `from`, until it returns
- * false.
+ * A function that iterates over the records of a log, starting at offset `from`. It passes each
+ * record's offset, time and topic to the callback `visit`, until that returns false.
  */
 export type HeadWalk = (
   from: Offset,
   visit: (offset: Offset, time: Nanoseconds, topic: string) => boolean,
 ) => void;
 
-/** The topic and time index of an in-memory log. Each segment is built on first use. */
+/**
+ * An index for searching an in-memory message log by topic and time. The index is divided into
+ * segments of consecutive records, and each segment is built on first use.
+ */
 export class LogIndex {
   readonly #known = new Map<number, { readonly segment: Segment; newest: Nanoseconds }>();
 
   constructor(private readonly walk: HeadWalk) {}
 
   /**
-   * Returns a segment that covers all records below `end`, its newest timestamp, and the number of
-   * records read to build it.
+   * Returns the index segment with the given number, after indexing its records below offset `end`.
+   * It also returns the segment's newest timestamp, and how many records had to be read.
    */
   segment(number: number, end: Offset): { segment: Segment; newest: Nanoseconds; read: number } {
     const known = this.#known.get(number) ?? { segment: new Segment(number), newest: 0n };
@@ -39,8 +42,8 @@ export class LogIndex {
   }
 
   /**
-   * Deletes the segments from the one that contains `from` to the last one that is entirely below
-   * `end`.
+   * Deletes the index segments that are no longer needed after the records from offset `from` up to
+   * `end` were removed. The segment that contains `end` is kept.
    */
   drop(from: Offset, end: Offset): void {
     for (let number = segmentOf(from); number < segmentOf(end); number++) {

@@ -10,9 +10,9 @@ import type { ByteCount } from "./byte_count.ts";
 import type { ChannelSnapshot } from "./state.ts";
 
 /**
- * The base class of the in-memory stores. It holds the offset counters and the held QoS 2
- * publishes. All changes are synchronous. Methods return promises only because the interface is
- * shared with the database providers.
+ * The base class of the in-memory message stores. It holds the next and lowest offsets, and the QoS
+ * 2 publishes that wait for PUBREL. All changes are synchronous. Methods return promises only
+ * because the database stores have the same interface.
  */
 export abstract class MemoryStore implements RecordStore {
   protected nextOffset: Offset = 1;
@@ -30,8 +30,8 @@ export abstract class MemoryStore implements RecordStore {
   }
 
   /**
-   * Returns a failure if a record of `bytes` would exceed this store's own limit.
-   * @param pending the bytes that earlier rows of the same entry add to this store
+   * Returns an error if a new message of `bytes` bytes would exceed this store's own size limit.
+   * @param pending the bytes that earlier writes of the same publish add to this store
    */
   abstract refusal(bytes: number, pending: number): StorageFailure | undefined;
 
@@ -39,13 +39,16 @@ export abstract class MemoryStore implements RecordStore {
   abstract growth(message: Message, bytes: number): number;
 
   /**
-   * Stores a message at the next offset. The caller has already added its bytes to the provider's
-   * count. Returns undefined if nothing was stored, which happens for the deletion of a topic that
-   * has no value.
+   * Stores a message at the next offset. The caller has already counted the message's bytes against
+   * the memory limit. Returns undefined if nothing was stored, which happens when an empty message
+   * deletes a topic that has no value.
    */
   abstract put(message: Message, bytes: number): StoredRecord | undefined;
 
-  /** Returns the size of a held QoS 2 publish, or undefined if there is none. */
+  /**
+   * Returns the size in bytes of a QoS 2 publish that waits for PUBREL, or undefined if there is
+   * none.
+   */
   heldBytes(clientId: string, packetId: number): number | undefined {
     const hold = this.#holds.get(holdKey(clientId, packetId));
     return hold && recordSize(hold.message);
@@ -86,7 +89,7 @@ export abstract class MemoryStore implements RecordStore {
 
   /**
    * Loads the contents of a snapshot into an empty store, without checking size limits. The
-   * payloads in `state` are views of the file's buffer.
+   * payloads in `state` share the memory of the loaded snapshot file.
    */
   restore(state: ChannelSnapshot): void {
     this.nextOffset = state.next;

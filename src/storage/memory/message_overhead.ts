@@ -5,8 +5,9 @@ export const MESSAGE_BYTES = 700;
 const HEADER_BYTES = 120;
 
 /**
- * Estimates the memory that a job, a value, a held publish or a message of the broadcast log takes
- * beyond its `recordSize`. The records of append channels are packed as bytes and have no such overhead.
+ * Estimates the memory that a message object uses in addition to its payload, topic and other
+ * counted bytes. The messages of `append` channels are stored as bytes and not as objects, so they
+ * have no such overhead.
  */
 export function messageOverhead(message: Message): number {
   return MESSAGE_BYTES + HEADER_BYTES * message.headers.length;

@@ -31,9 +31,12 @@ import type { ChannelSnapshot, ProviderState } from "./state.ts";
 
 export interface MemoryProviderOptions {
   readonly name: string;
-  /** The provider's size limit in bytes, or undefined for no limit. */
+  /** The size limit of the in-memory storage in bytes, or undefined for no limit. */
   readonly maxBytes: number | undefined;
-  /** The part of `maxBytes` that publishes may not use. It fits one record of the maximum size. */
+  /**
+   * The part of the size limit that publishes may not use, so that accepted messages can still be
+   * processed when the storage is full. It is large enough for one message of the maximum size.
+   */
   readonly reserveBytes: number;
   readonly clock: Clock;
   readonly log: Log;
@@ -42,15 +45,18 @@ export interface MemoryProviderOptions {
 }
 
 /**
- * A provider that stores everything in memory, so writes complete synchronously. If snapshots are
- * configured, it saves its data at a graceful shutdown and loads it at startup. A crash loses
- * everything since the last snapshot.
+ * A storage provider that keeps everything in memory, so writes complete synchronously. If
+ * snapshots are configured, it saves its data at a graceful shutdown and loads it at startup. A
+ * crash loses everything since the last snapshot.
  */
 export class MemoryProvider implements Provider {
   readonly kind = "memory";
   readonly name: string;
   readonly accepting = true;
-  /** The progress while `close` writes snapshots: the number of stores written, and the total. */
+  /**
+   * The progress of writing snapshots at shutdown: the number of channels written, and the total
+   * number. It is undefined at other times.
+   */
   saving: { written: number; readonly stores: number } | undefined;
 
   #count: ByteCount;
@@ -61,8 +67,8 @@ export class MemoryProvider implements Provider {
   #entries = 0;
   #snapshots: SnapshotStore | undefined;
   /**
-   * The number of held QoS 2 publishes dropped while loading snapshots. `recoverHolds` reports and
-   * resets it.
+   * The number of QoS 2 publishes that waited for PUBREL and were dropped while the snapshots were
+   * loaded. It is reported once at startup and then reset.
    */
   #abandonedHolds = 0;
 
@@ -121,7 +127,10 @@ export class MemoryProvider implements Provider {
     else this.#queues.get(name)?.rows.restore(state);
   }
 
-  /** Logs the provider's size limit, and warns if the loaded snapshots already exceed it. */
+  /**
+   * Logs the size limit of the in-memory storage, and warns if the loaded snapshots already exceed
+   * it.
+   */
   #sayBound(): void {
     const { maxBytes, reserveBytes, log } = this.options;
     if (maxBytes === undefined) return;
@@ -156,17 +165,26 @@ export class MemoryProvider implements Provider {
     return this.#sessions;
   }
 
-  /** Always throws. A `durable` AMQP queue would not be durable in a memory provider. */
+  /**
+   * Always throws, because in-memory storage has no AMQP store. A durable AMQP queue would not
+   * survive a crash in memory.
+   */
   amqp(): never {
     throw new TypeError(`provider ${this.name} is a memory provider, which has no AMQP tables`);
   }
 
-  /** The configuration refuses ingest on a memory provider, so nothing calls this. */
+  /**
+   * Always throws, because in-memory storage has no SQL tables for ingested messages. The
+   * configuration check rejects that combination, so this method is never called.
+   */
   ingest(): never {
     throw new TypeError(`provider ${this.name} is a memory provider, which has no ingest tables`);
   }
 
-  /** Stores the entry and calls its `settled` callback before returning. */
+  /**
+   * Stores a publish synchronously, and passes the result to the callback `entry.settled` before
+   * returning.
+   */
   submit(entry: PublishEntry): void {
     // This provider has no AMQP or ingest store, so rows of those kinds never arrive here.
     const release = entry.rows[0]?.kind === "release" ? entry.rows[0] : undefined;
@@ -190,8 +208,8 @@ export class MemoryProvider implements Provider {
   }
 
   /**
-   * Adds the whole entry to the byte count, or returns the reason why it cannot be stored. It
-   * assumes that an entry has at most one value per topic.
+   * Counts all bytes of one publish against the memory limit, or returns the reason why the publish
+   * cannot be stored. It assumes that a publish sets at most one value per topic.
    */
   #refusal(
     rows: readonly RecordRow[],
@@ -260,8 +278,8 @@ export class MemoryProvider implements Provider {
   }
 
   /**
-   * Frees `bytes` by evicting the oldest broadcast log messages that are not in flight. Returns
-   * false if it cannot free enough.
+   * Frees `bytes` by deleting the oldest messages that wait for offline or slow sessions. Messages
+   * that were sent and are not yet acknowledged are kept. Returns false if it cannot free enough.
    */
   #takeFromLog(bytes: number): boolean {
     const log = this.#appends.get(BROADCAST_LOG);
@@ -317,8 +335,8 @@ export class MemoryProvider implements Provider {
   }
 
   /**
-   * Refreshes the time indexes after the wall clock has jumped. Timestamps in message objects are
-   * corrected only when they are compared or written to a snapshot.
+   * Rebuilds the time indexes after the system clock has jumped. The timestamps in message objects
+   * are not changed now. They are corrected when they are compared or written to a snapshot.
    */
   restamp(): Promise<void> {
     for (const store of [...this.#appends.values(), ...this.#latests.values()]) store.restamp();
@@ -363,7 +381,9 @@ export class MemoryProvider implements Provider {
   }
 }
 
-/** Returns the bytes that the rows before index `at` add to the same store as that row. */
+/**
+ * Returns the total size of the writes before `rows[at]` that go to the same store as `rows[at]`.
+ */
 function pendingIn(rows: readonly RecordRow[], at: number): number {
   let bytes = 0;
   for (let i = 0; i < at; i++) {

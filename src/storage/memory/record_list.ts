@@ -1,6 +1,9 @@
 import type { Offset } from "../record.ts";
 
-/** Lists with fewer slots than this are not worth compacting. */
+/**
+ * The minimum array length at which the slots of removed records are reclaimed (compaction). For
+ * shorter arrays, that is not worth the work.
+ */
 const SMALLEST_COMPACTION = 64;
 
 /**
@@ -13,7 +16,10 @@ const SMALLEST_COMPACTION = 64;
  */
 export class RecordList<T extends { readonly offset: Offset }> {
   #slots: (T | Offset)[] = [];
-  /** The index of the first live slot. All slots before it are tombstones. */
+  /**
+   * The index of the first slot that holds a record. The records of all earlier slots have been
+   * removed.
+   */
   #head = 0;
   #live = 0;
 
@@ -89,7 +95,7 @@ export class RecordList<T extends { readonly offset: Offset }> {
     return records;
   }
 
-  /** The number of allocated slots, including tombstones. */
+  /** The number of allocated slots, including the slots of removed records. */
   get slots(): number {
     return this.#slots.length;
   }

@@ -3,9 +3,9 @@ import type { SessionRecord, StoredWill } from "../contract.ts";
 import { utf8Length } from "../record.ts";
 
 /**
- * The bytes that a session and its filters count against a memory provider's limit. They estimate
- * the memory use in the whole broker, not only in the store. In-flight messages are not counted
- * here, because Receive Maximum limits them.
+ * The bytes that each session counts against the limit of in-memory storage. The next constants are
+ * the bytes for its topic filters. The values estimate the memory use in the whole broker, not only
+ * in storage. In-flight messages are not counted, because Receive Maximum limits them.
  */
 const SESSION_BYTES = 3_500;
 const FILTER_BYTES = 800;

@@ -17,11 +17,14 @@ import { filterCharge, sessionCharge } from "./session_charge.ts";
 import { type AcknowledgedRanges, rangesField } from "../acknowledged_ranges.ts";
 
 interface StoredSession {
-  /** The session record. Read it through `recordOf`, which applies pending subscription changes. */
+  /**
+   * The stored session. Its list of subscriptions may be outdated, so read it through the function
+   * `recordOf`, which first applies the pending changes.
+   */
   record: SessionRecord;
   /**
-   * The current subscriptions by filter. It is set only while they are newer than those in
-   * `record`.
+   * The session's current subscriptions, by topic filter. The map exists only while it has changes
+   * that were not yet copied to the session's `record` field.
    */
   changed?: Map<string, StoredSubscription>;
   bytes: number;
@@ -37,8 +40,9 @@ interface StoredGroup {
 }
 
 /**
- * Stores sessions and shared groups in memory. Each write is synchronous and does all its checks
- * before it changes anything. A shared group's name is its full filter, including `$share`.
+ * Stores sessions and shared subscription groups in memory. Each write is synchronous and does all
+ * its checks before it changes anything. A group's name is its full topic filter, including
+ * `$share`.
  */
 export class MemorySessionStore implements SessionStore {
   #sessions = new Map<string, StoredSession>();
@@ -46,14 +50,15 @@ export class MemorySessionStore implements SessionStore {
   /** The number of persistent sessions that subscribe to each `$share/` filter. */
   #members = new Map<string, number>();
   /**
-   * The number of sessions that have each broadcast log offset in flight. Such messages must not be
-   * evicted.
+   * For each stored message offset, the number of sessions that were sent the message and have not
+   * acknowledged it. Such messages must not be deleted to make space.
    */
   #inFlightCounts = new Map<Offset, number>();
 
   /**
-   * @param logNext returns the next offset of the broadcast log. Cursors and in-flight rows must
-   *   not point past it, or the snapshot would fail to load.
+   * Creates an empty session store.
+   * @param logNext returns the next offset of the broadcast log (the stored messages for offline
+   *   sessions). No session may refer to a later offset, or the snapshot would fail to load.
    */
   constructor(
     private readonly count: ByteCount,
@@ -65,7 +70,7 @@ export class MemorySessionStore implements SessionStore {
     return this.#inFlightCounts.has(offset);
   }
 
-  /** Returns the total bytes that the sessions count against the provider's limit. */
+  /** Returns the total bytes that the sessions count against the memory limit (`max_bytes`). */
   bytes(): number {
     let bytes = 0;
     for (const session of this.#sessions.values()) bytes += session.bytes;
@@ -227,11 +232,14 @@ export class MemorySessionStore implements SessionStore {
     return Promise.resolve();
   }
 
-  /** Does nothing, because in-memory writes are never queued. */
+  /**
+   * Does nothing. In a database, this method raises the priority of a client's queued writes, but
+   * in-memory writes are never queued.
+   */
   mark(_clientId: string): void {}
   unmark(_clientId: string): void {}
 
-  /** Returns a consistent copy of all sessions and shared groups. */
+  /** Returns a consistent copy of all sessions and shared subscription groups. */
   copy(): { readonly sessions: readonly SessionImage[]; readonly groups: readonly GroupImage[] } {
     const sessions: SessionImage[] = [];
     for (const session of this.#sessions.values()) {
@@ -289,8 +297,9 @@ export class MemorySessionStore implements SessionStore {
   }
 
   /**
-   * Adds `by` to the member count of each shared group that the session subscribes to. Only
-   * persistent sessions count, because only they keep a group stored.
+   * Adds `by` to the member count of each shared subscription that the session has. Only persistent
+   * sessions are counted, because a shared subscription is stored only while it has a persistent
+   * member.
    */
   #countMembers(record: SessionRecord, by: 1 | -1): void {
     for (const { filter } of record.subscriptions) this.#countMember(filter, record.expiry, by);

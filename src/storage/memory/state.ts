@@ -3,9 +3,9 @@ import type { PackedRecords } from "../snapshot/packed_records.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 
 /**
- * The contents of one in-memory store, as saved to and restored from a snapshot. Records, jobs and
- * holds are immutable, so the lists share them with the store. Lists that do not apply to the
- * store's kind are empty.
+ * The contents of one in-memory channel, as saved to and restored from a snapshot. Messages are
+ * immutable, so the lists share them with the live channel. Lists that do not apply to the kind of
+ * channel are empty.
  */
 export interface ChannelSnapshot {
   readonly name: string;
@@ -13,26 +13,27 @@ export interface ChannelSnapshot {
   readonly next: Offset;
   readonly floor: Offset;
   /**
-   * The older records of an append store, in snapshot encoding. Their offsets are below those in
-   * `records`.
+   * The older records of an `append` channel, encoded as in a snapshot file. The newer records are
+   * objects, in the field `records`.
    */
   readonly packed?: PackedRecords;
   /**
-   * The records of an append store in offset order, or the values and deletion markers of a latest
-   * store. Values are in offset order only when restored from a snapshot.
+   * The stored messages of an `append` or `latest` channel. For `append`, they are in offset order.
+   * For `latest`, they include markers for deleted topics, and are in offset order only when loaded
+   * from a snapshot.
    */
   readonly records: readonly StoredRecord[];
   /** The jobs of a queue in offset order. */
   readonly jobs: readonly Job[];
   /**
-   * The reader positions of an append store. The sessions' cursors in the broadcast log are in
-   * `SessionImage` instead.
+   * The read positions of the consumers of an `append` channel. Positions in the broadcast log (the
+   * stored messages for offline sessions) are kept with each session instead.
    */
   readonly positions: readonly Position[];
   readonly holds: readonly Hold[];
 }
 
-/** A consistent copy of all data in a memory provider. */
+/** A consistent copy of all data in in-memory storage. */
 export interface ProviderState {
   readonly channels: readonly ChannelSnapshot[];
   readonly sessions: readonly SessionImage[];

@@ -2,7 +2,10 @@ import { adjustForClockStep } from "../../platform/clock.ts";
 import { SUMMARY_VALUES, ValueSummary } from "../index/value_summary.ts";
 import type { StoredRecord } from "../record.ts";
 
-/** A block of values whose topics were added to the store consecutively. */
+/**
+ * A block that holds the latest messages of a limited number of topics. Topics are assigned to
+ * blocks in the order in which they were added.
+ */
 export class ValueBlock {
   /** The values of the block. A removed value leaves its slot undefined. */
   readonly places: (StoredRecord | undefined)[] = [];
@@ -18,7 +21,10 @@ export class ValueBlock {
     this.#note(record);
   }
 
-  /** Rebuilds the summary, so that it no longer covers removed or replaced values. */
+  /**
+   * Rebuilds the block's summary, which scans use to skip the block. The new summary no longer
+   * covers removed or replaced values.
+   */
   summarize(): void {
     this.summary = new ValueSummary();
     for (const record of this.places) {
@@ -39,9 +45,9 @@ export class ValueBlock {
 }
 
 /**
- * The values of a latest store, indexed by topic and grouped into blocks. A scan uses each block's
- * summary to skip blocks. A replaced value keeps its slot. A value that is removed and set again
- * goes to the end.
+ * Holds the latest message of each topic, indexed by topic and grouped into blocks. Each block has
+ * a summary, so that a scan can skip blocks without matches. A replaced value keeps its slot. A
+ * topic that is removed and set again gets a new slot at the end.
  */
 export class ValueBlocks {
   readonly #places = new Map<string, number>();
@@ -76,7 +82,10 @@ export class ValueBlocks {
     if (--block.live === 0) this.#blocks.delete(blockOf(place));
   }
 
-  /** Returns the blocks whose summary passes `may`. */
+  /**
+   * Returns the blocks that may contain wanted values: those for whose summary the callback `may`
+   * returns true.
+   */
   blocks(may: (summary: ValueSummary) => boolean): ValueBlock[] {
     const blocks: ValueBlock[] = [];
     for (const block of this.#blocks.values()) if (may(block.summary)) blocks.push(block);
@@ -84,8 +93,8 @@ export class ValueBlocks {
   }
 
   /**
-   * Yields the current values of the blocks whose summary passes `may`. Topics added during the
-   * iteration are skipped, so it always ends.
+   * Yields the current values of the blocks for whose summary the callback `may` returns true.
+   * Topics added during the iteration are skipped, so the iteration always ends.
    */
   *values(may: (summary: ValueSummary) => boolean = () => true): Generator<StoredRecord> {
     const end = this.#end;

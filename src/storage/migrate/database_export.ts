@@ -38,7 +38,10 @@ import { readRanges } from "../acknowledged_ranges.ts";
 
 const SQLITE_NOTADB = 26;
 
-/** The limits of one batch of rows to decode: the number of rows, and their total payload bytes. */
+/**
+ * The maximum number of rows that are decoded in one batch. The next constant limits their total
+ * payload bytes.
+ */
 const BATCH_ROWS = 256;
 const BATCH_BYTES = 1024 * 1024;
 const PAYLOAD_COLUMN = 7;
@@ -64,18 +67,21 @@ type ExportedJobRow = [...MessageRow, attempts: number, first: string, last: str
 type HoldRow = [...MessageRow, packetId: number, heldAt: string];
 
 /**
- * Exports a consistent view of a stopped provider's SQLite database. It does not checkpoint,
- * upgrade or otherwise change the database. Any side files that SQLite creates for reading are
+ * Exports a consistent view of a stopped broker's SQLite database. It does not checkpoint, upgrade
+ * or otherwise change the database. If SQLite creates `-wal` or `-shm` files for reading, they are
  * removed afterwards.
  */
 export class DatabaseExport implements StorageExport {
-  /** The stores that are in use, grouped by the snapshot file that would hold them. */
+  /**
+   * The channels to export, grouped by the snapshot file that each would be written to. Unused
+   * channels are left out.
+   */
   readonly files: readonly ChannelsFile[];
   readonly names: readonly string[];
   readonly #channels = new Map<string, SourceChannel>();
   /**
-   * The database to read counters and positions from. For an older schema, it is an upgraded
-   * in-memory copy of those tables.
+   * The database from which channel offsets and read positions are read. If the file has an older
+   * schema, this is an upgraded in-memory copy of those tables.
    */
   readonly #current: DatabaseSync;
 
@@ -133,8 +139,9 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * Reads the sessions and groups. They are upgraded separately from the counters, so that a
-   * damaged session does not prevent the export of channels.
+   * Reads the sessions and shared subscription groups. In an older file, their tables are upgraded
+   * separately from the channel tables, so that a damaged session does not prevent the export of
+   * channels.
    */
   #sessions(): Pick<StorageImage, "sessions" | "groups"> {
     if (this.#current === this.database) return storedSessions(this.database);
@@ -158,8 +165,9 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * Returns true if a channel must be exported. The result decides what the manifest lists, so it
-   * must agree with `isUnused` in `transfer.ts`.
+   * Returns true if a channel has been used and must be exported. The result decides which files
+   * the snapshot manifest lists. It must therefore agree with the function `isUnused` in
+   * `transfer.ts`, which decides which files are written.
    */
   #inUse({ name, next }: SourceChannel): boolean {
     if (name === BROADCAST_LOG ? this.#count("share_groups") > 0 : next !== FIRST_OFFSET) {
@@ -171,8 +179,8 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * Returns the names of channels that have data but no row in `channels`, so their offset counters
-   * are lost.
+   * Returns the names of channels that have data but no row in the `channels` table. The next and
+   * lowest offsets of such a channel are lost, so it cannot be exported.
    */
   strays(): string[] {
     const strays = new Set<string>();
@@ -187,8 +195,8 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * Describes the rows that a memory provider cannot store, with a count per table. These are the
-   * AMQP tables, ingest tables and the operator's own tables.
+   * Describes the rows that are not migrated because in-memory storage cannot hold them, with a
+   * count per table. They are in the AMQP tables, the ingest tables and the operator's own tables.
    */
   leftBehind(): string[] {
     if (this.#count("sqlite_schema") === 0) return [];
@@ -206,7 +214,7 @@ export class DatabaseExport implements StorageExport {
   }
 
   /**
-   * Returns a channel's image. Its entries are read lazily during iteration.
+   * Returns the contents of a channel for export. The messages are read lazily during iteration.
    *
    * @throws Error if the channel's offsets are inconsistent. Iterating may also throw this error.
    */

@@ -26,8 +26,8 @@ const CHECKPOINT_PAGES = 16_384;
 type ImportValue = string | number | bigint | null | Uint8Array;
 
 /**
- * Locks `path` and calls `use` with an importer for a new database there. If `use` returns or
- * throws without calling `finish`, the database is removed.
+ * Locks `path` and calls the callback `use` with an importer for a new database at that path. If
+ * the callback returns or throws without finishing the import, the database is removed.
  *
  * @throws StorageFailure if `path` exists already, or a broker holds the lock
  */
@@ -48,7 +48,10 @@ export async function withDatabaseImport<T>(
 }
 
 class DatabaseImport implements StorageImport {
-  /** The database being filled. It is undefined before the first write and after `finish`. */
+  /**
+   * The database being filled. It is undefined before the first write and after the import has
+   * finished.
+   */
   #file: NewDatabase | undefined;
   #written = false;
 
@@ -137,7 +140,7 @@ class NewDatabase {
     }
   }
 
-  /** Writes an image in one transaction. */
+  /** Writes one unit of imported data, such as a channel, in one transaction. */
   put(image: StorageImage): void {
     atomically(this.database, () => {
       for (const channel of image.channels) this.#putChannel(channel);
@@ -216,7 +219,10 @@ class NewDatabase {
   }
 }
 
-/** Returns a message's values in the order of `MESSAGE_COLUMNS`. */
+/**
+ * Returns a message's fields as the parameters for an INSERT, in the order of the column list
+ * `MESSAGE_COLUMNS`.
+ */
 function columns(message: Message): ImportValue[] {
   return [
     message.messageId,

@@ -52,7 +52,8 @@ export function freeForDatabase(path: string): void {
 /**
  * Checks that new snapshots can be written to the directory `path`.
  * @return true if the directory must be created first
- * @throws StorageFailure if it already holds snapshots or a manifest, or its parent does not exist
+ * @throws StorageFailure if the directory already holds snapshot files or their manifest, or if its
+ *   parent does not exist
  */
 export async function freeForSnapshots(path: string): Promise<boolean> {
   const found = lookAt(path);

@@ -15,8 +15,8 @@ export interface TableReport extends Pick<MigrationReport, "note" | "progress"> 
 }
 
 /**
- * Connects to PostgreSQL and calls `prepare` to create or check the tables. It then takes ownership
- * of the schema, as a broker would, and runs `work`.
+ * Runs the callback `work` with exclusive access to a PostgreSQL schema. It connects, calls
+ * `prepare` to create or check the tables, and then locks the schema as a broker would.
  * @throws StorageFailure
  */
 export async function asOwner(
@@ -48,8 +48,8 @@ export async function asOwner(
 }
 
 /**
- * Rebuilds the configuration of a rollup and its source table from the stored definition and the
- * column types.
+ * Rebuilds the configuration of a rollup (a table of aggregates) and of the table that it
+ * aggregates. It uses the definition and column types stored in the database.
  */
 export function storedRollup(
   name: string,

@@ -18,16 +18,18 @@ import { checkChannel, joinSessions } from "../snapshot/meaning.ts";
 import { refusal } from "./places.ts";
 
 /**
- * Exports the snapshots of a stopped memory provider. It returns the same data that the provider
- * would load at its next start.
+ * Exports the snapshot files that a stopped broker with in-memory storage has saved. It returns the
+ * same data that the broker would load at its next start.
  */
 export class SnapshotExport implements StorageExport {
   readonly names: readonly string[];
-  /** The files listed in the manifest of the last shutdown. */
+  /**
+   * The snapshot files that the last shutdown intended to write, according to its manifest file.
+   */
   readonly #listed = new Set<string>();
   /**
-   * The time of the last shutdown. If there is no readable manifest, it is undefined until it is
-   * first needed.
+   * The time of the last shutdown, from the manifest file. Without a readable manifest, it stays
+   * undefined until it is needed, and is then taken from the newest snapshot.
    */
   #stoppedAt: Nanoseconds | undefined;
 

@@ -14,8 +14,8 @@ import { SnapshotWriter, type Stamp } from "../snapshot/save.ts";
 import { refusal } from "./places.ts";
 
 /**
- * Imports data into an empty snapshot directory. As in a graceful shutdown, the manifest is written
- * first.
+ * Imports data into an empty snapshot directory. As in a graceful shutdown, the manifest (the list
+ * of snapshot files) is written first.
  */
 export class SnapshotImport implements StorageImport {
   readonly #writer: SnapshotWriter;
@@ -27,8 +27,9 @@ export class SnapshotImport implements StorageImport {
   readonly #written = new Map<string, string>();
 
   /**
-   * @param files the files to list in the manifest. If the import is killed, the next start warns
-   *   about the missing ones.
+   * Creates an importer for a snapshot directory.
+   * @param files the snapshot files that will be written. They are listed in the manifest file
+   *   first, so that the broker can warn about missing files if the import is killed.
    */
   constructor(
     private readonly directory: SnapshotDirectory,
@@ -56,8 +57,9 @@ export class SnapshotImport implements StorageImport {
   }
 
   /**
-   * Removes the manifest if no other file was written, because it would block the next attempt. The
-   * other files were synced when they were written.
+   * Finishes the import. If no snapshot was written, it removes the manifest (the list of snapshot
+   * files), which would block the next attempt. Nothing needs flushing, because each file was
+   * flushed when it was written.
    */
   finish(): Promise<void> {
     if (this.#written.size === 0) this.#remove(MANIFEST_FILE);

@@ -48,7 +48,10 @@ import type { MigrationStamp } from "./report.ts";
 const ROWS_A_STATEMENT = 4_000;
 const BYTES_A_STATEMENT = 4 * 1024 * 1024;
 
-/** SQLite expressions for the columns that exist only in the PostgreSQL tables. */
+/**
+ * Some columns exist only in the PostgreSQL tables. This maps each such column to the SQLite
+ * expression that computes its value during the migration.
+ */
 const DERIVED: Readonly<Record<string, string>> = {
   size: `length(payload) + octet_length(topic) + octet_length(message_id) +
     (SELECT coalesce(sum(octet_length(atom)), 0) FROM json_tree(headers))`,
@@ -92,8 +95,8 @@ export async function sqliteToPostgresql(
 }
 
 /**
- * Opens the file, or an upgraded temporary copy if its schema is older. The copy has no file name,
- * so it disappears when the process ends.
+ * Opens the SQLite file for reading. If its schema is older, it opens an upgraded temporary copy
+ * instead. The copy has no file name, so it disappears when the process ends.
  */
 function openNewest(path: string, report: TableReport): DatabaseSync {
   try {
@@ -186,8 +189,9 @@ class PostgresqlImport {
   }
 
   /**
-   * Makes the table's `_id` sequence continue where SQLite stopped. Ids must never be reused,
-   * because a rollup may refer to the id of a deleted row.
+   * Makes the table's `_id` sequence in PostgreSQL continue where SQLite stopped. Ids must never be
+   * reused, because a rollup (a table of aggregates) remembers the highest id that it has
+   * processed, even if that row was deleted.
    */
   async #continueIds(table: string): Promise<void> {
     const [counted] = this.#all("SELECT seq FROM sqlite_sequence WHERE name = ?", table);
@@ -198,8 +202,8 @@ class PostgresqlImport {
   }
 
   /**
-   * Copies the rows of one table.
-   * @param by the group columns, if the table is a rollup
+   * Copies the rows of one table from SQLite to PostgreSQL.
+   * @param by the grouping columns, if the table is a rollup (a table of aggregates)
    */
   async #copy(table: string, by: readonly string[] = []): Promise<void> {
     const types = await columnTypes(this.server, table);

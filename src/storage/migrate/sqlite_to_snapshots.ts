@@ -17,11 +17,12 @@ import { transfer } from "./transfer.ts";
 const OWNER_ONLY = 0o700;
 
 /**
- * Copies all data that a memory provider supports from a SQLite database into a snapshot directory.
- * The database is not changed.
+ * Copies a SQLite database into snapshot files for in-memory storage. Data that in-memory storage
+ * does not support is left out. The database is not changed.
  *
  * @param from the database of a stopped broker
- * @param into a directory that does not exist yet, or that has no snapshots and no manifest
+ * @param into a directory that does not exist yet, or that has no snapshot files and no manifest
+ *   file
  * @throws StorageFailure if the migration cannot start. Nothing is created in that case.
  */
 export async function sqliteToSnapshots(
@@ -58,8 +59,8 @@ export async function sqliteToSnapshots(
 }
 
 /**
- * Runs `move` while holding the directory's lock. If this call created the directory and nothing
- * was migrated, it removes the directory again.
+ * Locks the destination directory, and runs the migration callback `move`. The directory is created
+ * if necessary, and is then removed again if nothing was migrated.
  */
 async function inLockedDirectory(
   path: string,

@@ -1,6 +1,6 @@
 /**
- * Copies data from a `StorageExport` to a `StorageImport` and reports the progress. It is
- * independent of both storage formats.
+ * Copies stored data from an exporter to an importer and reports the progress. This code does not
+ * depend on the storage format of either side.
  */
 import { errorText } from "../../platform/log.ts";
 import {
@@ -15,7 +15,7 @@ import {
 import { FIRST_OFFSET } from "../record.ts";
 import type { MigrationOutcome, MigrationReport } from "./report.ts";
 
-/** The number of entries written between two progress reports. */
+/** The number of messages written between two progress reports. */
 const ENTRIES_PER_REPORT = 1000;
 
 export interface TransferOptions {
@@ -23,15 +23,16 @@ export interface TransferOptions {
   readonly into: string;
   readonly report: MigrationReport;
   /**
-   * Returns the start of the error message for an image that failed. It is not used for a
-   * `StorageFailure`, whose message is already complete.
+   * Returns the start of the error message for a file whose data could not be copied. It is not
+   * used for a `StorageFailure`, whose message is already complete.
    */
   readonly failure: (name: string) => string;
 }
 
 /**
- * Copies every image that is in use, and then finishes the import. If one image fails, the others
- * are still copied.
+ * Copies all data from the exporter to the importer, and then finishes the import. The data is
+ * copied in units, such as one channel, and unused channels are skipped. If one unit fails, the
+ * others are still copied.
  */
 export async function transfer(
   source: StorageExport,
@@ -76,7 +77,10 @@ export async function transfer(
   return { moved, sessions, failed };
 }
 
-/** True if a broker would start the same way without this image. */
+/**
+ * Returns true if a unit of exported data, such as a channel, need not be copied. That is the case
+ * if a broker would start in the same state without it.
+ */
 function isUnused({ channels, sessions, groups }: StorageImage): boolean {
   return sessions.length + groups.length === 0 && channels.every((channel) => {
     const { name, next, positions, holds } = channel;
@@ -96,7 +100,8 @@ function measure(channel: ChannelImage) {
 }
 
 /**
- * Wraps an image's lists so that iterating over them calls `show` with the progress at intervals.
+ * Wraps the message lists of `image` (a unit of exported data), so that iterating over them
+ * regularly calls `show` with the progress.
  */
 function withProgress(image: StorageImage, show: (text: string) => void): StorageImage {
   const total = image.channels.reduce((sum, channel) => sum + entriesOf(channel), 0);

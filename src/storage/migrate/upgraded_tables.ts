@@ -1,4 +1,7 @@
-/** Lets an export read the sessions and counters of an older SQLite file without changing that file. */
+/**
+ * Upgrades tables of an older SQLite file in an in-memory copy. An export can then read the
+ * sessions and channel offsets without changing the file.
+ */
 import { DatabaseSync } from "node:sqlite";
 import { arraysOf } from "../sqlite/workers/connection.ts";
 import { schemaVersion, tableNames, upgradeSchema } from "../sqlite/workers/schema.ts";
@@ -8,7 +11,8 @@ import { atomically } from "../sqlite/workers/upgrade.ts";
 export const COUNTER_TABLES = ["channels", "positions"];
 
 /**
- * The tables needed to read sessions and shared groups. The sessions' cursors are in `positions`.
+ * The tables needed to read sessions and shared subscription groups. They include the table
+ * `positions`, which has each session's read position.
  */
 export const SESSION_TABLES = [
   ...COUNTER_TABLES,

@@ -98,7 +98,10 @@ export class ByteReader {
     }
   }
 
-  /** Reads a string like `text`, and interns it. Use it for strings that often repeat. */
+  /**
+   * Reads a length-prefixed string and interns it, so that equal strings share memory. Use it for
+   * strings that often repeat.
+   */
   sharedText(): string {
     const text = this.text();
     const shared = this.#shared.get(text);

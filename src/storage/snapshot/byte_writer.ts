@@ -41,8 +41,8 @@ export class ByteWriter {
   }
 
   /**
-   * Returns the buffered bytes and switches to the second buffer. The returned view is valid until
-   * the next call.
+   * Returns the buffered bytes, and directs further writes to a second buffer (double buffering).
+   * The returned bytes stay valid until this method is called again.
    */
   exchange(): Uint8Array {
     const written = this.written();

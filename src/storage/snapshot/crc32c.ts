@@ -21,8 +21,8 @@ for (let at = 256; at < TABLE.length; at++) {
 }
 
 /**
- * The number of bytes per call of `advance`. The JIT compiler optimizes a frequently called
- * function sooner than a long-running one.
+ * The number of bytes that one call of the inner checksum loop processes. The input is split up
+ * because the JIT compiler optimizes a frequently called function sooner than a long-running one.
  */
 const CALL_BYTES = 16 * 1024;
 

@@ -23,15 +23,19 @@ import { groupStartMark } from "../readers.ts";
 const SMALLEST_JOB = SMALLEST.record + 4 + 8 + 8;
 const SMALLEST_HOLD = SMALLEST.record - 8 + 4 + 2 + 8;
 
-/** A session as read from the sessions file. Its cursor is stored in the broadcast log's file. */
+/**
+ * A session as read from the sessions file. Its read position is missing, because that is stored in
+ * another file, together with the sessions' pending messages.
+ */
 export interface DecodedSession {
   readonly record: SessionRecord;
   readonly inFlight: readonly InFlight[];
 }
 
 /**
- * Decodes the body of a channel file. Payloads are views of `body`. For append channels for which
- * `packed` returns true, the records stay encoded, as `PackedRecords`.
+ * Decodes the body of a snapshot file that holds channels. Payloads are not copied, but share the
+ * memory of `body`. If the callback `packed` returns true for an `append` channel, that channel's
+ * records stay encoded.
  *
  * @throws SnapshotFault if the body is damaged
  */

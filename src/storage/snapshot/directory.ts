@@ -121,7 +121,10 @@ export class FileDirectory implements SnapshotDirectory {
  */
 class SystemFile implements NewFile {
   #unflushed = 0;
-  /** Resolves when the background flushes have finished, with the error if one of them failed. */
+  /**
+   * A promise that resolves when all background flushes have finished. Its value is the error if a
+   * flush failed.
+   */
   #flushing: Promise<unknown> | undefined;
 
   constructor(private readonly opened: Deno.FsFile, private readonly path: string) {}
@@ -167,7 +170,10 @@ export class DirectorySync {
 
   constructor(private readonly directory: SnapshotDirectory) {}
 
-  /** Resolves after a sync that began after this call. */
+  /**
+   * Flushes the directory to disk. The promise resolves when an fsync that began after this call
+   * has finished.
+   */
   sync(): Promise<void> {
     return this.#next ??= this.#running.then(() => {
       this.#next = undefined;

@@ -21,12 +21,16 @@ import {
 import type { ByteWriter } from "./byte_writer.ts";
 import { IN_FLIGHT_STATES, type ManifestEntry, STORE_KINDS } from "./format.ts";
 
-/** A channel to encode. Its oldest records may already be in encoded form, in `packed`. */
+/**
+ * A channel to write to a snapshot file. Its oldest records may already be encoded, in the field
+ * `packed`.
+ */
 export type EncodedChannel = ChannelImage & Pick<ChannelSnapshot, "packed">;
 
 /**
- * Encodes the body of a channel file. Like the other encoders here, it yields whenever the buffer
- * is full and must be emptied. A file of any size therefore needs only a small buffer.
+ * Encodes channels as the body of a snapshot file. The generator yields whenever the output buffer
+ * is full, so that the caller can write and empty the buffer. A file of any size therefore needs
+ * only a small buffer.
  */
 export function* encodeChannels(
   out: ByteWriter,
@@ -126,7 +130,10 @@ function encodeMessage(out: ByteWriter, message: Message): void {
   out.text(message.onlyFor);
 }
 
-/** The encoding of five absent publish properties, which is the common case. */
+/**
+ * The encoding of a message that has none of the five optional publish properties, which is the
+ * common case. Each absent property is one zero byte.
+ */
 const FIVE_ABSENT = new Uint8Array(5);
 
 function encodeHeaders(out: ByteWriter, headers: Headers): void {

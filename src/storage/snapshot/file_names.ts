@@ -37,7 +37,10 @@ export function temporaryFile(file: string): string {
   return file.slice(0, -CHANNEL_SUFFIX.length) + TEMPORARY_SUFFIX;
 }
 
-/** Returns true if `name` could have been produced by `temporaryFile`. */
+/**
+ * Returns true if `name` is the temporary name under which a snapshot file is written before it is
+ * renamed.
+ */
 export function isTemporaryFile(name: string): boolean {
   if (!name.endsWith(TEMPORARY_SUFFIX)) return false;
   const stem = name.slice(0, -TEMPORARY_SUFFIX.length);
@@ -50,15 +53,16 @@ export function isSnapshotFile(name: string): boolean {
   return name === LOG_FILE || name === SESSIONS_FILE || name.endsWith(CHANNEL_SUFFIX);
 }
 
-/** A snapshot file and the stores that it contains. */
+/** The name of a snapshot file, and the channels whose messages it contains. */
 export interface ChannelsFile {
   readonly file: string;
   readonly stores: readonly StoreSpec[];
 }
 
 /**
- * Assigns stores to snapshot files, sorted by file name. Each channel has its own file, except that
- * a queue shares one with its dead-letter channel. The broadcast log has a fixed file name.
+ * Decides which snapshot file holds each channel, and returns the files sorted by name. Each
+ * channel has its own file, except that a queue shares one with its dead-letter channel. The
+ * messages for offline sessions are in a file with a fixed name.
  */
 export function channelsFiles(stores: readonly StoreSpec[]): readonly ChannelsFile[] {
   const queues = new Set<string>();

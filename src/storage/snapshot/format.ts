@@ -4,9 +4,9 @@ import type { Nanoseconds } from "../../platform/clock.ts";
 export const MAGIC = new TextEncoder().encode("SAGUSNAP");
 
 /**
- * The format versions that this broker can read. It writes the last one. Where formats differ, the
- * decoders check `ByteReader.format`. An older file is not changed at startup, but rewritten at the
- * next shutdown.
+ * The snapshot format versions that this broker can read. The broker writes the last version in the
+ * list. The decoders check a file's version where the formats differ. A file in an older format is
+ * not changed at startup, but rewritten at the next shutdown.
  */
 export const FORMATS: readonly number[] = [
   21, // The oldest supported format.
@@ -37,7 +37,7 @@ export const KIND_NAMES: Record<FileKind, string> = {
 
 export interface Header {
   readonly kind: FileKind;
-  /** The revision of the build that wrote the file, at most 24 bytes long. */
+  /** The source revision of the broker that wrote the file, at most 24 bytes long. */
   readonly writer: string;
   /**
    * The time when the shutdown that wrote the file began. All files of one shutdown have the same
@@ -46,15 +46,18 @@ export interface Header {
   readonly writtenAt: Nanoseconds;
 }
 
-/** A manifest entry: one snapshot file and the channels that it contains. */
+/**
+ * An item in the manifest, which lists the snapshot files of one shutdown. It names one file and
+ * the channels in that file.
+ */
 export interface ManifestEntry {
   readonly file: string;
   readonly channels: readonly string[];
 }
 
 /**
- * An error in the contents of a snapshot file. The message is written to follow the file's name,
- * for example "is damaged: ...".
+ * An error in the contents of a snapshot file. The error message has no subject, because the caller
+ * puts the file name before it, as in "<file> is damaged: ...".
  */
 export class SnapshotFault extends Error {
   constructor(message: string, options?: { cause?: unknown }) {
@@ -63,6 +66,9 @@ export class SnapshotFault extends Error {
   }
 }
 
-/** A file stores a store kind or an in-flight state as its index in these lists. */
+/**
+ * The kinds of channel, and (in the next list) the states of an unacknowledged delivery. A snapshot
+ * file stores each value as its index in the list, so the order must not change.
+ */
 export const STORE_KINDS = ["append", "latest", "queue"] as const;
 export const IN_FLIGHT_STATES = ["sent", "received"] as const;

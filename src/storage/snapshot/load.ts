@@ -27,11 +27,15 @@ import { FileKind, type Header, SnapshotFault } from "./format.ts";
 import { checkChannel, joinSessions, type LoadedLog } from "./meaning.ts";
 
 /**
- * The time of the last shutdown and the files that it intended to write, according to the manifest.
+ * The time of the last shutdown, and the snapshot files that the broker intended to write then.
+ * Both come from the manifest, a file that is written before the snapshots.
  */
 interface LastStop {
   readonly at: Nanoseconds;
-  /** The channel names by file name, or undefined if there is no readable manifest. */
+  /**
+   * The names of the channels in each snapshot file, by file name. Undefined if the manifest, which
+   * lists these files, is missing or unreadable.
+   */
   readonly files: ReadonlyMap<string, readonly string[]> | undefined;
 }
 
@@ -39,8 +43,9 @@ export interface LoadedSnapshot {
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
   /**
-   * The number of held QoS 2 publishes that were dropped because their snapshot is older than the
-   * last shutdown.
+   * The number of QoS 2 publishes that waited for PUBREL and were dropped during loading. They are
+   * dropped if their snapshot is older than the last shutdown, because their packet ids may have
+   * been reused.
    */
   readonly abandonedHolds: number;
   /** The time of the last shutdown, or 0n if there are no snapshots. */
@@ -48,8 +53,8 @@ export interface LoadedSnapshot {
 }
 
 /**
- * Loads the snapshots in a directory at startup. A damaged file that holds records makes the start
- * fail. A damaged manifest causes only a warning, because it holds no records.
+ * Loads the snapshot files in a directory at startup. A damaged file that holds messages makes the
+ * start fail. A damaged manifest causes only a warning, because it is just the list of the files.
  */
 export class SnapshotLoader {
   #abandonedHolds = 0;
@@ -61,9 +66,9 @@ export class SnapshotLoader {
   ) {}
 
   /**
-   * Loads the snapshots of `stores`, and returns the sessions.
-   * @param restore called with each channel's contents. The payloads are views of the file's
-   *   buffer.
+   * Loads the snapshot of each channel in `stores`, and returns the sessions.
+   * @param restore called with each channel's contents. The payloads share the memory of the loaded
+   *   file.
    * @throws StorageFailure that names the file and the problem. The caller must then discard the
    *   channels restored so far.
    */
@@ -113,8 +118,8 @@ export class SnapshotLoader {
   }
 
   /**
-   * Returns true if the directory is case-insensitive. It tests the lock file, which always exists
-   * by now.
+   * Returns true if file names in the snapshot directory are case-insensitive. It tests this with
+   * the name of the lock file, which is created before loading starts.
    */
   #ignoresCase(): Promise<boolean> {
     return this.#attempt(this.directory.path, this.directory.ignoresCase(LOCK_FILE));
@@ -219,8 +224,8 @@ export class SnapshotLoader {
   }
 
   /**
-   * Reads and decodes a file, and logs a message if it is not from the last shutdown. Returns
-   * undefined if the file does not exist.
+   * Reads and decodes a snapshot file. It logs a message if the file was not written at the last
+   * shutdown. Returns undefined if the file does not exist.
    */
   async #whole<T>(
     file: string,
@@ -296,8 +301,8 @@ export class SnapshotLoader {
 }
 
 /**
- * Returns the latest write time among the undamaged files. It serves as the shutdown time when the
- * manifest is lost.
+ * Returns the latest write time among the undamaged snapshot files. It is used as the time of the
+ * last shutdown if the manifest file, which normally records that time, is lost.
  */
 export async function newestWrite(
   files: readonly string[],

@@ -7,11 +7,11 @@ import { SnapshotFault } from "./format.ts";
 import { areValidRanges, rangesEnd, rangesField } from "../acknowledged_ranges.ts";
 
 /**
- * Checks that a channel's offsets, counters and positions are consistent, which a checksum cannot
- * show. Reads rely on ascending offsets, so one offset out of order would hide the records after
- * it.
+ * Checks that the offsets and the consumers' read positions in a loaded channel are consistent,
+ * which a checksum cannot show. Reads rely on ascending offsets, so one offset out of order would
+ * hide the records after it.
  *
- * @return a description of each inconsistency, written to follow the channel's name
+ * @return a description of each inconsistency. The caller puts the channel's name before it.
  */
 export function* contradictions(channel: ChannelSnapshot): Generator<string> {
   const { next, floor } = channel;
@@ -54,24 +54,28 @@ export function checkChannel(channel: ChannelSnapshot): void {
   }
 }
 
-/** The loaded broadcast log, against which the sessions are checked. */
+/**
+ * The broadcast log (the stored messages for offline sessions), as loaded from its snapshot. The
+ * loaded sessions are checked against it.
+ */
 export interface LoadedLog {
   readonly next: Offset;
   readonly records: readonly StoredRecord[];
-  /** The sessions' cursors in the broadcast log. */
+  /** Each session's read position in the log of stored messages. */
   readonly positions: readonly Position[];
 }
 
 /**
- * Combines the stored sessions with their cursors from the broadcast log. A session without a
- * cursor had ended before the log was written, and is dropped.
+ * Combines the loaded sessions with their read positions. The positions are stored in the broadcast
+ * log, which holds the sessions' pending messages. A session without a position had ended before
+ * the log was written, and is dropped.
  *
- * An in-flight entry is dropped if the log no longer has its message. It is also dropped if it is
- * below the session's cursor, unless it came through a shared group. Entries that refer to a
- * channel are always kept.
+ * An unacknowledged delivery is dropped if the log no longer has its message. It is also dropped if
+ * it is below the session's position, unless it came through a shared subscription. Deliveries from
+ * a channel are always kept.
  *
- * @throws SnapshotFault if a session has more in-flight entries than its Receive Maximum, or an
- *   entry is past the end of the log
+ * @throws SnapshotFault if a session has more unacknowledged deliveries than its Receive Maximum,
+ *   or a delivery is past the end of the log
  */
 export function joinSessions(
   stored: readonly DecodedSession[],

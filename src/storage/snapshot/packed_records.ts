@@ -3,39 +3,46 @@ import { type Offset, recordSize, type StoredRecord } from "../record.ts";
 import { ByteReader } from "./byte_reader.ts";
 import { decodeRecord, SMALLEST } from "./decode_record.ts";
 
-/** The target size of a chunk in bytes. The memory of a chunk's records is freed together. */
+/**
+ * The target size in bytes of a chunk, a buffer that holds consecutive encoded records. A chunk's
+ * memory is freed when its last record is removed.
+ */
 const PIECE_BYTES = 256 * 1024;
 
 /**
- * The minimum capacity of a new chunk in bytes. Above this, a new chunk gets a quarter of the
- * current total size.
+ * The minimum capacity in bytes of a new buffer for encoded records. Normally, a new buffer gets a
+ * quarter of the size of all stored records.
  */
 const SMALLEST_PIECE = 1024;
 
-/** A chunk of consecutive records in snapshot encoding. */
+/** A buffer of consecutive records, encoded as in a snapshot file. */
 interface RecordChunk {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** The position of each record in `bytes`. */
+  /** The byte position at which each record starts in the chunk's buffer. */
   readonly starts: ArrayLike<number>;
   readonly firstOffset: Offset;
 }
 
 /**
- * Holds the records of an append channel in snapshot encoding, and decodes each one on demand.
- * Startup then only scans the bytes instead of creating millions of objects. New records are stored
- * in the same form, which takes a third of the memory of objects.
+ * Holds the records of a message log in memory as bytes, encoded as in a snapshot file, and decodes
+ * each record on demand. Startup then only scans the bytes instead of creating millions of objects.
+ * New records are stored in the same form, which takes a third of the memory of objects.
  *
- * Records are removed from the front. At first all chunks are views of the loaded file, and any
- * view keeps the file's whole buffer in memory. So each time a chunk is removed, the last remaining
- * view is copied to its own buffer. The file's buffer is freed when half of the chunks are gone.
+ * The records are kept in chunks and are removed from the front. At first, all chunks share the
+ * buffer of the loaded file, and any such chunk keeps that whole buffer in memory. So each time a
+ * chunk is removed, the last chunk that still shares the buffer gets its own copy. The file's
+ * buffer is freed when half of the chunks are gone.
  */
 export class PackedRecords {
   #pieces: RecordChunk[];
   /** The index of the oldest remaining record in the first chunk. */
   #head = 0;
   #length: number;
-  /** The number of chunks at the end that have their own buffer. */
+  /**
+   * The number of chunks at the end of the list that have their own buffer. The other chunks still
+   * share the buffer of the loaded snapshot file.
+   */
   #moved = 0;
   /** The last chunk, while records can still be appended to it. */
   #open: { readonly bytes: Uint8Array; readonly starts: number[]; used: number } | undefined;
@@ -154,7 +161,7 @@ export class PackedRecords {
     });
   }
 
-  /** Removes the first record and returns its `recordSize`. */
+  /** Removes the first record and returns its size in bytes, as counted against size limits. */
   shift(): number {
     const [piece] = this.#pieces;
     const size = sizeAt(piece, this.#head);
@@ -168,7 +175,10 @@ export class PackedRecords {
     return size;
   }
 
-  /** Copies the last chunk that is still a view of the file into its own buffer. */
+  /**
+   * Finds the last chunk that still shares the loaded file's buffer, and copies it to its own
+   * buffer. When no chunk shares the file's buffer, that memory can be freed.
+   */
   #moveOne(): void {
     this.#reader = this.#readerOf = undefined;
     const { length } = this.#pieces;
@@ -190,7 +200,10 @@ export class PackedRecords {
     );
   }
 
-  /** Like `walk`, but decodes only the offset, timestamp and topic of each record. */
+  /**
+   * Passes the offset, timestamp and topic of each record to a callback, until the callback returns
+   * false. It starts at a given offset, and does not decode the rest of each record.
+   */
   walkHeads(
     from: Offset,
     visit: (offset: Offset, time: Nanoseconds, topic: string) => boolean,
@@ -233,8 +246,8 @@ export class PackedRecords {
   }
 
   /**
-   * Calls `visit` with the chunk and index of each record, starting at offset `from`, until it
-   * returns false.
+   * Iterates over the records, starting at offset `from`. It calls `visit` with each record's chunk
+   * and its index in that chunk, until `visit` returns false.
    */
   #places(from: Offset, visit: (piece: RecordChunk, place: number) => boolean): void {
     const pieces = this.#pieces;
@@ -293,8 +306,8 @@ function placeOfTime({ view, starts }: RecordChunk, place: number): number {
 }
 
 /**
- * Computes `recordSize` for an encoded record from the lengths of its id, topic, User Properties
- * and payload.
+ * Returns the size of an encoded record as counted against size limits. That is the total length of
+ * its id, topic, User Properties and payload.
  */
 function sizeAt({ view, starts }: RecordChunk, place: number): number {
   let size = 0;
@@ -333,12 +346,13 @@ function placeOf(piece: RecordChunk, offset: Offset, head: number): number {
 const HIGHEST_UPPER = 0x1f_ffff;
 
 /**
- * Quickly validates and skips ordinary encoded records: those with valid lengths, ASCII strings and
- * numbers in range. For any other record it returns -1, and the caller must use the full decoder.
- * Every helper method returns -1 if its input position is -1.
+ * A fast path that validates an encoded record and finds its end without decoding it. It handles
+ * records with valid lengths, ASCII strings and numbers in range. For any other record it returns
+ * -1, and the caller must use the full decoder. Its private methods pass a position of -1 on
+ * unchanged, so one check at the end is enough.
  */
 class PlainScan {
-  /** The `recordSize` of the last record scanned. */
+  /** The size in bytes of the last scanned record, as counted against size limits. */
   size = 0;
   readonly #view: DataView;
   readonly #end: number;
@@ -349,7 +363,8 @@ class PlainScan {
   }
 
   /**
-   * Returns the end position of the record at `start`, or -1 if the record needs the full decoder.
+   * Returns the byte position at which the record at `start` ends. Returns -1 if the record is
+   * unusual or damaged, and must be read by the full decoder.
    */
   end(start: number): number {
     const view = this.#view;

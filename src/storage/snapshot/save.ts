@@ -19,9 +19,9 @@ import {
 import { FileKind, type ManifestEntry } from "./format.ts";
 
 /**
- * Returns how many snapshot files to write concurrently. The number grows with the number of files,
- * because concurrent syncs share one commit of the file system's journal, and renames share one
- * directory sync.
+ * Returns how many snapshot files to write concurrently. With more files, more are written at once,
+ * because concurrent fsync calls share one commit of the file system's journal. Concurrent renames
+ * also share one fsync of the directory.
  */
 function filesAtOnce(files: number): number {
   return Math.min(128, Math.max(4, files >> 3));
@@ -30,7 +30,10 @@ function filesAtOnce(files: number): number {
 /** A snapshot file that could not be written. The previous version of the file is intact. */
 export interface SaveFailure {
   readonly file: string;
-  /** The channels in the file. The list is empty for the manifest and the sessions file. */
+  /**
+   * The names of the channels in the file that failed. The list is empty for files without
+   * channels: the manifest (the list of snapshot files) and the sessions file.
+   */
   readonly channels: readonly string[];
   readonly error: string;
 }
@@ -38,7 +41,7 @@ export interface SaveFailure {
 export interface Stamp {
   /** The time when the shutdown began. It is written to all files of that shutdown. */
   readonly writtenAt: Nanoseconds;
-  /** The revision of this build. */
+  /** The source revision of the running broker, which is recorded in each snapshot file. */
   readonly revision: string;
 }
 
@@ -54,8 +57,8 @@ export class SnapshotWriter {
   }
 
   /**
-   * Writes the manifest. It lists `files`, plus the sessions file if `files` includes the broadcast
-   * log.
+   * Writes the manifest, which lists the snapshot files of this shutdown. It lists `files`, and
+   * adds the sessions file if `files` includes the log of the sessions' pending messages.
    */
   manifest(files: readonly ChannelsFile[]): Promise<void> {
     const entries = files.map(manifestEntry);
@@ -70,8 +73,8 @@ export class SnapshotWriter {
   }
 
   /**
-   * Writes the sessions file. Call it after the broadcast log is written, because sessions without
-   * their log make the next start fail.
+   * Writes the sessions file. Call it after writing the broadcast log (the stored messages for
+   * offline sessions), because a sessions file without that log makes the next start fail.
    */
   sessions(sessions: readonly SessionImage[], groups: readonly GroupImage[]): Promise<void> {
     const encode = (out: ByteWriter) => encodeSessions(out, sessions, groups);
@@ -84,8 +87,9 @@ export class SnapshotWriter {
 }
 
 /**
- * Saves all data of a memory provider. The manifest is synced before any other file is written, and
- * the broadcast log is synced before the sessions are written.
+ * Saves all data of in-memory storage to snapshot files. The manifest (the list of files) is
+ * flushed to disk before any other file is written. The sessions' pending messages are flushed
+ * before the sessions are written.
  *
  * @param landed called for each channel file that was written
  * @return the files that could not be written
@@ -129,7 +133,11 @@ function manifestEntry({ file, stores }: ChannelsFile): ManifestEntry {
   return { file, channels: stores.map(({ channel }) => channel) };
 }
 
-/** Sorts values by offset, and adds the sessions' cursors to the broadcast log. */
+/**
+ * Prepares a channel for writing to a snapshot. The values of a `latest` channel are sorted by
+ * offset. The broadcast log (the stored messages for offline sessions) gets each session's read
+ * position.
+ */
 function asStored(channel: ChannelSnapshot, { sessions }: ProviderState): ChannelSnapshot {
   if (channel.kind !== "latest") return withSessionCursors(channel, sessions);
   return { ...channel, records: channel.records.toSorted((a, b) => a.offset - b.offset) };

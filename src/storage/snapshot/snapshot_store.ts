@@ -11,13 +11,14 @@ import { saveSnapshot } from "./save.ts";
 
 export interface SnapshotSettings {
   readonly directory: SnapshotDirectory;
-  /** The revision of this build, which is written to every file. */
+  /** The source revision of the running broker, which is written to every snapshot file. */
   readonly revision: string;
 }
 
 /**
- * Manages a memory provider's `snapshot_dir`. It holds the directory's lock, loads the snapshots at
- * startup and saves them at a graceful shutdown. Nothing is written while the broker runs.
+ * Manages the directory (`snapshot_dir`) in which in-memory storage saves its data. It locks the
+ * directory, loads the snapshots at startup and saves them at a graceful shutdown. Nothing is
+ * written while the broker runs.
  */
 export class SnapshotStore {
   #lock: ProviderLock | undefined;
@@ -62,14 +63,14 @@ export class SnapshotStore {
     }
   }
 
-  /** Releases the lock without writing any snapshots. */
+  /** Releases the lock on the snapshot directory without writing any snapshots. */
   abandon(): void {
     this.#lock?.abandon();
     this.#lock = undefined;
   }
 
   /**
-   * Saves `state` and then releases the lock.
+   * Writes `state` to the snapshot files, and then releases the lock on their directory.
    * @throws StorageFailure if a file could not be written. Each such file is logged.
    */
   async close(state: ProviderState, landed?: (entry: ManifestEntry) => void): Promise<void> {
