@@ -22,7 +22,9 @@ export function sendUnstored(
   if (!outbox.connected) return false;
   const grant = session.grant(message);
   if (grant === undefined || !session.mayRead(message.topic, channel)) return false;
-  if (!inOrder || !outbox.canSend() || !outbox.resent()) {
+  // No queue absorbs a burst of these, so the connection's buffer may grow to the size of one.
+  const fits = session.link!.buffered < context.limits.sessionQueueBytes;
+  if (!inOrder || !fits || !outbox.resent()) {
     shedAtOnce(session, message.topic, context);
     return false;
   }

@@ -1,5 +1,6 @@
 /** A full disk is no configured bound, so nothing that was promised may be dropped for it. */
 import assert from "node:assert/strict";
+import { DiskFull, type PublishEntry } from "../../../src/storage/contract.ts";
 import { acl } from "../../auth/support.ts";
 import {
   connecting,
@@ -247,6 +248,25 @@ for (const channel of ["state", "events"]) {
       await published(writer, topic, "after");
       assert.deepEqual(property(await taken(reader, topic, "after"), "saguin-offset"), ["2"]);
       await nothingMore(reader);
+    },
+  );
+
+  overBoth(
+    `D8.21 a burst of unstored publishes on ${channel} arrives whole`,
+    CHANNELS,
+    async (house) => {
+      using reader = await house.client({ clientId: "r" });
+      await subscribed(reader, topic, 0);
+      await nothingMore(reader);
+      using writer = await house.client({ clientId: "w" });
+      const payloads = Array.from({ length: 100 }, (_, i) => `${i} `.padEnd(5_000, "x"));
+      // One failed commit refuses all of its publishes in the same turn of the event loop.
+      const entries: PublishEntry[] = [];
+      house.providers.get("store")!.submit = (entry) => void entries.push(entry);
+      for (const payload of payloads) await published(writer, topic, payload, { qos: 0 });
+      await until("the publishes", () => entries.length === payloads.length);
+      for (const entry of entries) entry.settled(new DiskFull("the disk is full"));
+      for (const payload of payloads) await taken(reader, topic, payload);
     },
   );
 
