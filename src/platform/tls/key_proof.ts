@@ -91,7 +91,9 @@ export class HandshakeRecorder extends Duplex {
   }
 
   override _final(done: () => void): void {
-    this.socket.end(done);
+    // The socket ends by itself when the peer closes, and ending it again would be an error.
+    if (this.socket.writableEnded) done();
+    else this.socket.end(done);
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
