@@ -15,6 +15,7 @@ function channelOf(rig: Rig) {
     channel: "log",
     next: () => 6,
     floor: () => 1,
+    readers: () => new Map(),
     readMatching: (from: number) => {
       reads.from.push(from);
       const window = { records: records.filter(({ offset }) => offset >= from), floor: 1 };
